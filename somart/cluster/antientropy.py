@@ -1,19 +1,22 @@
 """Anti-entropy: two nodes find out where they differ, and exchange just that (decision 012, 7).
 
 One side asks, step by step, and keeps what it needs for that in a `Comparison`; the other side
-answers each message from what it holds, and remembers nothing. So any message may be lost or come
-twice: the asking side repeats its step, and merging is idempotent. Roots are compared first, then
-groups of segments, segments, keys with versions; then entries go both ways, in pages.
+(`answering.py`) answers each message from what it holds, and remembers nothing. So any message may
+be lost or come twice: the asking side repeats its step, and merging is idempotent. Roots are
+compared first, then groups of segments, segments, keys with versions; then entries go both ways, in
+pages.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Iterable
+from typing import Protocol
 
 from ..merge import joined
+from .agenda import Timer
 from .aside import Aside, outside
-from .context import Context, Timer
-from .digests import GROUP, Digests, differing, lacks
+from .context import Context
+from .digests import GROUP, Digests, lacks
 from .hashing import segment_of
 from .messages import (
     Message,
@@ -41,6 +44,35 @@ KEYS_MOST = 2_048
 Confirmed = dict[int, int]
 """By segment the digest of what this node held when the peer showed that it has all of it."""
 
+OnSegments = Callable[[str, Confirmed, list[int]], None]
+"""Called with each group of segments of a table that has been compared and exchanged, and with
+those among them of which the peer does not have all."""
+
+OnEnd = Callable[[bool], None]
+"""Called with whether the whole comparison succeeded."""
+
+
+class Home(Protocol):
+    """This node, as its comparisons see it (`comparisons.py`)."""
+
+    def vector(self) -> VectorWire:
+        """By origin the last batch whose effects the entries here may show."""
+
+    def accept(self, writes: list[Write], seen: VectorWire) -> bool:
+        """Merges entries that came with the peer's vector, to be shown at once. False if they must
+        not be applied (causal)."""
+
+    def take(self, writes: list[Write], seen: VectorWire) -> bool:
+        """Merges entries that are not shown yet, whatever the peer had seen. False if they are
+        refused."""
+
+    def inherit(self, table: str, collected: list[tuple[int, int]]) -> None:
+        """The peer may have forgotten deletions that were made in these segments up to these
+        times."""
+
+    def closed(self, peer: str) -> None:
+        """The comparison with a peer is over."""
+
 
 def page(context: Context, table: str, keys: list[str]) -> tuple[list[Write], int]:
     """The writes of as many of these keys as one message carries, and the number of those keys."""
@@ -59,33 +91,33 @@ class Comparison:
     """The asking side of one comparison with a peer.
 
     `push`: this node sends entries that the peer lacks; `pull`: it fetches those that it lacks
-    itself. `accept` merges entries that came with the peer's vector, or returns False if they must
-    not be applied (causal). What lies `aside` counts as held, and is taken back where the peer has
-    the same. `on_segments` is called with each group of segments that has been compared and
-    exchanged, `on_end` with whether the whole comparison succeeded.
+    itself. A comparison with an `aside` is about segments that this node does not serve yet: it
+    takes all entries that come, and what lies aside counts as held and is taken back where the peer
+    has the same. With `strays` it only finds out which entries aside exist nowhere else: those that
+    the peer has may be dropped. One of the `compare` methods begins it.
     """
 
     def __init__(
         self,
         context: Context,
         peer: str,
-        number: Callable[[], int],
+        home: Home,
         *,
-        push: bool = True,
-        pull: bool = True,
-        aside: Aside | None = None,
+        push: bool,
+        pull: bool,
+        aside: Aside | None,
+        strays: bool,
     ) -> None:
         self._context = context
         self._aside = aside
         self._held = context.replica.digests if aside is None else aside.digests
         self._digests = Digests(context, self._held)
-        self._number = number
+        self._home = home
+        self._accept = home.accept if aside is None else home.take
         self.peer = peer
         self.push = push
         self.pull = pull
-        self.strays = False
-        """This comparison only finds out which entries aside exist nowhere else: those that the
-        peer has may be dropped."""
+        self._strays = strays
         self.needs_serving = False
         """The comparison ends in vain if the peer does not serve yet, since it may lack entries
         itself."""
@@ -97,25 +129,14 @@ class Comparison:
         self.undecided = False
         """Whether the peer may still take back from aside some segments that it does not hold
         now."""
-        self.awaits: Callable[[str, int], bool] = lambda table, segment: True
-        """Whether this node lacks a segment. For others it need not wait until the peer has
-        decided: the peer may be waiting for this node."""
         self.released: VectorWire = {}
         """By origin a batch number: of later batches the peer still has all entries."""
         self.received = 0
         self.sent = 0
-        self.vector: Callable[[], VectorWire] = lambda: {}
-        self.settled: Callable[[], Settled | None] = lambda: None
-        """What this node has settled (`collecting.py`): told with the first question."""
-        self.accept: Callable[[list[Write], VectorWire], bool] = self._merge
-        self.on_segments: Callable[[str, Confirmed, list[int]], None] = lambda *_: None
-        self.on_end: Callable[[bool], None] = lambda ok: None
-        self.inherit: Callable[[str, list[tuple[int, int]]], None] = lambda *_: None
-        """Called with a table, and with segments and times: deletions made up to then, the peer may
-        have forgotten."""
-        self.on_close: Callable[[], None] = lambda: None
-        self.parts: list[tuple[str, list[int]]] = []
-        """Segments of tables to compare after the tables, whoever owns them."""
+        self._on_segments: OnSegments | None = None
+        self._on_end: OnEnd | None = None
+        self._awaits: Callable[[str, int], bool] | None = None
+        self._parts: list[tuple[str, list[int]]] = []
         self._over = False
         self._tables: list[str] = []
         self._table = ""
@@ -132,13 +153,32 @@ class Comparison:
 
     # --- beginning and end -----------------------------------------------------------------------
 
-    def compare(self, tables: Iterable[str]) -> None:
-        """Compares all segments of these tables that both nodes own."""
+    def compare(self, tables: Iterable[str], on_end: OnEnd, settled: Settled | None) -> None:
+        """Compares all segments of these tables that both nodes own. What this node has `settled`
+        (`collecting.py`) is told with the first question."""
+        self._on_end = on_end
         roots = [(table, self._digests.root(self.peer, table)) for table in tables]
-        self._ask(SyncRequest(self._next(), TABLES, roots, settled=self.settled()))
+        self._ask(SyncRequest(self._next(), TABLES, roots, settled=settled))
 
-    def compare_segments(self, table: str, segments: Iterable[int]) -> None:
+    def compare_all(
+        self,
+        tables: Iterable[str],
+        parts: list[tuple[str, list[int]]],
+        awaits: Callable[[str, int], bool],
+        on_segments: OnSegments,
+        on_end: OnEnd,
+    ) -> None:
+        """Compares tables, and then the segments of other tables in `parts`, whoever owns them.
+        `awaits` says whether this node lacks a segment. For others it need not wait until the peer
+        has decided: the peer may be waiting for this node."""
+        self._parts, self._awaits, self._on_segments = parts, awaits, on_segments
+        self.compare(tables, on_end, None)
+
+    def compare_segments(
+        self, table: str, segments: Iterable[int], on_segments: OnSegments, on_end: OnEnd | None
+    ) -> None:
         """Compares these segments of one table, whoever owns them."""
+        self._on_segments, self._on_end = on_segments, on_end
         self._table = table
         self._segments = sorted(segments)
         self._next_page()
@@ -153,11 +193,12 @@ class Comparison:
         self._over = True
         self._message = None
         self._request = 0
-        self.on_close()
-        self.on_end(ok)
+        self._home.closed(self.peer)
+        if self._on_end is not None:
+            self._on_end(ok)
 
     def _next(self) -> int:
-        self._request = self._number()
+        self._request = self._context.number()
         return self._request
 
     def _ask(self, message: Message) -> None:
@@ -217,8 +258,8 @@ class Comparison:
 
     def _next_table(self) -> None:
         if not self._tables:
-            if self.parts:
-                self._table, self._segments = self.parts.pop()
+            if self._parts:
+                self._table, self._segments = self._parts.pop()
                 self._next_page()
             else:
                 self.end(True)
@@ -250,14 +291,17 @@ class Comparison:
             return
         if message.writes and not self._take(message.writes, message.seen):
             return
-        self.inherit(message.table, message.collected)
+        if self._aside is not None and not self._strays:
+            self._home.inherit(message.table, message.collected)
         if not self._take_back(message):
             self.end(False)
             return
         self._segments = self._segments[message.through :]
         self._page = {s: self._page[s] for s in done}
         self._lacking = message.lacking
-        undecided = frozenset(s for s in message.undecided if self.awaits(message.table, s))
+        undecided = frozenset(message.undecided)
+        if self._awaits is not None:
+            undecided = frozenset(s for s in undecided if self._awaits(message.table, s))
         if undecided and self._aside is not None:  # who has something, too, need not wait
             undecided = undecided.difference(self._aside.segments(message.table))
         self.undecided = self.undecided or bool(undecided)
@@ -295,7 +339,7 @@ class Comparison:
         equal = frozenset(self._segments[: message.through]).difference(message.differing)
         found = list(aside.equal(message.table, equal.__contains__))
         found += aside.matching(message.table, theirs)
-        if not self.strays and not self._accept_all(found, message.seen):
+        if not self._strays and not self._accept_all(found, message.seen):
             return False
         survivors: list[Write] = []
         if self._context.replica.copies(message.table) is not None:
@@ -307,7 +351,7 @@ class Comparison:
     def _accept_all(self, writes: list[Write], seen: VectorWire) -> bool:
         """Accepts the writes in commits of bounded size."""
         pages = range(0, len(writes), KEYS_MOST)
-        return all(self.accept(writes[first : first + KEYS_MOST], seen) for first in pages)
+        return all(self._accept(writes[first : first + KEYS_MOST], seen) for first in pages)
 
     def _weigh(self, segments: list[int], theirs: dict[str, VersionWire]) -> None:
         """Finds out which entries go which way."""
@@ -327,7 +371,8 @@ class Comparison:
 
     def _exchange(self) -> None:
         if not self._to_send and not self._wanted:
-            self.on_segments(self._table, self._page, self._lacking)
+            if self._on_segments is not None:
+                self._on_segments(self._table, self._page, self._lacking)
             if not self._over:
                 self._next_page()
             return
@@ -335,7 +380,7 @@ class Comparison:
         writes, self._carried = page(self._context, self._table, keys)
         wanted = self._wanted[:KEYS_MOST]
         self.sent += len(writes)
-        self._ask(SyncEntries(self._next(), writes, self._table, wanted, self.vector()))
+        self._ask(SyncEntries(self._next(), writes, self._table, wanted, self._home.vector()))
 
     def _exchanged(self, message: SyncDone) -> None:
         assert isinstance(self._message, SyncEntries)
@@ -354,141 +399,11 @@ class Comparison:
 
     def _take(self, writes: list[Write], seen: VectorWire) -> bool:
         self.received += len(writes)
-        if self.accept(writes, seen):
+        if self._accept(writes, seen):
             return True
         self.end(False)
         return False
 
-    def _merge(self, writes: list[Write], seen: VectorWire) -> bool:
-        self._context.replica.merge(writes)
-        return True
 
-
-class Answers:
-    """The answering side, for all peers."""
-
-    def __init__(self, context: Context) -> None:
-        self._context = context
-        self._digests = Digests(context)
-        self.vector: Callable[[], VectorWire] = lambda: {}
-        self.has: Callable[[], VectorWire] = lambda: {}
-        self.released: Callable[[], VectorWire] = lambda: {}
-        self.aside: Callable[[str], Container[int]] = lambda table: ()
-        self.settled: Callable[[], Settled | None] = lambda: None
-        self.serving: Callable[[], bool] = lambda: True
-        self.holding: Callable[[str], Callable[[int], bool]] = lambda table: lambda segment: True
-        self.collected: Callable[[str, list[int]], list[tuple[int, int]]] = lambda *_: []
-        self.merge: Callable[[list[Write], VectorWire, Callable[[bool], None]], None] = self._merge
-
-    def request(self, peer: str, message: SyncRequest) -> None:
-        """A peer has sent digests: answers where those of this node differ."""
-        if message.level == KEYS:
-            self._context.send(peer, self._summary(message))
-            return
-        tables: list[str] = []
-        numbers: list[int] = []
-        known = self._context.replica.placements
-        if message.level == TABLES:
-            tables = [
-                table
-                for table, digest in message.tables
-                if table in known and self._digests.root(peer, table) != digest
-            ]
-        elif message.table in known and message.level == GROUPS:
-            mine = self._digests.groups(peer, message.table)
-            numbers = differing(mine, dict(message.digests))
-        elif message.table in known:
-            mine = self._digests.within(peer, message.table, message.within)
-            numbers = differing(mine, dict(message.digests))
-        settled = self.settled() if message.settled is not None else None
-        answer = SyncDiffers(
-            message.request,
-            tables,
-            numbers,
-            self.serving(),
-            self.vector(),
-            self.has(),
-            settled,
-            self.released(),
-            self._context.fingerprint(),
-        )
-        self._context.send(peer, answer)
-
-    def _summary(self, message: SyncRequest) -> SyncSummary:
-        """The answer at the last level: keys and entries of the first segments, as many as one
-        message carries, but at least one segment."""
-        replica, table = self._context.replica, message.table
-        stated = dict(message.digests)
-        differing: list[int] = []
-        lacking: list[int] = []
-        undecided: list[int] = []
-        listed: list[tuple[str, VersionWire]] = []
-        entries: list[Write] = []
-        through = 0
-        known = table in replica.placements
-        digests = replica.digests(table) if known else {}
-        room = self._context.config.page_bytes
-        aside = self.aside(table)
-        holds = self.holding(table) if known else lambda _: False
-        for segment in message.within if known else ():
-            digest = digests.get(segment, 0)
-            equal = digest == stated.get(segment, 0)
-            keys = [] if equal else replica.summary(table, segment)
-            full = room <= 0 or len(listed) + len(keys) > KEYS_MOST
-            if keys and full and differing:
-                break
-            through += 1
-            if not holds(segment):
-                lacking.append(segment)
-                if segment in aside:
-                    undecided.append(segment)
-            if equal:
-                continue
-            differing.append(segment)
-            writes: list[Write] = []
-            if segment not in stated:
-                writes = replica.writes_of(table, [key for key, _ in keys])
-            size = sum(map(size_of, writes)) if writes else 64 * len(keys)
-            if writes and size <= max(room, 0):
-                entries.extend(writes)
-            else:
-                listed.extend(keys)
-                size = 64 * len(keys)
-            room -= size
-        collected = self.collected(table, message.within[:through])
-        seen = self.vector()
-        return SyncSummary(
-            message.request,
-            table,
-            through,
-            differing,
-            listed,
-            entries,
-            lacking,
-            seen,
-            collected,
-            self.released(),
-            undecided,
-        )
-
-    def entries(self, peer: str, message: SyncEntries) -> None:
-        """A peer has sent entries, and asks for others: it gets them when those that it sent are
-        durable here."""
-
-        def durable(ok: bool) -> None:
-            if ok:
-                writes, _ = page(self._context, message.table, message.wanted)
-                done = SyncDone(message.request, writes, self.vector(), self.released())
-                self._context.send(peer, done)
-                self._context.wake()
-
-        if message.writes:
-            self.merge(message.writes, message.seen, durable)
-        else:
-            durable(True)
-
-    def _merge(
-        self, writes: list[Write], seen: VectorWire, durable: Callable[[bool], None]
-    ) -> None:
-        self._context.replica.merge(writes)
-        durable(True)
+Begin = Callable[[str, bool, bool], Comparison | None]
+"""A comparison with a peer (push, pull), or None when there is one under way."""

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable
 
 from msgspec.structs import replace
 
+from .agenda import Bell
 from .dialling import Dialling
 from .handshake import Hello
 from .identity import unwelcome
@@ -42,7 +43,7 @@ class Belonging:
         name: str,
         members: Table,
         dialling: Dialling,
-        *,
+        bell: Bell,
         newcomer: bool,
         first: bool,
     ) -> None:
@@ -56,6 +57,7 @@ class Belonging:
         self._first = first
         self._members = members
         self._dialling = dialling
+        self._bell = bell
         self._proposal = "" if newcomer or self.name else name_after(me)
         self._said: dict[str, str] = {}
         self._kept = ""
@@ -93,6 +95,7 @@ class Belonging:
         self.newcomer = False
         self.name = self.name or peer.cluster
         self._told = self.greeting()  # this link greets when it is up
+        self._bell.rung = True  # the name may be new, and is to be stored then
         return None
 
     def _claim(self, peer: Hello) -> str:

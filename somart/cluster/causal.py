@@ -16,7 +16,8 @@ import msgspec
 
 from ..errors import UNAVAILABLE, SomaError
 from ..merge import Vector, joined
-from .context import Context, Timer
+from .agenda import Timer
+from .context import Context
 from .evidence import Segments
 from .inbox import Inbox
 from .journal import STATE
@@ -77,7 +78,6 @@ class Causality:
         self._lacking: Segments = {}
         self._short: dict[str, int] = {}
         self._stuck: dict[str, int] = {}
-        self.on_advance: Callable[[], None] = lambda: None
 
     # --- this node's vector ----------------------------------------------------------------------
 
@@ -171,7 +171,6 @@ class Causality:
                 if wait.timer is not None:
                     wait.timer.cancel()
                 wait.done(True)
-        self.on_advance()
 
     # --- catching up -----------------------------------------------------------------------------
 

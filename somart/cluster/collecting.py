@@ -10,7 +10,7 @@ what it holds no longer counts (`aside.py`).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from ..merge import BEGINNING, Stamp
 from .context import Context
@@ -18,6 +18,7 @@ from .fetching import Fetching
 from .handover import Handover
 from .hashing import segment_of
 from .journal import Journal
+from .keeping import Keeping
 from .messages import Batch, Settled, Write
 from .replica import Deletion, SystemRows
 from .rows import Rows
@@ -35,6 +36,7 @@ class Collecting:
         journal: Journal,
         fetching: Fetching,
         handover: Handover,
+        keeping: Keeping,
         store: Rows,
     ) -> None:
         self._context = context
@@ -42,6 +44,7 @@ class Collecting:
         self._journal = journal
         self._fetching = fetching
         self._handover = handover
+        self._keeping = keeping
         self._settled: dict[str, Stamp] = {}
         """By member the stamp that it has settled; the member that was heard from longest ago comes
         first."""
@@ -51,9 +54,6 @@ class Collecting:
         self._lost = 0
         self._confirmed: dict[str, bool] = {}
         self.collected = 0
-        self.kept: Callable[[], Stamp | None] = lambda: None
-        """Causal: the stamp of the earliest write of others that this node keeps for them."""
-        self.on_floor: Callable[[Stamp], None] = lambda stamp: None
 
     # --- what this node has settled --------------------------------------------------------------
 
@@ -64,7 +64,7 @@ class Collecting:
             return BEGINNING
         first = next(iter(self._journal.batches.values()), None)
         own = context.replica.now() if first is None else earliest(first)
-        kept = self.kept()
+        kept = self._keeping.earliest()
         return own if kept is None else min(own, kept)
 
     def tell(self) -> Settled:
@@ -126,7 +126,6 @@ class Collecting:
         elif all(member in self._confirmed for member in others):
             context.floor = max(context.floor, self._candidate)
             self.collected += context.replica.collect(self._candidate, self._noted)
-            self.on_floor(self._candidate)
             if self._journal.lost == self._lost:
                 self._journal.recovered()
             self.restart()

@@ -75,7 +75,7 @@ class Comparing:
         if not waiting:
             self._agenda.add(max(self._from, self._clock.monotonic()), self._next)
 
-    def _next(self, _: str) -> None:
+    def _next(self) -> None:
         if not self._waiting:
             return
         peer = next(iter(self._waiting))

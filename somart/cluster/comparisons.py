@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import Protocol
 
 from .antientropy import Comparison
 from .aside import Aside
@@ -14,10 +15,24 @@ from .messages import VectorWire, Write
 from .rows import Rows
 
 
+class Merging(Protocol):
+    """Hears of entries that come otherwise than in batches."""
+
+    def merging(self, writes: list[Write]) -> None:
+        """These entries are about to be merged."""
+
+    def merged(self, writes: list[Write]) -> None:
+        """They have been merged."""
+
+    def lost(self) -> None:
+        """Fetched entries could not be stored."""
+
+    def inherit(self, table: str, collected: list[tuple[int, int]]) -> None:
+        """A peer from which this node fetches has forgotten deletions (segments and times)."""
+
+
 class Comparisons:
-    """The comparisons under way, at most one with each peer. `on_merging` is called with entries
-    before they are merged, `on_merged` afterwards, `on_lost` when fetched entries could not be
-    stored."""
+    """The comparisons under way, at most one with each peer. It is the `Home` of each."""
 
     def __init__(
         self,
@@ -25,59 +40,45 @@ class Comparisons:
         store: Rows,
         causality: Causality,
         aside: Aside,
-        number: Callable[[], int],
+        listener: Merging,
     ) -> None:
         self._context = context
         self._store = store
         self._causality = causality
         self._aside = aside
-        self._number = number
+        self._listener = listener
         self.open: dict[str, Comparison] = {}
-        self.on_merging: Callable[[list[Write]], None] = lambda writes: None
-        self.on_merged: Callable[[list[Write]], None] = lambda writes: None
-        self.on_lost: Callable[[], None] = lambda: None
-        self.inherit: Callable[[str, list[tuple[int, int]]], None] = lambda *_: None
-        """Called with deletions (segments and times) that a peer from which this node fetches has
-        forgotten."""
 
     def begin(
-        self, peer: str, push: bool, pull: bool, aside: Aside | None = None
+        self, peer: str, push: bool, pull: bool, aside: Aside | None = None, strays: bool = False
     ) -> Comparison | None:
         """A comparison with a peer, unless there is one under way."""
         if peer in self.open or peer not in self._context.linked:
             return None
-        comparison = Comparison(
-            self._context, peer, self._number, push=push, pull=pull, aside=aside
+        comparison = self.open[peer] = Comparison(
+            self._context, peer, self, push=push, pull=pull, aside=aside, strays=strays
         )
-        comparison.vector = self._causality.vector
-        comparison.accept = self._accept
-
-        def close() -> None:
-            del self.open[peer]
-
-        comparison.on_close = close
-        self.open[peer] = comparison
         return comparison
 
     def fetch(self, peer: str, push: bool, pull: bool) -> Comparison | None:
         """Begins a comparison about entries that this node does not serve yet: it merges all that
         come."""
-        push = push and not self._context.causal
-        comparison = self.begin(peer, push, pull, self._aside)
-        if comparison is not None:
-            comparison.accept = self.take
-            comparison.inherit = self.inherit
-        return comparison
+        return self.begin(peer, push and not self._context.causal, pull, self._aside)
 
     def ask_for_strays(self, peer: str) -> Comparison | None:
         """Begins a comparison that finds out which of the entries aside the peer lacks."""
-        comparison = self.begin(peer, False, False, self._aside)
-        if comparison is not None:
-            comparison.accept = self.take
-            comparison.strays = True
-        return comparison
+        return self.begin(peer, False, False, self._aside, strays=True)
 
-    def _accept(self, writes: list[Write], seen: VectorWire) -> bool:
+    def closed(self, peer: str) -> None:
+        del self.open[peer]
+
+    def vector(self) -> VectorWire:
+        return self._causality.vector()
+
+    def inherit(self, table: str, collected: list[tuple[int, int]]) -> None:
+        self._listener.inherit(table, collected)
+
+    def accept(self, writes: list[Write], seen: VectorWire) -> bool:
         """Merges entries that came outside of batches, unless they could show effects without
         causes."""
         return self._causality.covers(seen) and self._merge(writes) is not None
@@ -92,16 +93,16 @@ class Comparisons:
 
     def _stored(self, ok: bool) -> None:
         if not ok:  # memory has gone back to what is stored
-            self.on_lost()
+            self._listener.lost()
 
     def _merge(self, writes: list[Write]) -> int | None:
         """Merges entries and returns the ticket; None when they are refused."""
-        self.on_merging(writes)
+        self._listener.merging(writes)
         merged = self._context.replica.merge(self._context.news(writes))
         if merged.refused:
             self._context.note(f"cluster: {merged.refused}")
             return None
-        self.on_merged(writes)
+        self._listener.merged(writes)
         return merged.ticket
 
     def pushed(

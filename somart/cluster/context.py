@@ -6,9 +6,9 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from hashlib import blake2b
-from heapq import heappop, heappush
 
 from ..merge import BEGINNING, Stamp
+from .agenda import Agenda, Bell, Timer
 from .clocks import Clock
 from .config import ClusterConfig
 from .hashing import segment_of
@@ -25,20 +25,9 @@ from .messages import (
 from .outputs import Note, Output, Send
 from .replica import Replica
 from .ring import Ring
+from .rows import Rows
 
 _TELLING = (GetReply, ValuesReply, SyncDiffers, SyncDone, SyncEntries, SyncSummary)
-
-
-class Timer:
-    """An action to be run later, unless `cancel` is called before."""
-
-    __slots__ = ("action",)
-
-    def __init__(self, action: Callable[[], None] | None) -> None:
-        self.action = action
-
-    def cancel(self) -> None:
-        self.action = None
 
 
 class Context:
@@ -52,15 +41,16 @@ class Context:
         clock: Clock,
         rng: random.Random,
         replica: Replica,
-        causal: bool,
+        store: Rows,
+        bell: Bell,
     ) -> None:
         self.me = me
         self.config = config
         self.clock = clock
         self.rng = rng
         self.replica = replica
-        self.causal = causal
-        self.consistency = "causal" if causal else "eventual"
+        self.causal = any(place.consistency == "causal" for place in replica.placements.values())
+        self.consistency = "causal" if self.causal else "eventual"
         self.ring = Ring.of((me,), config.virtual_nodes)
         self.ready_ring = self.ring
         self.present: frozenset[str] = frozenset((me,))
@@ -69,14 +59,14 @@ class Context:
         self.floor: Stamp = BEGINNING
         """Deletions with earlier stamps are known to all members, and are being forgotten."""
         self.outputs: list[Output] = []
-        self.when_stored: Callable[[Callable[[bool], None]], None] = lambda told: told(True)
-        """Calls back with True when all commits so far are durable, with False when they are lost;
-        at once if no commit is on its way to disk."""
+        self.bell = bell
+        """Rung by a part that has outputs which it has yet to put into `outputs`."""
+        self.agenda = Agenda()
         self.wake: Callable[[], None] = lambda: None
         """Called when there may be outputs at a time when the shell does not look for them by
         itself."""
-        self._timers: list[tuple[int, int, Timer]] = []
-        self._sequence = 0
+        self._store = store
+        self._requests = 0
         self._fingerprint: tuple[tuple[tuple[str, ...], ...], int] = ((), 0)
         self._segments: dict[tuple[tuple[str, ...], tuple[str, ...], str, int], frozenset[int]] = {}
 
@@ -101,34 +91,31 @@ class Context:
             elif lost is not None:
                 lost()
 
-        self.when_stored(stored)
+        self._store.when_stored(stored)
         waiting = True
 
     def note(self, text: str) -> None:
         self.outputs.append(Note(text))
 
+    def number(self) -> int:
+        """A number for a request, by which its answer is recognised."""
+        self._requests += 1
+        return self._requests
+
     # --- time ------------------------------------------------------------------------------------
 
     def later(self, delay_ms: int, action: Callable[[], None]) -> Timer:
         """Has `action` called by the first tick after the delay."""
-        timer = Timer(action)
-        self._sequence += 1
-        heappush(self._timers, (self.clock.monotonic() + delay_ms, self._sequence, timer))
-        return timer
+        return self.agenda.add(self.clock.monotonic() + delay_ms, action)
 
-    def next_wakeup(self) -> int | None:
-        """When the first timer is due, by the monotonic clock."""
-        while self._timers and self._timers[0][2].action is None:
-            heappop(self._timers)
-        return self._timers[0][0] if self._timers else None
+    def repeat(self, interval_ms: int, action: Callable[[], None]) -> None:
+        """Has `action` called again and again, at about that interval."""
 
-    def run_timers(self) -> None:
-        """Runs the actions that are due."""
-        now = self.clock.monotonic()
-        while self._timers and self._timers[0][0] <= now:
-            action = heappop(self._timers)[2].action
-            if action is not None:
-                action()
+        def run() -> None:
+            action()
+            self.repeat(interval_ms, action)
+
+        self.later(interval_ms * 3 // 4 + self.rng.randrange(interval_ms // 2 + 1), run)
 
     # --- placement -------------------------------------------------------------------------------
 

@@ -13,6 +13,7 @@ from collections.abc import Callable
 
 from .context import Context
 from .journal import Journal
+from .membership import Membership
 from .messages import Received, Stream
 from .origins import RECEIVED, Seen
 from .replica import NODE, SystemRows
@@ -22,11 +23,23 @@ from .rows import Rows
 class Continuity:
     """The name under which this node writes, and what is known of it elsewhere."""
 
-    def __init__(self, context: Context, store: Rows, journal: Journal, seen: Seen) -> None:
+    def __init__(
+        self,
+        context: Context,
+        store: Rows,
+        journal: Journal,
+        seen: Seen,
+        membership: Membership,
+        on_rename: Callable[[], None],
+    ) -> None:
+        """`on_rename` is called when this node has taken a new name: its next batches have that as
+        their origin."""
         self._context = context
         self._store = store
         self._journal = journal
         self._seen = seen
+        self._membership = membership
+        self._on_rename = on_rename
         self._former = store.origin
         self._last = journal.last
         self._heard: dict[str, bool] = {}
@@ -39,16 +52,16 @@ class Continuity:
         self.patient = False
         """Whether the node has started so recently that a member within reach may not have answered
         yet."""
-        self.others: Callable[[], list[str]] = context.others
-        """Returns the other members of the ring."""
-        self.on_rename: Callable[[], None] = lambda: None
-        """Called when this node has taken a new name: its next batches have that as their
-        origin."""
+
+    def others(self) -> list[str]:
+        """The other members of the ring; at the start those that were known."""
+        return [id for id in self._membership.ring.ids if id != self._context.me]
 
     def begin(self, patience_ms: int) -> None:
         """There are other members, and the node waits until they have said what they know of it,
         but for `patience_ms` at most."""
         self._certain = False
+        self._context.replica.doubt(self)
         self._resumed = self.asking = self.patient = True
         self._context.later(patience_ms, self._wait_no_more)
 
@@ -117,4 +130,4 @@ class Continuity:
         self._store.applied(seen)
         self._journal.owe({**rows, **seen})
         self._certain = True
-        self.on_rename()
+        self._on_rename()

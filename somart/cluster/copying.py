@@ -62,7 +62,6 @@ async def _highest_id(ids: Ids, name: str) -> int:
         return highest
     before = ids.blocks_end(name)
     ids.fetch_block(name)
-    ids.wake()
     with trio.move_on_after(KEEPER_SECONDS):
         while ids.blocks_end(name) == before:  # noqa: ASYNC110 — the ids know no event loop
             await trio.sleep(_POLL_SECONDS)

@@ -1,8 +1,9 @@
 """The replication core: everything that a node of a cluster decides, without I/O (decision 012).
 
 The shell gives it links, messages and time, calls `take` after each, and carries out what that
-gives; the engine calls `on_batch` inside each commit that writes replicated memory. The parts know
-each other only through this file.
+gives; the engine calls `on_batch` inside each commit that writes replicated memory. Each part is
+given the parts that it uses, which are built before it. Where a part has to tell one that is built
+later, it names what it has to tell in a Protocol, and the core passes that on.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Callable
 
 from ..errors import SomaError
 from ..merge import Vector
-from .antientropy import Answers
+from .answering import Answers
 from .aside import Aside
 from .beginning import Beginning
 from .causal import Causality
@@ -22,7 +23,6 @@ from .comparisons import Comparisons
 from .config import ClusterConfig
 from .context import Context
 from .continuity import Continuity
-from .evidence import Account
 from .fetching import Fetching
 from .handover import Handover
 from .inbox import Inbox
@@ -71,7 +71,6 @@ from .streams import Outbox
 JOINED = "joined"
 """Row of STATE: what lies here comes from the life in the ring that began with that incarnation."""
 MEMBERSHIP = (Join, Members, Gossip, Heartbeat, Alive, ProbeRequest)
-CAUSAL = "causal"
 
 
 class ClusterCore:
@@ -89,41 +88,35 @@ class ClusterCore:
         self.config = config
         self.membership = membership
         self.engine = engine
-        replica = engine.replica
-        causal = any(place.consistency == CAUSAL for place in replica.placements.values())
-        self.context = context = Context(self.me, config, clock, rng, replica, causal)
-        self.store = Rows(engine, (JOURNAL, STATE, RECEIVED, MEMBERS, COLLECTED))
-        self.journal = Journal(context, self.store)
-        self.seen = Seen(self.store, self.journal)
-        self.outbox = Outbox(context, self.journal, self.store)
-        self.continuity = Continuity(context, self.store, self.journal, self.seen)
-        self.keeping = Keeping(context, self.store, self.seen)
-        self.inbox = Inbox(context, self.store, self.seen)
-        self.causality = Causality(context, self.store, self.seen, self.inbox)
-        self.aside = Aside(replica)
-        self.comparisons = Comparisons(
-            context, self.store, self.causality, self.aside, self._number
+        self.store = store = Rows(engine, (JOURNAL, STATE, RECEIVED, MEMBERS, COLLECTED))
+        context = Context(self.me, config, clock, rng, engine.replica, store, membership.bell)
+        self.context = context
+        self.journal = journal = Journal(context, store)
+        self.seen = seen = Seen(store, journal)
+        self.continuity = Continuity(context, store, journal, seen, membership, self._renamed)
+        self.inbox = Inbox(context, store, seen, self)
+        self.causality = causality = Causality(context, store, seen, self.inbox)
+        self.aside = aside = Aside(engine.replica)
+        self.comparisons = comparisons = Comparisons(context, store, causality, aside, self)
+        self.handover = handover = Handover(context, store, comparisons.begin, self)
+        self.outbox = Outbox(context, journal, store, handover, self._gap)
+        self.keeping = keeping = Keeping(context, store, seen, handover)
+        self.fetching = Fetching(
+            context, comparisons.fetch, seen, self.inbox, causality, keeping, self
         )
-        self.fetching = Fetching(context, self.comparisons.fetch)
-        self.handover = Handover(context, self.store, self.comparisons.begin)
-        self.collecting = Collecting(
-            context, self.journal, self.fetching, self.handover, self.store
-        )
+        self.collecting = Collecting(context, journal, self.fetching, handover, keeping, store)
         self.strays = Strays(
-            context,
-            self.aside,
-            self.comparisons.ask_for_strays,
-            self.comparisons.take,
-            self.collecting.latest,
+            context, aside, comparisons.ask_for_strays, comparisons.take, self.collecting.latest
         )
-        self.answers = Answers(context)
-        self.reads = Reads(context, self.causality, self.fetching, self.handover, self._number)
+        self.answers = Answers(
+            context, causality, aside, comparisons, keeping, self.fetching, self.collecting
+        )
+        self.reads = Reads(context, causality, self.fetching, handover)
         self.schedules = Schedules(self.me, membership.lowest_live)
         self.on_change: Callable[[Change], None] = lambda change: None
         """The membership has changed; for log lines and for whoever runs schedules."""
         self.last_sync: dict[str, int] = {}
         self.standing = Standing(len(membership.ring.ids))
-        self._requests = 0
         self._held: list[Output] = []
         self._gates = 0
         before, joined = stored_record(engine), self.store.row(STATE, JOINED)
@@ -136,55 +129,15 @@ class ClusterCore:
         )
         self._anew = "was taken out of the ring"
         """Why it joins anew, if it does."""
-        self._wire()
+        engine.ids.attach(context, self.continuity)
         engine.on_batch = self.on_batch
         engine.remote = self.reads
-
-    def _wire(self) -> None:
-        """Lets the parts hear of each other."""
-        self.context.when_stored = self._when_stored
-        self.outbox.on_acknowledged = self.handover.acknowledged
-        self.outbox.on_gap = self._gap
-        self.inbox.on_applied = self._applied
-        self.inbox.on_behind = self._behind
-        self.fetching.on_begin = self.causality.begin
-        self.fetching.on_complete = self._fetched
-        self.fetching.me = self._account
-        self.fetching.shown = lambda: self.causality.target
-        self.fetching.on_nowhere = self._nowhere
-        self.fetching.unsent = self.inbox.unsent
-        self.answers.aside = self.aside.segments
-        self.answers.released = lambda: self.keeping.released
-        self.collecting.kept = self.keeping.earliest
-        self.keeping.on_hold = self.handover.wrote
-        self.keeping.is_held = lambda table, segment: (table, segment) in self.handover.foreign
-        self.keeping.drop = self.handover.drop
-        self.handover.on_release = self.keeping.drops_own
-        self.handover.on_drop = self.keeping.drops_any
-        self.answers.vector = self.causality.vector
-        self.answers.has = self.causality.has
-        self.answers.holding = self.fetching.holding
-        self.answers.settled = self.collecting.tell
-        self.answers.collected = self.collecting.latest_of
-        self.answers.serving = lambda: self.fetching.complete and self.causality.caught_up()
-        self.answers.merge = self.comparisons.pushed
-        self.comparisons.on_merging = self.collecting.took
-        self.comparisons.on_merged = self.handover.wrote
-        self.comparisons.on_lost = self.fetching.everything
-        self.comparisons.inherit = self.collecting.inherit
-        self.ids.wake = lambda: self.context.wake()
-        self.ids.me = self.me
-        self.ids.draw = self.context.rng.randrange
-        self.ids.others = self.continuity.others = self._others
-        self.ids.patient = lambda: self.continuity.patient
-        self.continuity.on_rename = self._renamed
-        self.context.replica.before_write = self.continuity.claim
 
     def start(self) -> None:
         """The engine is open. Nothing is sent before."""
         if self.beginning.founds:
             self.ids.found()
-        elif self._known and self._others():
+        elif self._known and self.continuity.others():
             self.ids.doubt()
             self.continuity.begin(self.config.probe_timeout_ms)
         me = self.membership.me
@@ -196,30 +149,9 @@ class ClusterCore:
         if interrupted:  # the last life ended before all had been fetched
             self.causality.resume()
             self.fetching.everything()
-        self._later(self.config.sync_interval_ms, self._sync_round)
-        self._later(self.config.resend_ms, self._catch_up_step)
-        self._later(self.config.resend_ms, self.ids.tick)
-
-    def _others(self) -> list[str]:
-        """The other members of the ring; at the start those that were known."""
-        return [id for id in self.membership.ring.ids if id != self.me]
-
-    def _when_stored(self, told: Callable[[bool], None]) -> None:
-        self.engine.on_durable(self.engine.next_ticket - 1, told)
-
-    def _later(self, interval: int, action: Callable[[], None]) -> None:
-        """Repeats something at about that interval."""
-
-        def run() -> None:
-            action()
-            self._later(interval, action)
-
-        jitter = self.context.rng.randrange(interval // 2 + 1)
-        self.context.later(interval * 3 // 4 + jitter, run)
-
-    def _number(self) -> int:
-        self._requests += 1
-        return self._requests
+        self.context.repeat(self.config.sync_interval_ms, self._sync_round)
+        self.context.repeat(self.config.resend_ms, self._catch_up_step)
+        self.context.repeat(self.config.resend_ms, self.ids.tick)
 
     # --- inputs ----------------------------------------------------------------------------------
 
@@ -307,21 +239,22 @@ class ClusterCore:
         """Time has passed. To be called at `next_wakeup()`."""
         self.membership.tick()
         self._follow()
-        self.context.run_timers()
+        self.context.agenda.run(self.context.clock.monotonic())
 
     def next_wakeup(self) -> int:
-        """When `tick` has something to do, by the monotonic clock."""
-        due = self.membership.due()
-        mine = self.context.next_wakeup()
-        return due if mine is None else min(due, mine)
+        """When `tick` has something to do, by the monotonic clock. The membership has an agenda of
+        its own, which runs first: the other parts then act on the members as they are now."""
+        return min(self.membership.agenda.first, self.context.agenda.first)
 
     def take(self) -> list[Output]:
         """What is to be done now. A change of this node's own record is durable before anything
         leaves."""
-        self._follow()
-        self.inbox.flush()
-        self.outbox.flush()
-        self.context.outputs.extend(self.ids.take())
+        if self.context.bell.rung:
+            self.context.bell.rung = False
+            self._follow()
+            self.inbox.flush()
+            self.outbox.flush()
+            self.context.outputs.extend(self.ids.take())
         outputs = self.context.outputs
         if not outputs and not self._held:
             return []
@@ -456,13 +389,6 @@ class ClusterCore:
             f"entries are compared with the others', {kept} writes that nobody else has are sent"
         )
 
-    def _nowhere(self, table: str, segment: int) -> None:
-        """What this node had when it was taken out is all that is left of a segment."""
-        writes = list(self.aside.surviving(table, segment, self.collecting.latest(table, segment)))
-        if writes:
-            self.comparisons.take(writes, self.aside.seen)
-        self.aside.discard(table, segment)  # others wait until it is decided what is left
-
     # --- commits ---------------------------------------------------------------------------------
 
     def on_batch(self, writes: list[Write]) -> SystemRows:
@@ -483,11 +409,6 @@ class ClusterCore:
         self.store.on_durable(self.engine.next_ticket, stored)
         return rows
 
-    def _applied(self, batch: Batch) -> None:
-        """A batch of another node is here."""
-        self.keeping.keep(batch)
-        self.causality.advanced()
-
     # --- anti-entropy ----------------------------------------------------------------------------
 
     def _sync_round(self) -> None:
@@ -495,7 +416,7 @@ class ClusterCore:
         first."""
         self.collecting.step()
         if self.fetching.complete and self.causality.short():
-            self._behind()
+            self.behind()
         peers = [peer for peer in self.context.others() if peer in self.context.linked]
         if not peers or not self.fetching.complete:
             return
@@ -516,11 +437,9 @@ class ClusterCore:
                 self.standing.met(peer, *self.membership.reach(), self.context.consistency)
                 self.collecting.step()
             elif comparison.first_has is not None and self.causality.stuck(comparison.first_has):
-                self._behind()
+                self.behind()
 
-        comparison.on_end = end
-        comparison.settled = self.collecting.tell
-        comparison.compare(self.context.replica.tables)
+        comparison.compare(self.context.replica.tables, end, self.collecting.tell())
 
     def _gap(self, peer: str) -> None:
         """The journal no longer has what a peer lacks."""
@@ -529,15 +448,11 @@ class ClusterCore:
 
     # --- catching up -----------------------------------------------------------------------------
 
-    def _behind(self) -> None:
+    def behind(self) -> None:
         """Batches cannot bring all that is missing here (causal)."""
         if self.fetching.complete:
             self.fetching.again()
             self.fetching.step()
-
-    def _account(self) -> Account:
-        """What this node has seen, and may vouch for."""
-        return Account(self.seen.vector(), self.keeping.released)
 
     def _catch_up_step(self) -> None:
         self.journal.tidy()
@@ -552,7 +467,14 @@ class ClusterCore:
             self.causality.finish()
             self._perhaps_ready(0)
 
-    def _fetched(self, seen: Vector) -> None:
+    def nowhere(self, table: str, segment: int) -> None:
+        """What this node had when it was taken out is all that is left of a segment."""
+        writes = list(self.aside.surviving(table, segment, self.collecting.latest(table, segment)))
+        if writes:
+            self.comparisons.take(writes, self.aside.seen)
+        self.aside.discard(table, segment)  # others wait until it is decided what is left
+
+    def fetched(self, seen: Vector) -> None:
         """All that was missing has come."""
         self.strays.begin()
         self.keeping.claims(seen)
@@ -576,6 +498,31 @@ class ClusterCore:
             self.context.wake()
 
         self.store.on_durable(ticket, stored)
+
+    # --- what parts tell those that are built after them ------------------------------------------
+
+    def applied(self, batch: Batch) -> None:
+        """A batch of another node is here."""
+        self.keeping.keep(batch)
+        self.causality.advanced()
+
+    def merging(self, writes: list[Write]) -> None:
+        self.collecting.took(writes)
+
+    def merged(self, writes: list[Write]) -> None:
+        self.handover.wrote(writes)
+
+    def lost(self) -> None:
+        self.fetching.everything()
+
+    def inherit(self, table: str, collected: list[tuple[int, int]]) -> None:
+        self.collecting.inherit(table, collected)
+
+    def drops_own(self, number: int) -> None:
+        self.keeping.drops_own(number)
+
+    def drops_any(self) -> None:
+        self.keeping.drops_any()
 
     # --- what clients have seen ------------------------------------------------------------------
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import partial
 
 from .agenda import Agenda
 from .clocks import Clock
@@ -78,7 +79,7 @@ class Doubles:
         if now - member.heard < self._config.probe_timeout_ms:
             return self.refuse(peer, boot)
         self._challenge(peer)
-        self._agenda.add(now + self._config.probe_timeout_ms, self._give_up_silent, peer)
+        self._agenda.add(now + self._config.probe_timeout_ms, partial(self._give_up_silent, peer))
         return _in_use(peer)  # in the same words, for a log that tells things once
 
     def _give_up_silent(self, peer: str) -> None:

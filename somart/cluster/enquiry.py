@@ -8,9 +8,34 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Set
 from dataclasses import dataclass
+from random import Random
+from typing import Protocol
+
+from .agenda import Bell
 
 UNKNOWING = -1
 """Stands for the answer of a member whose version of Soma does not say what it knows."""
+
+
+class Node(Protocol):
+    """The node through which the ids talk to other members (`context.py`)."""
+
+    me: str
+    rng: Random
+    bell: Bell
+
+    def wake(self) -> None:
+        """There is something to send at a time when nobody looks for it."""
+
+
+class Witnesses(Protocol):
+    """The members that a keeper asks after a start (`continuity.py`)."""
+
+    patient: bool
+    """Whether members that have not answered yet may still do so soon."""
+
+    def others(self) -> Iterable[str]:
+        """All other members of the ring."""
 
 
 @dataclass(slots=True)

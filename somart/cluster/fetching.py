@@ -6,14 +6,26 @@ A newcomer, and a member whose segments have changed, fetch them from members th
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Protocol
 
 from ..merge import Vector
-from .antientropy import Comparison, Confirmed
+from .antientropy import Begin, Confirmed
+from .causal import Causality
 from .context import Context
 from .evidence import Account, Evidence, Segments
+from .inbox import Inbox
+from .keeping import Keeping
+from .origins import Seen
 
-Begin = Callable[[str, bool, bool], Comparison | None]
-"""A comparison with a peer (push, pull), or None when there is one under way."""
+
+class Catching(Protocol):
+    """Hears how fetching ends."""
+
+    def fetched(self, seen: Vector) -> None:
+        """Nothing is missing any more. Under `causal`, `seen` counts as seen from now on."""
+
+    def nowhere(self, table: str, segment: int) -> None:
+        """No other member can have this missing segment."""
 
 
 class Fetching:
@@ -22,34 +34,36 @@ class Fetching:
     `whole` are the tables that lie on all members, to be had from any that is ready; `parts` are
     segments of sharded tables. Under `causal` everything is fetched from `everyone`, because only
     all vectors together say what counts as seen; each of the `parts` must still come from a member
-    that holds it. `on_complete` is called when nothing is missing any more, under `causal` with the
-    vector that counts as seen from then on.
+    that holds it.
     """
 
-    def __init__(self, context: Context, begin: Begin) -> None:
+    def __init__(
+        self,
+        context: Context,
+        begin: Begin,
+        seen: Seen,
+        inbox: Inbox,
+        causality: Causality,
+        keeping: Keeping,
+        listener: Catching,
+    ) -> None:
         self._context = context
         self._begin = begin
+        self._seen = seen
+        self._inbox = inbox
+        self._causality = causality
+        self._keeping = keeping
+        self._listener = listener
         self.whole = False
         self.parts: dict[str, dict[int, list[str]]] = {}
         """By table the missing segments, each with the peers that do not have it either."""
         self.everyone: dict[str, int] | None = None
         """The members from which this node has fetched, each with the fingerprint of the members
         that it knows; None when no such round is under way."""
-        self.on_complete: Callable[[Vector], None] = lambda seen: None
-        self.on_begin: Callable[[Segments], None] = lambda lacking: None
-        """Causal: from now on the state runs ahead of the vector, and lacks these segments."""
-        self.me: Callable[[], Account] = lambda: Account({}, {})
-        """Causal: returns what this node has seen."""
-        self.shown: Callable[[], Vector] = lambda: {}
-        """Causal: returns what the state may show."""
-        self.on_nowhere: Callable[[str, int], None] = lambda table, segment: None
-        """Called with a missing segment that no other member can have."""
-        self.unsent: Callable[[str], int] = lambda origin: 0
-        """Returns up to which batch of an origin nobody will ever send any again."""
         self._owned: dict[str, frozenset[int]] = {}
         self._held: dict[str, frozenset[int]] = {}
         """Causal: the segments that are here as far as the vector says."""
-        self._evidence = Evidence(self.me(), {})
+        self._evidence = Evidence(Account({}, {}), {})
         self._pause = self._twice = False
         self._again: dict[str, int] = {}
         """By member whose answer was not final: when it may be asked again (monotonic)."""
@@ -139,8 +153,9 @@ class Fetching:
             for table, missing in lacking.items()
             if missing
         }
-        self._evidence = Evidence(self.me(), self._held)
-        self.on_begin(lacking)
+        mine = Account(self._seen.vector(), self._keeping.released)
+        self._evidence = Evidence(mine, self._held)
+        self._causality.begin(lacking)
 
     def assume_all(self) -> None:
         """Counts all that lies here as complete: the node was not away for long, or founds a
@@ -227,7 +242,7 @@ class Fetching:
             del self.parts[table]
         if self.complete and self._under_way:
             self._under_way = False
-            self.on_complete(seen or {})
+            self._listener.fetched(seen or {})
 
     def _fetch_everyone(self, fetched: dict[str, int]) -> None:
         """Causal: fetches from all members that can be reached; at least one of them must be ready.
@@ -256,13 +271,14 @@ class Fetching:
         that had. If the accounts still cover less than this node has seen already, it asks again
         later: the members that hold those segments have yet to see it, or are away."""
         everybody = all(peer in fetched for peer in self._context.others())
-        seen = self._evidence.seen(self._owned, self.shown(), False, self.unsent)
-        if everybody and self._evidence.loses(seen or {}, self.shown(), self.unsent):
+        shown, unsent = self._causality.target, self._inbox.unsent
+        seen = self._evidence.seen(self._owned, shown, False, unsent)
+        if everybody and self._evidence.loses(seen or {}, shown, unsent):
             if not self._twice:
                 self._gather(self._held, twice=True)
                 self.step()
                 return
-            seen = self._evidence.seen(self._owned, self.shown(), True, self.unsent)
+            seen = self._evidence.seen(self._owned, shown, True, unsent)
         if seen is None:
             if not self._pause:
                 self._pause = True
@@ -301,11 +317,12 @@ class Fetching:
                 holds.setdefault(name, []).extend(s for s in page if s not in absent)
                 self._came(peer, name, page, lacking)
 
-        comparison.awaits = lambda table, segment: segment in self.parts.get(table, ())
-        comparison.on_segments = through
-        comparison.on_end = end
-        comparison.parts = [(table, sorted(owned)) for table, owned in self._owned.items()]
-        comparison.compare([t for t in self._context.replica.tables if self._is_whole(t)])
+        def awaits(table: str, segment: int) -> bool:
+            return segment in self.parts.get(table, ())
+
+        whole = [t for t in self._context.replica.tables if self._is_whole(t)]
+        parts = [(table, sorted(owned)) for table, owned in self._owned.items()]
+        comparison.compare_all(whole, parts, awaits, through, end)
 
     def _is_whole(self, table: str) -> bool:
         return self._context.replica.copies(table) is None
@@ -327,9 +344,8 @@ class Fetching:
                 self.whole = False
                 self._check()
 
-        comparison.on_end = end
         replica = context.replica
-        comparison.compare([t for t in replica.tables if replica.copies(t) is None])
+        comparison.compare([t for t in replica.tables if replica.copies(t) is None], end, None)
 
     def _fetch_parts(self, table: str) -> None:
         if not self._context.linked and self._context.others():
@@ -353,7 +369,7 @@ class Fetching:
             if source == "":  # nobody has it: nothing was ever there, or is left
                 del self.parts[table][segment]
                 self._evidence.nowhere(table, segment)
-                self.on_nowhere(table, segment)
+                self._listener.nowhere(table, segment)
             elif source is not None:
                 chosen.setdefault(source, []).append(segment)
         return chosen
@@ -379,9 +395,7 @@ class Fetching:
         def through(name: str, page: Confirmed, lacking: list[int]) -> None:
             self._came(peer, name, page, lacking)
 
-        comparison.on_segments = through
-        comparison.on_end = lambda ok: self._check()
-        comparison.compare_segments(table, segments)
+        comparison.compare_segments(table, segments, through, lambda ok: self._check())
 
     def _came(self, peer: str, table: str, page: Confirmed, lacking: list[int]) -> None:
         """All entries that a peer has in these segments have been fetched. In those that are

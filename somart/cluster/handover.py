@@ -6,12 +6,12 @@ hold, shows it to all present owners, and drops it when they have confirmed that
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from itertools import islice
+from typing import Protocol
 
-from .antientropy import Confirmed
+from .antientropy import Begin, Confirmed
 from .context import Context
-from .fetching import Begin
 from .hashing import segment_of
 from .messages import Batch, Write
 from .replica import from_wire
@@ -27,23 +27,29 @@ else."""
 BREATH_MS = 20
 
 
+class Dropping(Protocol):
+    """Hears of entries of other owners before they are dropped here."""
+
+    def drops_own(self, number: int) -> None:
+        """They were written by this node's batches up to that number."""
+
+    def drops_any(self) -> None:
+        """They are a whole segment, which any batch may have written."""
+
+
 class Handover:
     """Shows entries to the nodes that they belong to, and drops them here when all of those have
     them."""
 
-    def __init__(self, context: Context, store: Rows, begin: Begin) -> None:
+    def __init__(self, context: Context, store: Rows, begin: Begin, listener: Dropping) -> None:
         self._context = context
         self._store = store
         self._begin = begin
+        self._listener = listener
         self.foreign: dict[tuple[str, int], ByOwner] = {}
         self._due = False
         self._acknowledged = 0
         self._released: dict[str, dict[str, Version]] = {}
-        self.on_release: Callable[[int], None] = lambda number: None
-        """Called before entries of other owners are dropped that this node's batches up to that
-        number have written."""
-        self.on_drop: Callable[[], None] = lambda: None
-        """Called before a segment is dropped."""
 
     # --- noticing --------------------------------------------------------------------------------
 
@@ -103,7 +109,7 @@ class Handover:
         """Drops some of the acknowledged keys, unless they have been written again or belong to
         this node by now. Returns how many it has looked at."""
         if self._released:
-            self.on_release(self._acknowledged)
+            self._listener.drops_own(self._acknowledged)
         room = DROPPED_AT_ONCE
         for table, keys in list(self._released.items()):
             taken = {key: keys.pop(key) for key in list(islice(keys, room))}
@@ -171,7 +177,7 @@ class Handover:
     def _drop(self, table: str, segment: int) -> int:
         keys = self._context.replica.keys_of(table, segment)
         if keys:
-            self.on_drop()
+            self._listener.drops_any()
             self.drop(table, keys)
         del self.foreign[table, segment]
         return len(keys)
@@ -189,5 +195,4 @@ class Handover:
                 if held is not None:
                     held[peer] = digest
 
-        comparison.on_segments = through
-        comparison.compare_segments(table, segments)
+        comparison.compare_segments(table, segments, through, None)

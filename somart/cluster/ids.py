@@ -21,7 +21,7 @@ from functools import partial
 from ..errors import UNAVAILABLE, SomaError
 from .clocks import Clock
 from .config import ClusterConfig
-from .enquiry import UNKNOWING, Enquiry, Question
+from .enquiry import UNKNOWING, Enquiry, Node, Question, Witnesses
 from .idblocks import LAST_ID, REGION_FIRST, Counter, Ledger, Span, following, pair_of, span_of
 from .messages import IdBlock, IdRequest, Message
 from .outputs import Output, Send
@@ -61,15 +61,6 @@ class Ids:
         """Pairs of a counter and a member that has been told the counter's ceiling in this life."""
         self._enquiry: Enquiry | None = None
         """The keeper's questions after a start; until they are answered it hands out no ids."""
-        self.me = ""
-        self.others: Callable[[], Iterable[str]] = lambda: self._peers
-        """Returns all other members of the ring."""
-        self.patient: Callable[[], bool] = lambda: False
-        """Whether members that have not answered yet may still do so soon."""
-        self.draw: Callable[[int], int] = lambda width: 0
-        """Returns a random number below a bound."""
-        self.wake: Callable[[], None] = lambda: None
-        """Called when there is something to send at a time when nobody looks for it."""
 
     # --- opening ---------------------------------------------------------------------------------
 
@@ -102,6 +93,10 @@ class Ids:
         if self._region is not None and self._region[0] <= counter.value <= self._region[1]:
             counter.reserve = max(counter.reserve, counter.value + 1)
 
+    def attach(self, node: Node, witnesses: Witnesses) -> None:
+        """Comes before all that concerns other members. Without it ids are only counted here."""
+        self._node, self._witnesses = node, witnesses
+
     def doubt(self) -> None:
         """There are other members, so the data may be an older copy. Ids that it may have used
         since are left out."""
@@ -117,7 +112,7 @@ class Ids:
         if self._region is None:
             return 0
         first, last = self._region
-        return first + self.draw(max(1, min(last - first + 1, REGION) // 2))
+        return first + self._node.rng.randrange(max(1, min(last - first + 1, REGION) // 2))
 
     def found(self) -> None:
         """This node is the first of a cluster: it keeps all frontiers, and all regions."""
@@ -312,7 +307,7 @@ class Ids:
             counter = self._counters[name]
             want, above = counter.want, counter.value if counter.value < REGION_FIRST else 0
         message = IdRequest(self._number, name, not name, want, above)
-        self._outputs.append(Send(peer, message))
+        self._send(peer, message)
 
     def _due(self) -> int:
         return max(self._clock.monotonic() + self._config.read_timeout_ms, 1)
@@ -321,6 +316,10 @@ class Ids:
         self._questions[self._number] = question
         while len(self._questions) > OUTSTANDING:
             del self._questions[next(iter(self._questions))]
+
+    def _send(self, peer: str, message: Message) -> None:
+        self._outputs.append(Send(peer, message))
+        self._node.bell.rung = True
 
     def take(self) -> list[Output]:
         """The messages to send, each once."""
@@ -345,7 +344,7 @@ class Ids:
                 self._remember(Question(name, peer, self._due(), ceiling))
                 self._counters[name].told = max(self._counters[name].told, ceiling)
                 message = IdRequest(self._number, name, above=ceiling, only_told=True)
-                self._outputs.append(Send(peer, message))
+                self._send(peer, message)
 
     def _told(self, peer: str, question: Question, passed: int) -> None:
         """A member has stored a ceiling, and said which one it knew before (`passed`). If this life
@@ -369,7 +368,7 @@ class Ids:
             self._conclude(self._enquiry)
 
     def _conclude(self, enquiry: Enquiry) -> None:
-        others, patient = frozenset(self.others()), self.patient()
+        others, patient = frozenset(self._witnesses.others()), self._witnesses.patient
         rows: dict[tuple[str, str], str | None] = {}
         for name in enquiry.open:
             passed = enquiry.conclude(name, others, patient)
@@ -396,7 +395,7 @@ class Ids:
         def told(ok: bool) -> None:
             if ok:
                 then()
-                self.wake()
+                self._node.wake()
 
         row = {(TABLE, f"passed/{name}"): str(passed)}
         self._ledger.on_durable(self._ledger.record(row), told)
@@ -431,8 +430,8 @@ class Ids:
             if ok:
                 for name, first in kept.items():
                     legacy = IdBlock(0, name, first, REGION_FIRST - 1)
-                    self._outputs.append(Send(heir, legacy))
-                self.wake()
+                    self._send(heir, legacy)
+                self._node.wake()
 
         self._ledger.on_durable(self._ledger.record(rows), told)
 
@@ -501,15 +500,15 @@ class Ids:
         def told(ok: bool) -> None:
             if ok:  # else these ids are nobody's
                 self._answer(peer, message, span)
-                self.wake()
+                self._node.wake()
 
         self._ledger.on_durable(self._ledger.record(rows), told)
 
     def _answer(self, peer: str, message: IdRequest, span: Span, passed: int = 0) -> None:
         here = self._founder and self._enquiry is None
-        keeper = self.me if self._founder else self._keeper
+        keeper = self._node.me if self._founder else self._keeper
         block = IdBlock(message.request, message.counter, *span, keeper, here, passed)
-        self._outputs.append(Send(peer, block))
+        self._send(peer, block)
 
     def _receive_block(self, peer: str, message: IdBlock) -> None:
         if message.request == 0:
@@ -518,7 +517,7 @@ class Ids:
         question = self._questions.pop(message.request, None)
         if question is None or question.counter != message.counter or question.peer != peer:
             return  # a repetition: its ids have been taken
-        if message.keeper_here and (self._enquiry or (self._founder and peer < self.me)):
+        if message.keeper_here and (self._enquiry or (self._founder and peer < self._node.me)):
             self._give_up()  # this one had handed its frontiers over, and has forgotten it
         self._heard_of_keeper(peer if message.keeper_here else message.keeper)
         span = (message.first, message.last)
@@ -536,7 +535,7 @@ class Ids:
     def _heard_of_keeper(self, keeper: str) -> None:
         if not keeper or keeper == self._keeper:
             return
-        if keeper == self.me:
+        if keeper == self._node.me:
             if not self._founder and self._enquiry is None:  # it has lost what it kept
                 self._enquiry = Enquiry(self._counters, lost=True)
                 self._enquire()
@@ -581,6 +580,7 @@ class Ids:
     def fetch_block(self, name: str) -> None:
         """Asks for another block, however many ids are left."""
         self._ask(name)
+        self._node.wake()
 
     @property
     def expecting(self) -> bool:

@@ -8,7 +8,7 @@ origin's new number in the vector.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from typing import Protocol
 
 from ..merge import deliverable
 from .context import Context
@@ -20,13 +20,24 @@ EVERY = 2**62
 """A number beyond those of all batches."""
 
 
+class Recipient(Protocol):
+    """Hears what the streams have brought, and what they cannot bring."""
+
+    def applied(self, batch: Batch) -> None:
+        """A batch of another node is here."""
+
+    def behind(self) -> None:
+        """A peer no longer has all its batches that are missing here (causal)."""
+
+
 class Inbox:
     """The receiving ends of all streams."""
 
-    def __init__(self, context: Context, store: Rows, seen: Seen) -> None:
+    def __init__(self, context: Context, store: Rows, seen: Seen, recipient: Recipient) -> None:
         self._context = context
         self._store = store
         self._seen = seen
+        self._recipient = recipient
         self._early: dict[str, dict[int, Batch]] = {}
         self._durable: dict[str, int] = received(store)
         self._acknowledge: dict[str, bool] = {}
@@ -38,9 +49,6 @@ class Inbox:
         """By origin the earliest batch that it can still send, as far as it has told."""
         self.offered: dict[str, int] = {}
         """By origin its last batch, as far as it has told."""
-        self.on_applied: Callable[[Batch], None] = lambda batch: None
-        self.on_behind: Callable[[], None] = lambda: None
-        """Called when a peer no longer has all its batches that are missing here (causal)."""
 
     # --- links -----------------------------------------------------------------------------------
 
@@ -53,7 +61,7 @@ class Inbox:
         self.offered[message.origin] = max(message.last, self.offered.get(message.origin, 0))
         have = self._seen.get(message.origin)
         if self._context.causal and have + 1 < message.first:
-            self.on_behind()
+            self._recipient.behind()
         self.ask(message.origin)
 
     def ask(self, origin: str) -> None:
@@ -87,7 +95,7 @@ class Inbox:
             return
         self.offered[origin] = max(number, self.offered.get(origin, 0))
         if number <= self._seen.get(origin):
-            self._acknowledge[origin] = True
+            self._owe(origin)
             return
         early = self._early.setdefault(origin, {})
         if number in early or len(early) < 2 * self._context.config.window:
@@ -149,11 +157,11 @@ class Inbox:
         def durable(ok: bool) -> None:
             if ok:
                 self._durable[origin] = max(number, self._durable.get(origin, 0))
-                self._acknowledge[origin] = True
+                self._owe(origin)
                 self._context.wake()
 
         self._store.on_durable(merged.ticket, durable)
-        self.on_applied(batch)
+        self._recipient.applied(batch)
         return True
 
     def _refuse(self, reason: str) -> None:
@@ -174,6 +182,10 @@ class Inbox:
         """The vector has grown by other means than batches, and that is stored."""
         for origin, number in received(self._store).items():
             self._durable[origin] = max(number, self._durable.get(origin, 0))
+
+    def _owe(self, origin: str) -> None:
+        self._acknowledge[origin] = True
+        self._context.bell.rung = True
 
     def flush(self) -> None:
         """Sends the acknowledgements that are due, one per origin."""

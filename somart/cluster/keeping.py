@@ -10,14 +10,14 @@ When a node drops writes, it remembers up to which batch: it can vouch only for 
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import NamedTuple
 
 import msgspec
 
 from ..merge import Stamp, Vector
 from .context import Context
-from .handover import DROPPED_AT_ONCE
+from .handover import DROPPED_AT_ONCE, Handover
 from .hashing import segment_of
 from .journal import STATE
 from .messages import Batch, Everywhere, VectorWire, Write
@@ -40,13 +40,13 @@ class _Kept(NamedTuple):
 
 
 class Keeping:
-    """Batches by origin, with the writes that are kept of them. `on_hold` is called with writes
-    that are to be handed over to their owners; `drop` drops keys of a table."""
+    """Batches by origin, with the writes that are kept of them."""
 
-    def __init__(self, context: Context, store: Rows, seen: Seen) -> None:
+    def __init__(self, context: Context, store: Rows, seen: Seen, handover: Handover) -> None:
         self._context = context
         self._store = store
         self._seen = seen
+        self._handover = handover
         self._on = context.causal and context.sharded
         self._kept: dict[str, deque[_Kept]] = {}
         self._places: Counter[tuple[str, str]] = Counter()
@@ -57,21 +57,18 @@ class Keeping:
         self.released: VectorWire = {} if row is None else _decode(row)
         """By origin the last batch of which writes may have been dropped here. It is stored before
         they are."""
-        self.on_hold: Callable[[list[Write]], None] = lambda writes: None
-        self.is_held: Callable[[str, int], bool] = lambda table, segment: False
-        self.drop: Callable[[str, list[str]], None] = lambda table, keys: None
 
     def keep(self, batch: Batch) -> None:
         """Takes a batch of another node that has been applied here."""
         context = self._context
         if not self._on:
-            self.on_hold(batch.writes)
+            self._handover.wrote(batch.writes)
             return
         foreign = [w for w in batch.writes if not context.owns(w.table, segment_of(w.key))]
         if not foreign:
             return
         if batch.ring != context.fingerprint():  # its origin knows others, and waits for those
-            self.on_hold(foreign)
+            self._handover.wrote(foreign)
             return
         kept = _Kept(batch.number, context.clock.monotonic(), foreign)
         self._kept.setdefault(batch.origin, deque()).append(kept)
@@ -132,7 +129,7 @@ class Keeping:
         before = self._context.clock.monotonic() - MOST_MS
         for kept in self._kept.values():
             while kept and kept[0].at < before:
-                self.on_hold(kept[0].writes)
+                self._handover.wrote(kept[0].writes)
                 self._take(kept)
         self._remember()
         keys: dict[str, list[str]] = {}
@@ -140,11 +137,11 @@ class Keeping:
             table, key = next(iter(self._done))
             del self._done[table, key]
             segment = segment_of(key)
-            kept_again = (table, key) in self._places or self.is_held(table, segment)
+            kept_again = (table, key) in self._places or (table, segment) in self._handover.foreign
             if not kept_again and not self._context.owns(table, segment):
                 keys.setdefault(table, []).append(key)
         for table, found in keys.items():
-            self.drop(table, found)
+            self._handover.drop(table, found)
 
     def places(self) -> Iterator[tuple[str, int]]:
         """The tables and segments in which keys are kept."""

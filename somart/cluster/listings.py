@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..errors import SomaError
-from .context import Timer
+from .agenda import Timer
 from .digests import lacks
 from .messages import GetReply, Values, ValuesReply, VectorWire, Write
 from .questions import WHOLE, newest, unavailable
@@ -60,7 +60,7 @@ class Part:
         many = self._many
         context = many.context
         self._close()
-        self.request = many.reads.number()
+        self.request = many.reads.context.number()
         many.reads.open[self.request] = self
         listed = [s for s in self.segments if s != WHOLE]
         after = many.reads.causality.vector()

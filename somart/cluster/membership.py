@@ -12,11 +12,12 @@ that partitions heal whoever meets first. Changes are returned as values (`membe
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 from random import Random
 
 from msgspec.structs import replace
 
-from .agenda import Agenda
+from .agenda import Agenda, Bell
 from .belonging import Belonging
 from .clocks import Clock
 from .comparing import Comparing
@@ -61,7 +62,7 @@ class Membership:
 
     `record` is the last stored `Identity` (or `members.first_record`) with the present address;
     `known` and `cluster` are the stored members and their cluster's name. After each call the
-    caller carries out what `take` returns.
+    caller carries out what `take` returns; there is nothing unless `bell` has rung since the last.
     """
 
     def __init__(
@@ -80,11 +81,12 @@ class Membership:
         self.superseded = False
         self.established = False
         """Whether another member has been seen to know this life of this node."""
+        self.agenda = Agenda()
+        self.bell = Bell()
         self._clock = clock
         self._rng = rng
         self._outputs: list[Output] = []
         self._changes: list[Change] = []
-        self._agenda = Agenda()
         self._links: dict[str, str] = {}  # peer: which of its lives greeted over it
         self._full = self._complete = False
         self._gossip_from = self._awake_at = self._resumed = self._now()
@@ -96,7 +98,7 @@ class Membership:
         self._doubles = Doubles(
             config,
             clock,
-            self._agenda,
+            self.agenda,
             self.members,
             self._links,
             self._outputs,
@@ -108,18 +110,18 @@ class Membership:
         first = self._fresh and record.ring == READY
         newcomer = record.ring == JOINING and not (others or cluster)
         self.belonging = Belonging(
-            self.me, cluster, self.members, self._dialling, newcomer=newcomer, first=first
+            self.me, cluster, self.members, self._dialling, self.bell, newcomer, first
         )
         self._comparing = Comparing(
-            config, clock, self._agenda, self.members, self.send, self.belonging
+            config, clock, self.agenda, self.members, self.send, self.belonging
         )
         for state in others:
             self._put(state, news=False, at_once=True)
         self._changes.clear()
         self._ring_ids: tuple[str, ...] = ()
         self._change_me(self.me)
-        self._agenda.add(self._now() + rng.randrange(config.heartbeat_ms), self._probe)
-        self._agenda.add(self._now() + self._jittered(config.compare_ms), self._compare_any)
+        self.agenda.add(self._now() + rng.randrange(config.heartbeat_ms), self._probe)
+        self.agenda.add(self._now() + self._jittered(config.compare_ms), self._compare_any)
 
     # --- what is known ---------------------------------------------------------------------------
 
@@ -150,13 +152,6 @@ class Membership:
         """`Table.reach`, for `phase.phase`."""
         return self.members.reach()
 
-    def due(self) -> int:
-        """When `tick` has something to do next."""
-        at = self._agenda.due()
-        if at is None or self.leaving or self.superseded:
-            return self._now() + self.config.heartbeat_ms
-        return at
-
     def take(self) -> tuple[list[Output], list[Change]]:
         """The outputs and changes since the last call. An `Identity` among the changes must be
         stored before any output is carried out."""
@@ -183,10 +178,8 @@ class Membership:
     # --- inputs ----------------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Does what is due. To be called at `due()`, or earlier."""
-        now = self._wake()
-        if not self._silent():
-            self._agenda.run(now)
+        """Does what is due. To be called at `agenda.first`, or earlier."""
+        self.agenda.run(self._wake())
 
     def admit(self, peer: str, boot: str) -> str:
         """Why a process may not have a link; empty if it may. Asked before `link_up`."""
@@ -224,7 +217,7 @@ class Membership:
             return
         member.lost = now
         member.dial_from = now + (0 if self.id < peer else self.config.probe_timeout_ms)
-        self._agenda.add(member.dial_from, self._review_dialling, peer)
+        self.agenda.add(member.dial_from, partial(self._review_dialling, peer))
         if self._rng.random() * len(self._links) < self.config.indirect_probes:
             self._prober.sooner(peer)  # a few of the many that noticed look after it
 
@@ -291,6 +284,7 @@ class Membership:
             return
         self.leaving = True
         self._dialling.stop()
+        self.agenda.close()
         status, expelled = (REMOVED, self.me.incarnation) if for_good else (LEFT, self.me.expelled)
         self._change_me(replace(self.me, status=status, expelled=expelled))
         for peer in self._links:
@@ -307,6 +301,7 @@ class Membership:
             return f"'{id}' may be alive: try again when it has been silent for {seconds:g} s"
         if is_live(member.state):
             return f"'{id}' is {member.state.status}: stop it first, or let it leave for good"
+        self.bell.rung = True
         self._expel(member.state)
         return ""
 
@@ -365,9 +360,9 @@ class Membership:
         if old is not None and standing(old) == standing(state):
             return
         if state.status == SUSPECT:
-            self._agenda.add(self._dies_at(member), self._bury, state.id)
+            self.agenda.add(self._dies_at(member), partial(self._bury, state.id))
         elif state.status in (DEAD, LEFT):
-            self._agenda.add(self._now() + self.config.forget_ms, self._forget, state.id)
+            self.agenda.add(self._now() + self.config.forget_ms, partial(self._forget, state.id))
 
     def _moved(self, member: Member, old: MemberState | None) -> None:
         """Begins or ends dialling, as the member's address and state ask for it."""
@@ -375,7 +370,7 @@ class Membership:
         if old is None or old.address != state.address:
             self._dialling.moved(state.id, "" if old is None else old.address, state.address)
         if member.dial_from > self._now():
-            self._agenda.add(member.dial_from, self._review_dialling, state.id)
+            self.agenda.add(member.dial_from, partial(self._review_dialling, state.id))
         if state.id in self._links:
             self._dialling.reached(state.id, state.address)
         self._dialling.review(state.address)
@@ -409,6 +404,7 @@ class Membership:
 
     def _change_me(self, me: MemberState) -> None:
         self.me = me
+        self.bell.rung = True
         self.members.put(me, self._now())
         self._tell(me.id)
         self._changes.append(Identity(me))
@@ -437,6 +433,7 @@ class Membership:
         """A later process has taken this node's id while the others could not ask this one."""
         self.superseded = True
         self._dialling.stop()
+        self.agenda.close()
         self._changes.append(Superseded(other))
         where = other.address
         self._note(f"another process has taken the id '{self.id}' (at {where}); this node stops")
@@ -445,11 +442,11 @@ class Membership:
 
     # --- failures --------------------------------------------------------------------------------
 
-    def _probe(self, _: str) -> None:
-        self._agenda.add(self._now() + self.config.heartbeat_ms, self._probe)
+    def _probe(self) -> None:
+        self.agenda.add(self._now() + self.config.heartbeat_ms, self._probe)
         if not self.established and self._links:
             self._comparing.greet(self._any_link(), self.me)
-        self._prober.begin(self._agenda)
+        self._prober.begin(self.agenda)
         for residents in self._dialling.shared():
             before = self._now() - self.config.dead_ms
             for id, heir in list(predecessors(self.members, residents, before)):
@@ -473,7 +470,7 @@ class Membership:
             return
         at = self._dies_at(member)
         if at > self._now():
-            self._agenda.add(at, self._bury, id)
+            self.agenda.add(at, partial(self._bury, id))
         else:
             self._put(replace(member.state, status=DEAD), news=True)
 
@@ -486,7 +483,7 @@ class Membership:
         if at > self._now():
             return  # a later absence has an entry of its own
         if member.state.status == DEAD and not self.members.speaks_for_the_cluster():
-            self._agenda.add(self._now() + self.config.dead_ms, self._forget, id)
+            self.agenda.add(self._now() + self.config.dead_ms, partial(self._forget, id))
         else:
             self._expel(member.state)
 
@@ -527,9 +524,9 @@ class Membership:
         self._rumours.add(id)
         if not self._gossiping:
             self._gossiping = True
-            self._agenda.add(max(self._gossip_from, self._now()), self._gossip)
+            self.agenda.add(max(self._gossip_from, self._now()), self._gossip)
 
-    def _gossip(self, _: str) -> None:
+    def _gossip(self) -> None:
         """One round: a few members at random get the news."""
         self._gossip_from = self._now() + self.config.gossip_ms
         live = [id for id in self._links if self.is_candidate(id)]
@@ -539,7 +536,7 @@ class Membership:
                 self._outputs.append(Send(peer, Gossip(news)))
         self._gossiping = bool(self._rumours)
         if self._gossiping:
-            self._agenda.add(self._gossip_from, self._gossip)
+            self.agenda.add(self._gossip_from, self._gossip)
 
     def _tell_if_gone(self, peer: str) -> None:
         """Tells a peer that it counts as gone, so that it refutes that, and shows it this node."""
@@ -549,8 +546,8 @@ class Membership:
         if member.tells(self._now(), self.config.gossip_ms):
             self.send(peer, Gossip([member.state, self.me]))
 
-    def _compare_any(self, _: str) -> None:
-        self._agenda.add(self._now() + self._jittered(self.config.compare_ms), self._compare_any)
+    def _compare_any(self) -> None:
+        self.agenda.add(self._now() + self._jittered(self.config.compare_ms), self._compare_any)
         if self._links:
             self._comparing.greet(self._any_link(), self.me)
 
@@ -586,8 +583,9 @@ class Membership:
         return self.leaving or self.superseded
 
     def _wake(self) -> int:
-        """The time now. If this node has not run for long (a stopped process, a sleeping machine),
-        it must not take the others for silent."""
+        """An input begins: returns the time. If this node has not run for long (a stopped process,
+        a sleeping machine), it must not take the others for silent."""
+        self.bell.rung = True
         now = self._now()
         if now - self._awake_at > 2 * self.config.heartbeat_ms:
             self._resumed = now

@@ -8,6 +8,7 @@ and answers one probe per interval on average, and each member is probed within 
 
 from __future__ import annotations
 
+from functools import partial
 from random import Random
 from typing import NamedTuple, Protocol
 
@@ -84,9 +85,9 @@ class Prober:
         if self._around.is_linked(self._target):
             self._heartbeat()
             wait = self._clock.monotonic() + self._config.probe_timeout_ms
-            agenda.add(wait, self._ask_others, str(self._number))
+            agenda.add(wait, partial(self._ask_others, self._number))
         else:
-            self._ask_others(str(self._number))
+            self._ask_others(self._number)
 
     def forgive(self) -> None:
         """Gives up the probe under way, since this node itself has not run for a while."""
@@ -137,8 +138,8 @@ class Prober:
         news = self._around.news(self._target)
         self._around.send(self._target, Heartbeat(self._number, news))
 
-    def _ask_others(self, number: str) -> None:
-        if self._answered or number != str(self._number):
+    def _ask_others(self, number: int) -> None:
+        if self._answered or number != self._number:
             return
         if self._around.is_linked(self._target):
             self._heartbeat()  # once more: the first may have been lost

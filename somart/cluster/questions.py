@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from ..errors import UNAVAILABLE, SomaError
 from ..memory.codec import decode, encode
 from . import versions
-from .context import Timer
+from .agenda import Timer
 from .digests import lacks
 from .hashing import segment_of
 from .messages import (
@@ -106,7 +106,7 @@ class One:
         if not self._open:
             self._finish()
             return
-        self._request = self._reads.number()
+        self._request = self._reads.context.number()
         self._reads.open[self._request] = self
         after = self._reads.causality.vector()
         for owner in self._open:

@@ -27,18 +27,12 @@ class Reads:
     others."""
 
     def __init__(
-        self,
-        context: Context,
-        causality: Causality,
-        fetching: Fetching,
-        handover: Handover,
-        number: Callable[[], int],
+        self, context: Context, causality: Causality, fetching: Fetching, handover: Handover
     ) -> None:
         self.context = context
         self.causality = causality
         self._fetching = fetching
         self.handover = handover
-        self.number = number
         self.open: dict[int, One | Part] = {}
         self._view: tuple[object, ...] = ()
         self._viewed: frozenset[int] = frozenset()

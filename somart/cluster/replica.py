@@ -62,6 +62,13 @@ class Store(Protocol):
         its ticket."""
 
 
+class Namer(Protocol):
+    """Decides under which name a node writes (`continuity.py`)."""
+
+    def claim(self) -> None:
+        """A write of this node is about to get its stamp. This may change `Replica.origin`."""
+
+
 @dataclass(slots=True)
 class MergeResult:
     """What merging writes of another node has done."""
@@ -96,8 +103,7 @@ class Replica:
         """Deletions before this stamp have been forgotten or are about to be, so those that arrive
         are ignored."""
         self._store = store
-        self.before_write: Callable[[], None] = lambda: None
-        """Called before a write of this node gets its stamp. It may change `origin`."""
+        self._namer: Namer | None = None
 
     # --- what there is ---------------------------------------------------------------------------
 
@@ -182,9 +188,15 @@ class Replica:
 
     # --- stamps ----------------------------------------------------------------------------------
 
+    def doubt(self, namer: Namer) -> None:
+        """`origin` may have been used further than the data here know: from now on `namer` is asked
+        before each write."""
+        self._namer = namer
+
     def tick(self, after: Stamp = BEGINNING) -> Stamp:
         """A stamp for a write of this node, later than `after` and all that it has seen."""
-        self.before_write()
+        if self._namer is not None:
+            self._namer.claim()
         return self.now(after)
 
     def now(self, after: Stamp = BEGINNING) -> Stamp:

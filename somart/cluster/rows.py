@@ -99,6 +99,11 @@ class Rows:
         """Stores rows that the caller keeps in another form in memory, and returns the ticket."""
         return self._engine.record(rows)
 
+    def when_stored(self, told: Callable[[bool], None]) -> None:
+        """Calls back with True when all commits so far are durable, with False when they are lost;
+        at once if no commit is on its way to disk."""
+        self._engine.on_durable(self._engine.next_ticket - 1, told)
+
     def on_durable(self, ticket: int, callback: Callable[[bool], None]) -> None:
         """Calls back once when the ticket is durable (True) or could not be stored (False). Ticket
         0 belongs to a commit that changed nothing. It may have repeated writes that are not durable

@@ -86,8 +86,7 @@ class Strays:
                     open_ones.pop(segment, None)
                     self._aside.discard(name, segment)
 
-        comparison.on_segments = through
-        comparison.compare_segments(table, segments)
+        comparison.compare_segments(table, segments, through, None)
 
     def _conclude(self, table: str, segment: int, collected: int) -> None:
         """No owner has a segment: the entries here are the last copies."""

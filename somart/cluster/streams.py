@@ -11,7 +11,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
-from .context import Context, Timer
+from .agenda import Timer
+from .context import Context
+from .handover import Handover
 from .journal import Journal
 from .messages import Batch, Everywhere, Received, Stream, size_of
 from .rows import Rows
@@ -53,21 +55,26 @@ class Outgoing:
 class Outbox:
     """Sends the batches of the journal to all members that are to have them."""
 
-    def __init__(self, context: Context, journal: Journal, store: Rows) -> None:
+    def __init__(
+        self,
+        context: Context,
+        journal: Journal,
+        store: Rows,
+        handover: Handover,
+        on_gap: Callable[[str], None],
+    ) -> None:
+        """`on_gap` is called with a peer that lacks batches which the journal no longer has."""
         self._context = context
         self._journal = journal
         self._store = store
+        self._handover = handover
+        self._on_gap = on_gap
         self.streams: dict[str, Outgoing] = {}
         self._waiting: dict[int, set[str]] = {}
         self._ready: dict[str, bool] = {}
         self._shifted = 0
         self._telling = False
         self._told = 0
-        self.on_acknowledged: Callable[[Batch], None] = lambda batch: None
-        """Called when a batch is durable on all nodes that are to have it, each of its keys on all
-        its owners."""
-        self.on_gap: Callable[[str], None] = lambda peer: None
-        """Called when a peer lacks batches that the journal no longer has."""
 
     # --- what is to be sent ----------------------------------------------------------------------
 
@@ -89,7 +96,7 @@ class Outbox:
             self._add(number)
         for stream in self.streams.values():
             stream.flying = 0
-            self._ready[stream.peer] = True
+            self._has_news(stream.peer)
 
     def renamed(self) -> None:
         """The batches have another origin now, and are numbered anew."""
@@ -115,7 +122,7 @@ class Outbox:
             if stream is not None and number > stream.acked:
                 stream.pending.append(number)
                 waiting.add(peer)
-                self._ready[peer] = True
+                self._has_news(peer)
         if waiting:
             self._waiting[number] = waiting
         elif self._context.others() or self._context.me in self._context.ready_ring.ids:
@@ -132,7 +139,7 @@ class Outbox:
             return
         self._journal.drop(number)
         if number > self._shifted:
-            self.on_acknowledged(batch)
+            self._handover.acknowledged(batch)
 
     def lag(self, peer: str) -> int:
         """How long the oldest batch has been waiting that a peer has not acknowledged, in ms."""
@@ -214,6 +221,10 @@ class Outbox:
 
     # --- sending ---------------------------------------------------------------------------------
 
+    def _has_news(self, peer: str) -> None:
+        self._ready[peer] = True
+        self._context.bell.rung = True
+
     def flush(self) -> None:
         """Fills the windows of the streams that have something new to send."""
         if self._ready:
@@ -231,7 +242,7 @@ class Outbox:
             stream.lost = True
         if stream.lost:
             stream.lost = False
-            self.on_gap(stream.peer)
+            self._on_gap(stream.peer)
             if self._context.causal:
                 self.connected(stream.peer)
                 return
@@ -274,13 +285,13 @@ class Outbox:
         if message.again and stream.open and stream.flying and stream.rewound != message.number:
             stream.rewound = message.number  # once: each batch in flight brings the same complaint
             stream.flying = 0
-        self._ready[peer] = True
+        self._has_news(peer)
 
     def _begin(self, stream: Outgoing, number: int) -> None:
         journal = self._journal
         first = journal.first if self._context.causal else journal.lost + 1
         if number + 1 < first:
-            self.on_gap(stream.peer)
+            self._on_gap(stream.peer)
             if self._context.causal:
                 return  # it catches up by other means, and then asks again
         self._cancel(stream)

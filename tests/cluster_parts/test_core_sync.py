@@ -134,7 +134,7 @@ def test_a_comparison_survives_lost_messages_and_ends_when_the_peer_is_silent() 
     net.hosts["n1"].do(lambda core: core.compare("n2"))
     (comparison,) = net.hosts["n1"].core.comparisons.open.values()
     ends: list[bool] = []
-    comparison.on_end = ends.append
+    comparison._on_end = ends.append
     net.run(60_000)
     assert ends == [False]
 

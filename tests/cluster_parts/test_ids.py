@@ -12,6 +12,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError
+from somart.cluster.agenda import Bell
 from somart.cluster.config import ClusterConfig
 from somart.cluster.idblocks import LAST_ID, REGION_FIRST
 from somart.cluster.ids import REGION, TABLE, Ids
@@ -70,6 +71,29 @@ class Paper:
             call(ok)
 
 
+class Around:
+    """What the ids have of a node whose messages the test carries by hand."""
+
+    def __init__(self, me: str) -> None:
+        self.me = me
+        self.rng = Lowest()
+        self.bell = Bell()
+        self.patient = False
+
+    def others(self) -> list[str]:
+        return []
+
+    def wake(self) -> None:
+        self.bell.rung = True
+
+
+class Lowest(Random):
+    """Draws 0, so that a node begins at the first id of its region."""
+
+    def randrange(self, *bounds: int) -> int:  # type: ignore[override]
+        return 0
+
+
 class Peer:
     """A node that does nothing but count."""
 
@@ -85,6 +109,8 @@ class Peer:
         self.boot += 1
         self.paper.burn()
         self.ids = Ids(ClusterConfig(id_block=4), self.clock, self.paper)
+        around = Around(self.name)
+        self.ids.attach(around, around)
         self.last = self.paper.used
         self.ids.restore(self.paper.rows, {COUNTER: self.last}, self.boot, alone=False)
 

@@ -49,8 +49,8 @@ def _answers(node: Membership, to: str) -> list[tuple[int, str]]:
 
 def _run(node: Membership, clock: _Clock, ms: int) -> None:
     end = clock.now + ms
-    while node.due() <= end:
-        clock.now = max(clock.now, node.due())
+    while node.agenda.first <= end:
+        clock.now = max(clock.now, node.agenda.first)
         node.tick()
     clock.now = end
 

@@ -196,7 +196,7 @@ class TinyNetwork:
 
     def _tick_in_time(self, place: Place) -> None:
         assert place.node is not None
-        due, life = max(self.now + 1, place.node.due()), place.life
+        due, life = max(self.now + 1, place.node.agenda.first), place.life
         if self.now < place.ticks_at <= due:
             return
         place.ticks_at = due

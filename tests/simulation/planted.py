@@ -58,7 +58,7 @@ def acknowledges_before_durable(patch: Patch) -> None:
         done = plain(self, batch)
         if done:
             self._durable[batch.origin] = max(batch.number, self._durable.get(batch.origin, 0))
-            self._acknowledge[batch.origin] = True
+            self._owe(batch.origin)
         return done
 
     plain = Inbox._apply
@@ -145,8 +145,8 @@ def no_streams_at_all(patch: Patch) -> None:
     patch.setattr(Outbox, "flush", lambda self: None)
     plain = antientropy.Comparison.compare
 
-    def compare(self: Any, tables: list[str]) -> None:
-        plain(self, [table for table in tables if not table.endswith("registers")])
+    def compare(self: Any, tables: list[str], *more: Any) -> None:
+        plain(self, [table for table in tables if not table.endswith("registers")], *more)
 
     patch.setattr(antientropy.Comparison, "compare", compare)
 

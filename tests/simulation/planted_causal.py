@@ -53,7 +53,7 @@ def keeps_nothing_for_others(patch: Patch) -> None:
     def keep(self: Keeping, batch: Batch) -> None:
         foreign = [w for w in batch.writes if not self._context.relevant(self._context.me, [w])]
         for write in foreign:
-            self.drop(write.table, [write.key])
+            self._handover.drop(write.table, [write.key])
 
     patch.setattr(Keeping, "keep", keep)
 

@@ -49,7 +49,7 @@ class Member:
         self.membership.tick()
 
     def due(self) -> int | None:
-        return self.membership.due()
+        return self.membership.agenda.first
 
     def leave(self, for_good: bool = False) -> None:
         self.membership.leave(for_good)
