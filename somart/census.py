@@ -17,6 +17,14 @@ if TYPE_CHECKING:
     from .memory.table import Entry, Key
 
 
+_SHORT_MS = limits.LATE_LEAST_MS // limits.LATE_FACTOR
+"""Stays up to this length hide nobody who is late."""
+
+_Long = tuple[int, "Key", int]
+"""A longer stay, of whom, and when it ended. Who ended it is asked only when somebody looks: that
+costs calls nothing, and by then the history is here, in whatever order rows have come."""
+
+
 class Usual(NamedTuple):
     """How long entities stay in a state, in ms: half of them no longer than `median`. One that is
     there for more than `late` is worth a look."""
@@ -42,7 +50,7 @@ class Census:
         initial: str,
         states: Iterable[str],
         final: frozenset[str],
-        by_hand: Callable[[Entry], bool] = lambda entry: False,
+        by_hand: Callable[[Key, int], bool] = lambda key, at: False,
     ) -> None:
         self.counts = dict.fromkeys(states, 0)
         self._initial = initial
@@ -52,9 +60,11 @@ class Census:
         """Since when entities are in states that they will leave, in the order of their coming."""
         self._mixed: dict[str, bool] = {}
         """The states where somebody has come who had been there for longer."""
-        self._stays: dict[str, deque[int]] = {}
+        self._stays: dict[str, deque[int | _Long]] = {}
         self._by_hand = by_hand
-        """Whether a person has moved an entity: how long it had been stuck is not usual."""
+        """Whether a person moved an entity at a time: how long it had been stuck is not usual."""
+        self.learnt = False
+        """Whether histories have been asked how long entities stay, and need not be again."""
 
     def clear(self) -> None:
         """All entries are about to be read anew."""
@@ -108,27 +118,35 @@ class Census:
         since = self._waiting[state].pop(key, 0) if state in self._waiting else 0
         if since and new is not None and new.written > since:
             stay = new.written - since
-            if stay * limits.LATE_FACTOR <= limits.LATE_LEAST_MS or not self._by_hand(new):
-                self._stayed(state, stay)
+            stays = self._stays.get(state)
+            if stays is None:
+                stays = self._stays[state] = deque(maxlen=limits.STAYS_KNOWN)
+            stays.append(stay if stay <= _SHORT_MS else (stay, key, new.written))
 
     def learn(self, state: str, stays: Iterable[int]) -> None:
         """Takes these for what is usual, unless enough have left the state since the start."""
         if self.usual(state) is None:
             self._stays[state] = deque(stays, maxlen=limits.STAYS_KNOWN)
 
-    def _stayed(self, state: str, milliseconds: int) -> None:
-        stays = self._stays.get(state)
-        if stays is None:
-            stays = self._stays[state] = deque(maxlen=limits.STAYS_KNOWN)
-        stays.append(milliseconds)
-
     def usual(self, state: str) -> Usual | None:
         """How long entities stay there; None as long as too few have left."""
-        stays = sorted(self._stays.get(state, ()))
+        stays = _without_stragglers(sorted(self._unaided(state)))
         if len(stays) < limits.STAYS_LEAST:
             return None
-        most = stays[(len(stays) * 19) // 20] * limits.LATE_FACTOR
-        return Usual(stays[len(stays) // 2], max(most, limits.LATE_LEAST_MS))
+        return Usual(stays[len(stays) // 2], _late_after(stays))
+
+    def _unaided(self, state: str) -> list[int]:
+        """The last stays in a state; those that a person has ended are forgotten."""
+        stays = self._stays.get(state, ())
+        found = [
+            stay if isinstance(stay, int) else stay[0]
+            for stay in stays
+            if isinstance(stay, int) or not self._by_hand(stay[1], stay[2])
+        ]
+        if len(found) < len(stays):  # they may have taken the place of all others
+            self.learnt = False
+        self._stays[state] = deque(found, maxlen=limits.STAYS_KNOWN)
+        return found
 
     def oldest(self, state: str) -> tuple[Key, int] | None:
         """Who has been in a state for longest, and since when."""
@@ -152,6 +170,21 @@ class Census:
             waiting = dict(sorted(waiting.items(), key=lambda item: item[1]))
             self._waiting[state] = waiting
         return waiting
+
+
+def _late_after(stays: list[int]) -> int:
+    """When an entity is late, by these stays in ascending order."""
+    return max(stays[(len(stays) * 19) // 20] * limits.LATE_FACTOR, limits.LATE_LEAST_MS)
+
+
+def _without_stragglers(stays: list[int]) -> list[int]:
+    """A few that were late themselves, and have gone on at last, must not hide those that still
+    are. When there are more of them, that is how long it takes."""
+    for few in range(limits.STAYS_LEAST - 1, 0, -1):
+        others = stays[:-few]
+        if len(others) >= limits.STAYS_LEAST and stays[-few] > _late_after(others):
+            return others
+    return stays
 
 
 class Newcomers:

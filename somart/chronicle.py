@@ -9,9 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import lru_cache
+from itertools import islice, pairwise
 from typing import Any, NamedTuple
 
 from .causes import BY_HAND
+from .limits import STAYS_KNOWN
 from .memory.properties import SlotRules
 from .memory.table import Entry, Moved, Table
 from .printable import printable
@@ -109,6 +111,20 @@ class Chronicle:
         entry = self.table.entry(instance)
         return [] if entry is None or 0 < entry.expires <= now else steps(entry.value)
 
+    def by_hand(self, instance: str, at: int) -> bool:
+        """Whether a person has moved an entity at that time."""
+        return any(step.at == at and step.handler == BY_HAND for step in self.of(instance, at))
+
+    def stays(self) -> dict[str, list[int]]:
+        """How long some entities have stayed in each state, in ms, unless a person helped."""
+        found: dict[str, list[int]] = {}
+        self.table.ready()
+        for _, entry in islice(self.table.scan(), STAYS_KNOWN):
+            for step, after in pairwise(steps(entry.value)):
+                if after.handler != BY_HAND:
+                    found.setdefault(step.state, []).append(after.at - step.at)
+        return found
+
 
 def steps(lines: str) -> list[Step]:
     """The steps of a row. A later version may have more to say of each."""
@@ -118,13 +134,6 @@ def steps(lines: str) -> list[Step]:
         if words and at.isdigit():
             found.append(Step(int(at), *words[: len(Step._fields) - 1]))
     return found
-
-
-def by_hand(entry: Entry) -> bool:
-    """Whether a person has brought an entity into the state of this entry, as its history says that
-    goes along."""
-    along = entry.along if isinstance(entry, Moved) else None
-    return along is not None and steps(along.value)[-1].handler == BY_HAND
 
 
 def rules_for(persistent: bool) -> SlotRules:

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from inspect import isawaitable
-from itertools import islice, pairwise
 from typing import TYPE_CHECKING, Any, overload
 
-from .causes import BY_HAND
 from .census import Census, Newcomers
-from .chronicle import HISTORY, Chronicle, by_hand, rules_for, steps
+from .chronicle import HISTORY, Chronicle, rules_for
 from .errors import illegal_transition, type_error
-from .limits import STAYS_KNOWN
 from .memory.properties import SlotRules
 from .memory.table import Entry, Table
 from .spec import Arrow, Prop
@@ -47,13 +44,13 @@ class Machine:
         if not self.table.agreed:  # the log of strong memory knows single rows
             self.table.beside = past
         self.past = Chronicle(past, cell.soma_path, settings)
-        self.census = self.table.census = Census(decl.initial, decl.states, decl.final, by_hand)
+        self.census = Census(decl.initial, decl.states, decl.final, self.past.by_hand)
+        self.table.census = self.census
         self.table.looked_through = True  # its states are counted in memory
         self.home = home = _home(cell)
         """Where the entities lie that have not moved yet."""
         if home is not None and home.census is None:
             home.census = Newcomers(self.census, self.table.has, engine.clock)
-        self._learnt = False
         self._limit = _max_instances(decl.props)
 
     def status(self, instance: Value) -> str:
@@ -148,17 +145,12 @@ class Machine:
     def learn_stays(self, state: str) -> None:
         """Looks up in some histories how long entities stay in their states, once, where nobody has
         left a state since the start of the process."""
-        if self._learnt or self.census.usual(state) is not None:
+        census = self.census
+        if census.usual(state) is not None or census.learnt:
             return
-        self._learnt = True
-        stays: dict[str, list[int]] = {}
-        self.past.table.ready()
-        for _, entry in islice(self.past.table.scan(), STAYS_KNOWN):
-            for step, after in pairwise(steps(entry.value)):
-                if after.handler != BY_HAND:
-                    stays.setdefault(step.state, []).append(after.at - step.at)
-        for known, times in stays.items():
-            self.census.learn(known, times)
+        for known, times in self.past.stays().items():
+            census.learn(known, times)
+        census.learnt = True
 
     def _targets(self, current: str) -> list[Value]:
         return [arrow.target for arrow in self.decl.arrows if arrow.source in (current, "*")]

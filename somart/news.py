@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 from collections import deque
+from collections.abc import Iterator
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
@@ -29,7 +30,7 @@ _ID = 8
 
 
 class News:
-    """The news of one app, the oldest first."""
+    """The news of one app."""
 
     def __init__(self, app: App) -> None:
         self._app = app
@@ -40,11 +41,12 @@ class News:
         """Something has happened."""
         self._heard.append(Step(self._app.engine.clock(), printable(what)))
 
-    def steps(self) -> list[Step]:
-        """All that is known; what happened is in `state`."""
+    def steps(self) -> Iterator[Step]:
+        """All that is known, in no order; what happened is in `state`."""
+        yield from self._heard
         self._table.ready()
         entry = self._table.entry("builds")
-        return [*(() if entry is None else steps(entry.value)), *self._heard]
+        yield from () if entry is None else steps(entry.value)
 
     def begin(self) -> None:
         """Within a transaction, when the node has started: notes a build that is new here."""

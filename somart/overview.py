@@ -6,13 +6,15 @@ so a look costs the same with ten entities and with a million.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import limits
 from .census import Late
+from .errors import SomaError
 from .outbox import mark_of
-from .steering import QUEUE, TIMER
+from .steering import PAUSED
 from .tallies import Name, Recent, to_wall
 
 if TYPE_CHECKING:
@@ -21,6 +23,7 @@ if TYPE_CHECKING:
     from .machine import Machine
 
 Json = dict[str, Any]
+T = TypeVar("T")
 
 BAD, WARN, OK = "bad", "warn", "ok"
 _FAR = ("suspect", "dead")
@@ -31,12 +34,14 @@ def state_of(app: App, cluster: Mapping[str, Any], unready: str | None) -> Json:
     is not ready, None if it is."""
     now = app.engine.clock()
     recent = app.tallies.recent()
-    lifecycles = [_lifecycle(cell, machine, now) for cell, machine in machines_of(app)]
+    lifecycles = lifecycles_of(app, starting=unready == "")
+    paused = _readable(_paused(app))
     attention = [
         *_nodes_behind(cluster, now),
         *_late(lifecycles),
-        *_stopped_calls(app),
+        *_readable(_stopped_calls(app)),
         *_errors(app, recent, now),
+        *map(_left_paused, paused),
     ]
     attention.sort(key=lambda item: (item["level"] != BAD, item["since"] or 0))
     manifest = app.spec.manifest
@@ -50,8 +55,9 @@ def state_of(app: App, cluster: Mapping[str, Any], unready: str | None) -> Json:
         "attention": attention,
         "lifecycles": lifecycles,
         "calls": [_calls(app, name, seen) for name, seen in recent.items()],
-        "paused": _paused(app),
-        "stored": _stored(app),
+        "paused": paused,
+        "queues": [{"cell": cell, "what": what} for cell, what in app.steering.queues()],
+        "stored": {"waiting": stored_calls(app)},
         "phase": cluster.get("phase"),
         "leader": cluster.get("leader"),
         "nodes": cluster.get("members", []),
@@ -66,6 +72,15 @@ def machines_of(app: App) -> Iterator[tuple[Cell, Machine]]:
         if cell.soma_path.partition(".")[0] in live:
             for machine in cell.soma_bound:
                 yield cell, machine
+
+
+def _readable(found: Iterable[T]) -> list[T]:
+    """As much as can be read. The verdict names what is damaged, and the page must show it."""
+    read = []
+    with suppress(SomaError):
+        for one in found:
+            read.append(one)
+    return read
 
 
 def _verdict(cluster: Mapping[str, Any], unready: str | None, attention: list[Json]) -> Json:
@@ -88,10 +103,23 @@ def _verdict(cluster: Mapping[str, Any], unready: str | None, attention: list[Js
         text = f"Calls are answered, and {worst} {things} attention."
         return {"level": WARN, "word": "Degraded", "text": text}
     nodes = f" All {whole} nodes are here." if whole > 1 else ""
-    return {"level": OK, "word": "Works", "text": f"Calls are answered.{nodes}"}
+    things = "thing is" if len(attention) == 1 else "things are"
+    look = f" {len(attention)} {things} worth a look." if attention else ""
+    return {"level": OK, "word": "Works", "text": f"Calls are answered.{nodes}{look}"}
 
 
 # --- lifecycles ----------------------------------------------------------------------------------
+
+
+def lifecycles_of(app: App, starting: bool = False) -> list[Json]:
+    """The numbers of all lifecycles that can be read. While the node is `starting`, those are left
+    out that it has yet to load: that would keep probes waiting."""
+    found = []
+    for cell, machine in machines_of(app):
+        if not (starting and (machine.table.loading or machine.past.table.loading)):
+            with suppress(SomaError):
+                found.append(_lifecycle(cell, machine, app.engine.clock()))
+    return found
 
 
 def _lifecycle(cell: Cell, machine: Machine, now: int) -> Json:
@@ -198,8 +226,9 @@ def _errors(app: App, recent: Mapping[Name, Recent], now: int) -> Iterator[Json]
 
 def _stopped_calls(app: App) -> Iterator[Json]:
     """Stored calls that have been given up, and those that fail and are tried again."""
-    for table, troubled in app.troubled.items():
+    for owner, table in app.outboxes.items():
         table.ready()
+        troubled = app.troubled[table]
         groups: dict[tuple[str, str, bool], list[tuple[Any, Mapping[str, Any]]]] = {}
         for key, row in troubled.rows.items():
             groups.setdefault((row["cell"], row["handler"], row["stopped"]), []).append((key, row))
@@ -209,6 +238,7 @@ def _stopped_calls(app: App) -> Iterator[Json]:
                 "level": BAD if stopped else WARN,
                 "cell": cell,
                 "handler": handler,
+                "stored_by": owner.soma_path,
                 "stopped": stopped,
                 "count": len(rows),
                 "message": rows[-1][1]["error"],
@@ -220,21 +250,33 @@ def _stopped_calls(app: App) -> Iterator[Json]:
             }
 
 
-def _stored(app: App) -> Json:
+def stored_calls(app: App) -> int:
     """How many stored calls there are, those included that wait for a person."""
+    count = 0
     for table in app.outboxes.values():
-        table.ready()
-    return {"waiting": sum(table.visible() for table in app.outboxes.values())}
+        with suppress(SomaError):
+            table.ready()
+            count += table.visible()
+    return count
 
 
-def _paused(app: App) -> list[Json]:
+def given_up(app: App) -> int:
+    """How many stored calls wait for a person."""
+    return sum(item["count"] for item in _readable(_stopped_calls(app)) if item["stopped"])
+
+
+def _paused(app: App) -> Iterator[Json]:
     """Timers and queues that a person has paused."""
-    known = {(deed.cell, deed.kind, deed.what) for deed in app.steering.deeds()}
-    return [
-        {"cell": cell, "kind": kind, "what": what}
-        for cell, kind, what in sorted(known)
-        if kind in (TIMER, QUEUE) and app.steering.is_paused(app.cells[cell], kind, what)
-    ]
+    deeds = app.steering.deeds()
+    last = {(one.cell, one.kind, one.what): one.step for one in deeds if one.step.state == PAUSED}
+    for (cell, kind, what), step in sorted(last.items()):
+        if app.steering.is_paused(app.cells[cell], kind, what):
+            yield {"cell": cell, "kind": kind, "what": what, "by": step.by, "since": step.at}
+
+
+def _left_paused(paused: Json) -> Json:
+    """A pause outlives the night in which it was made, and is easily forgotten."""
+    return {**paused, "kind": "paused", "of": paused["kind"], "level": WARN}
 
 
 # --- nodes and news ------------------------------------------------------------------------------
@@ -257,8 +299,9 @@ def _nodes_behind(cluster: Mapping[str, Any], now: int) -> Iterator[Json]:
 
 def _changes(app: App) -> list[Json]:
     """What has happened, the newest first: to the node, by hand, and the first of each error."""
-    found: list[Json] = [{"at": step.at, "what": step.state} for step in app.news.steps()]
-    for deed in app.steering.deeds():
+    news = _readable(app.news.steps())
+    found: list[Json] = [{"at": step.at, "what": step.state} for step in news]
+    for deed in _readable(app.steering.deeds()):
         step, what = deed.step, f"{deed.kind} {deed.cell}: {deed.what}"
         found.append({"at": step.at, "what": f"{what} {step.state} by {step.by or 'an operator'}"})
     for place, errors in app.tallies.errors.items():

@@ -75,6 +75,13 @@ class Steering:
         paused = self._told[table, key] = _is_paused(table.entry(key))
         return paused
 
+    def queues(self) -> list[tuple[str, str]]:
+        """The queues that this node has met calls of: the cell that stores them, and the handler
+        (`Cell.handler`)."""
+        cells = {table: cell.soma_path for cell, table in self.tables.items()}
+        asked = ((cells[table], *key.split(" ", 1)) for table, key in self._told)
+        return sorted((cell, what) for cell, kind, what in asked if kind == QUEUE)
+
     def deeds(self) -> Iterator[Deed]:
         """All that is known to have been done, in no order."""
         for cell, table in self.tables.items():

@@ -113,6 +113,8 @@ def _need(item: Json) -> str:
             return f"{item['count']} in {where} for longer than usual, {since}: {some}"
         case "node":
             return f"node {item['node']}: {item['status']}, {since}"
+        case "paused":
+            return f"{item['of']} {item['cell']}: {item['what']} paused by {item['by']}, {since}"
         case kind:
             at = f" at {item['at']}" if item.get("at") else ""
             what = "stored call " if kind == "call" else ""

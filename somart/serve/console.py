@@ -191,8 +191,10 @@ class Console:
 def _check(app: App, cell: Cell, kind: str, name: str) -> None:
     """Raises KeyError for a timer or a queue that the cell does not have."""
     timers = {info.title for info in cell.soma_timers}
-    known = (kind == TIMER and name in timers) or (kind == QUEUE and cell in app.outboxes)
-    if not known:
+    handlers = {f"{c.soma_path}.{one}" for c in app.cells.values() for one in c.soma_handlers}
+    met = (cell.soma_path, name) in app.steering.queues()  # an earlier build may have stored them
+    queue = cell in app.outboxes and (met or name in handlers)
+    if not ((kind == TIMER and name in timers) or (kind == QUEUE and queue)):
         raise KeyError(name)
 
 

@@ -1,7 +1,7 @@
 """What the node counts, for programs that watch it, as Prometheus (0.0.4) or OpenMetrics has it.
 
-Few series, and as many as the program has handlers, at most: nothing that comes from a caller is
-a label. The counts themselves are those of `tallies.py`.
+Few series, and as many as the program has handlers and states, at most: nothing that comes from a
+caller is a label. The counts themselves are those of `tallies.py`.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ..overview import given_up, lifecycles_of, stored_calls
 from ..tallies import BOUNDS
 from .message import Response
 
@@ -47,6 +48,9 @@ def metrics(app: App, ready: bool, status: Mapping[str, Any]) -> Iterator[Family
     """All families of a node; `status` is what `/__soma/cluster` shows."""
     yield Family("soma_ready", GAUGE, "Whether requests may come here.", [Sample(ready)])
     yield from _calls(app)
+    if ready:  # else tables may have yet to be loaded
+        yield from _entities(app)
+        yield from _stored(app)
     yield from _cluster(status)
     yield from _process()
 
@@ -87,6 +91,28 @@ def _histogram(labels: dict[str, str], buckets: list[int], total: float) -> Iter
         yield Sample(below, {**labels, "le": bound}, "_bucket")
     yield Sample(below, labels, "_count")
     yield Sample(total, labels, "_sum")
+
+
+def _entities(app: App) -> Iterator[Family]:
+    states = [
+        ({"cell": life["cell"], "lifecycle": life["name"], "state": state["name"]}, state)
+        for life in lifecycles_of(app)
+        for state in life["states"]
+    ]
+    if states:
+        counted = [Sample(state["count"], labels) for labels, state in states]
+        yield Family("soma_entities", GAUGE, "Entities in each state of a lifecycle.", counted)
+        late = [Sample(one.get("late", 0), labels) for labels, one in states if not one["final"]]
+        yield Family("soma_late_entities", GAUGE, "Those that stay longer than usual.", late)
+
+
+def _stored(app: App) -> Iterator[Family]:
+    if app.outboxes:
+        stopped = given_up(app)
+        counts = {"waiting": stored_calls(app) - stopped, "stopped": stopped}
+        samples = [Sample(count, {"state": state}) for state, count in counts.items()]
+        text = "Stored calls: on their way, or given up and waiting for a person."
+        yield Family("soma_stored_calls", GAUGE, text, samples)
 
 
 def _cluster(status: Mapping[str, Any]) -> Iterator[Family]:

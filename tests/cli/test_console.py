@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
+from urllib.request import urlopen
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
@@ -77,6 +78,13 @@ def test_what_is_wrong_is_on_the_page(page: Page) -> None:
     expect(page.locator("#lives svg")).to_have_attribute("aria-label", re.compile("9 completed"))
 
 
+def test_machines_are_told_who_is_stuck(server: Server) -> None:
+    with urlopen(f"{server.url}/__soma/metrics", timeout=30) as answer:
+        lines = answer.read().decode().splitlines()
+    assert 'soma_entities{cell="Queue",lifecycle="job",state="completed"} 9' in lines
+    assert 'soma_late_entities{cell="Queue",lifecycle="job",state="running"} 1' in lines
+
+
 def test_an_entity_shows_how_it_came_there_and_users_text_stays_text(page: Page) -> None:
     page.get_by_role("button", name="4711").first.click()
     one = page.locator("#entity")
@@ -143,8 +151,12 @@ def test_operators_move_entities_and_pause_timers(page: Page, server: Server, pl
     page.locator("#entity").get_by_role("button", name="failed").click()
     expect(page.locator("#told")).to_have_text("4711 went from running to failed.")
     expect(page.locator("#entity li").first).to_contain_text("by hand for ann")
-    page.locator("#calls").get_by_role("button", name="Pause").click()
+    page.locator("#calls").get_by_role("button", name="Pause").first.click()
     expect(page.locator("#calls")).to_contain_text("paused")
+    page.locator("#calls p").get_by_role("button", name="Pause").click()
+    queue = page.locator("#todo li").filter(has_text="The queue Queue.pay was paused by ann")
+    queue.get_by_role("button", name="Go on").click()
+    expect(queue).to_have_count(0)
     expect(page.locator("#changes")).to_contain_text("paused by ann")
 
 

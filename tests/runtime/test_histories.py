@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
+import apsw
 import pytest
 import trio
 from hypothesis import given, settings
@@ -153,6 +155,38 @@ def test_who_was_stuck_until_somebody_helped_makes_that_no_usual_time(
         assert _stuck(app) == ["h"]
 
 
+def test_a_few_that_went_on_at_last_hide_nobody_and_many_are_what_is_usual() -> None:
+    clock = Clock()
+    with App(SPEC, StandaloneEngine(clock=clock)) as app:
+        for lamp in "abcdefghijkl":
+            app.call("Lamps", "turn", [lamp, "lit"])
+        clock.now += 3_000
+        for lamp in "abcdef":
+            app.call("Lamps", "turn", [lamp, "broken"])
+        clock.now += 3_600_000
+        for lamp in "ghij":
+            app.call("Lamps", "turn", [lamp, "broken"])
+        assert _stuck(app) == ["k", "l"]
+        app.call("Lamps", "turn", ["k", "broken"])
+        assert _stuck(app) == []
+
+
+def test_a_damaged_table_leaves_the_rest_of_the_state_to_be_seen(
+    opened: Callable[..., App], tmp_path: Path
+) -> None:
+    with opened() as app:
+        app.call("Lamps", "turn", ["a", "lit"])
+    with closing(apsw.Connection(str(tmp_path / "data" / "soma.db"))) as file:
+        file.execute("UPDATE Lamps__machine_lamp SET type = 'json', value = '{'")
+    with opened() as app:
+        with pytest.raises(SomaError, match="damaged"):
+            app.call("Lamps", "turn", ["a", "dark"])
+        state = state_of(app, {}, app.engine.trouble())
+        assert "damaged data: Lamps" in state["verdict"]["text"]
+        assert state["lifecycles"] == []
+        assert [one["handler"] for one in state["calls"]] == ["turn"]
+
+
 def _stuck(app: App) -> list[str]:
     found = [one for one in state_of(app, {}, None)["attention"] if one["kind"] == "stuck"]
     return [late["id"] for one in found for late in one["entities"]]
@@ -166,6 +200,9 @@ def test_a_paused_timer_stays_so_after_a_restart(opened: Callable[..., App]) -> 
     with opened() as app:
         [timer] = schedule_of(app).timers
         assert not judge(app, None, timer).run
-        assert "paused by ann" in state_of(app, {}, None)["changes"][0]["what"]
+        state = state_of(app, {}, None)
+        assert "paused by ann" in state["changes"][0]["what"]
+        [paused] = state["attention"]  # though it has not run since the start
+        assert (paused["kind"], paused["what"], paused["by"]) == ("paused", "every 1000ms", "ann")
         trio.run(app.steering.pause, app.Lamps, TIMER, timer.info.title, "ann", True)
         assert judge(app, None, timer).run

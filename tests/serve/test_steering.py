@@ -131,6 +131,29 @@ def test_a_call_that_was_given_up_is_cancelled(at_the_desk: Callable[[Test], Non
     at_the_desk(test)
 
 
+def test_a_queue_is_paused_by_its_name_and_stays_in_sight(
+    at_the_desk: Callable[[Test], None],
+) -> None:
+    async def test(desk: Desk) -> None:
+        [queue] = (await desk.state())["queues"]
+        pause = {"do": "pause", "kind": "calls", **queue}
+        assert (await desk.act({**pause, "what": "Till.pai"}, desk.shows("ann")))[0] == 400
+        assert (await desk.act(pause, desk.shows("ann")))[0] == 200
+        await desk.client.json("POST", "/unlock")
+        await desk.client.json("POST", "/charge/b")
+        [paused] = [one for one in (await desk.state())["attention"] if one["kind"] == "paused"]
+        assert (paused["of"], paused["what"], paused["by"]) == ("calls", "Till.pay", "ann")
+        _, _, metrics = await desk.client.ask("GET", "/__soma/metrics")
+        assert b'soma_stored_calls{state="waiting"} 1\n' in metrics
+        assert b'soma_stored_calls{state="stopped"} 1\n' in metrics
+        assert (await desk.act({**pause, "do": "resume"}, desk.shows("ann")))[0] == 200
+        state = await desk.until(lambda state: state["stored"] == {"waiting": 1})
+        assert state["paused"] == []
+        assert (await desk.client.json("GET", "/times/b"))["result"] == 1
+
+    at_the_desk(test)
+
+
 def test_only_operators_steer_and_no_page_of_elsewhere(
     at_the_desk: Callable[[Test], None],
 ) -> None:

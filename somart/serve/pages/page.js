@@ -10,7 +10,7 @@ let held = false;
 let waits = null;             // a state that came while text was marked, or the page was held
 let entity = null;            // what is known of the entity that is shown
 let asked = "";
-let told = "";
+let fading = 0;               // the timer that takes away what steering has answered
 
 // --- elements -----------------------------------------------------------------------------------
 
@@ -83,17 +83,29 @@ async function steer(deed, question) {
   if (!confirm(question)) return;
   const headers = { "Content-Type": "application/json" }, key = $("key").value;
   if (key) headers.Authorization = `Bearer ${key}`;
+  let told;
   try {
     const answer = await fetch("act", { method: "POST", headers, body: JSON.stringify(deed) });
     const said = await answer.json();
     told = answer.ok ? said.done : said.error;
   } catch { told = "The node does not answer."; }
-  $("told").textContent = told;
+  put("told", told);
+  clearTimeout(fading);
+  fading = setTimeout(() => put("told"), 15000);
   if (entity) show(asked, false);
 }
 
 const button = (word, deed, question) =>
   h("button", { class: "small", type: "button", on: () => steer(deed, question) }, word);
+
+// The button that pauses a timer, or the stored calls of a handler, or lets them go on.
+function brake(cell, kind, what) {
+  const name = kind === "timer" ? `${title(what)} of ${cell}` : `the stored calls of ${what}`;
+  return isPaused(cell, kind, what) ? button("Go on", { do: "resume", cell, kind, what }, `Let ${name} go on?`)
+    : button("Pause", { do: "pause", cell, kind, what }, `Pause ${name}?`);
+}
+
+const isPaused = (cell, kind, what) => state.paused.some(p => p.cell === cell && p.kind === kind && p.what === what);
 
 // --- parts --------------------------------------------------------------------------------------
 
@@ -112,18 +124,25 @@ function problem(one) {
     const how = one.level === "bad" ? " cannot be reached" : " is behind";
     return [tag(one.level, "node"), h("span", null, h("b", null, one.node), how + waiting), dim(since)];
   }
+  if (one.kind === "paused") {
+    const name = one.of === "timer" ? ["The timer ", code(`${one.cell}.${title(one.what)}`)] : ["The queue ", code(one.what)];
+    return [tag(one.level, "paused"), h("span", null, name, ` was paused by ${one.by} `,
+      brake(one.cell, one.of, one.what)), dim(since)];
+  }
   if (one.kind === "call") {
     const name = `${one.cell}.${one.handler}`, what = one.stopped ? " was given up: " : " fails, and is tried again: ";
-    const steps = one.stopped ? one.calls.map(call => [" ",
-      button("Try again", { do: "retry", key: call.key }, `Try the call ${name} again?`), " ",
-      button("Cancel", { do: "drop", key: call.key }, `Cancel the call ${name} for good?`)]) : "";
+    const steps = one.stopped ? one.calls.map(call => h("span", { class: "row" }, dim(`stored ${clock(call.made)}`),
+      button("Try again", { do: "retry", key: call.key }, `Try the call ${name} again?`),
+      button("Cancel", { do: "drop", key: call.key }, `Cancel the call ${name} for good?`)))
+      : [" ", brake(one.stored_by, "calls", name)];
     return [tag(one.level, "call"), h("span", null, code(name), what, h("b", null, one.message), steps),
       dim(`${number(one.count)} ${one.count === 1 ? "call" : "calls"} ${since}`)];
   }
   const word = one.kind === "timer" ? "timer" : "errors";
   const said = one.level === "bad" ? " fails: " : " refuses: ";
   return [tag(one.level, word), h("span", null, code(`${one.cell}.${title(one.handler)}`), said,
-    h("b", null, one.message), place), dim(one.count === 1 ? since.replace("since", "at") : `${number(one.count)} times ${since}`)];
+    h("b", null, one.message), place, one.kind === "timer" ? [" ", brake(one.cell, "timer", one.handler)] : ""),
+  dim(one.count === 1 ? since.replace("since", "at") : `${number(one.count)} times ${since}`)];
 }
 
 // States stand in columns, by how many arrows lead to them from the first one.
@@ -188,10 +207,8 @@ function lifecycle(life) {
 }
 
 function call(one) {
-  const paused = state.paused.some(p => p.cell === one.cell && p.kind === "timer" && p.what === one.handler);
-  const deed = { do: paused ? "resume" : "pause", kind: "timer", cell: one.cell, what: one.handler };
-  const steps = one.timer ? [" ", button(paused ? "Go on" : "Pause", deed,
-    `${paused ? "Let" : "Pause"} ${title(one.handler)} of ${one.cell}${paused ? " go on" : ""}?`)] : "";
+  const paused = isPaused(one.cell, "timer", one.handler);
+  const steps = one.timer ? [" ", brake(one.cell, "timer", one.handler)] : "";
   const failed = one.failed ? h("span", { class: "tag bad" }, `${SIGNS.bad} ${number(one.failed)}`) : "0";
   return h("tr", null, h("td", null, code(`${one.cell}.${title(one.handler)}`), paused ? " paused" : "", steps),
     h("td", { class: "n" }, Number(one.rate.toPrecision(2))),
@@ -240,6 +257,8 @@ function draw() {
     "aria-label": "Calls by handler" }, h("table", null, h("thead", null, h("tr", null, columns.map((word, at) =>
     h("th", { class: at === 4 ? "n hide" : at ? "n" : null }, word)))),
   h("tbody", null, [...state.calls].sort((a, b) => b.rate - a.rate).map(call)))),
+  state.queues.map(one => h("p", { class: "row" }, "Stored calls of ", code(one.what),
+    isPaused(one.cell, "calls", one.what) ? " paused" : "", brake(one.cell, "calls", one.what))),
   state.stored.waiting ? h("p", null, state.stored.waiting === 1 ? "1 stored call waits." : `${number(state.stored.waiting)} stored calls wait.`) : null);
   put("nodes", h("h2", null, "Nodes ", dim(state.phase || "")), h("table", null, h("thead", null, h("tr", null,
     h("th", null, "node"), h("th", null, "state"), h("th", { class: "n" }, "unsent"),
@@ -250,18 +269,19 @@ function draw() {
   if (entity) put("entity", entity.length ? entity.map(portrait) : h("p", null, "Nobody knows ", code(asked), "."));
 }
 
-async function show(id, moves = true) {
+// Shows an entity. `moves`: the reader is taken there. `live`: nobody has asked, it is only kept fresh.
+async function show(id, moves = true, live = false) {
   asked = id;
-  $("find").value = id;
+  if (moves || !entity) $("find").value = id;  // somebody may be typing the next one
   const headers = {}, key = $("key").value;
   if (key) headers.Authorization = `Bearer ${key}`;
   try {
     const answer = await fetch(`entity/${encodeURIComponent(id)}`, { headers });
     const found = await answer.json();
-    if (asked !== id) return;
+    if (asked !== id || (live && (held || marked()))) return;
     entity = answer.ok ? found.found : [];
-    $("told").textContent = answer.ok ? told : found.error;
-  } catch { $("told").textContent = "The node does not answer."; return; }
+    put("unknown", answer.ok ? "" : found.error);
+  } catch { put("unknown", "The node does not answer."); return; }
   draw();
   if (moves) { history.replaceState(null, "", `#${encodeURIComponent(id)}`); $("one").scrollIntoView({ block: "nearest" }); }
 }
@@ -273,6 +293,7 @@ function take() {
   state = waits;
   waits = null;
   draw();
+  if (entity) show(asked, false, true);
 }
 
 function tick() {
