@@ -28,9 +28,8 @@ from .cluster.identity import digests_of
 from .cluster.ids import TABLE as ID_TABLE
 from .cluster.replica import entry_of_write, from_wire
 from .cluster.versions import Version, packed, unpacked
-from .cluster.versiontable import VersionTable
-from .engines.cluster import STAMPS, SYSTEM
 from .engines.database import DATABASE, RESTORING, Changes, Database
+from .engines.shared import STAMPS, SYSTEM, Shared
 from .engines.stamped import GONE, check_of, stamps_row
 from .files import make_folder, sync_folder
 from .memory.properties import SlotRules
@@ -107,17 +106,25 @@ class Part:
 
 
 class Copy:
-    """All durable memory of an open engine, as it is when this object is made."""
+    """All durable memory of an open engine, as it is when this object is made. A node of a cluster
+    has versions in `shared`, and the `revision` of its strong memory."""
 
-    def __init__(self, spec: ProgramSpec, engine: StandaloneEngine, node: str = "") -> None:
+    def __init__(
+        self,
+        spec: ProgramSpec,
+        engine: StandaloneEngine,
+        node: str = "",
+        shared: Shared | None = None,
+        revision: int | None = None,
+    ) -> None:
         self._engine = engine
-        self.parts = [_copy_of(table, engine) for table in _by_name(engine)]
+        self.parts = [_copy_of(table, shared) for table in _by_name(engine)]
         self.counters = [p.table.name for p in self.parts if p.table.name.endswith(_COUNTER)]
         self.ticket = engine.last_ticket
         """What must be durable before any of it may be told."""
         self.ids: dict[str, int] = {}
         """The highest id that any node may have used, where it is known to the caller."""
-        self.revision = engine.revision
+        self.revision = engine.revision if revision is None else revision
         self._header: dict[str, Any] = {
             "soma_backup": FORMAT,
             "program": spec.name,
@@ -169,9 +176,9 @@ def _by_name(engine: StandaloneEngine) -> list[Table]:
     return sorted(engine.stored(), key=lambda table: table.name)
 
 
-def _copy_of(table: Table, engine: StandaloneEngine) -> Part:
+def _copy_of(table: Table, shared: Shared | None) -> Part:
     table.ready()
-    versions: VersionTable | None = engine.versions_of(table)
+    versions = None if shared is None else shared.versions_of(table)
     found: dict[str, tuple[Version, int]] = {}
     if versions is not None:
         found = {key: (one, versions.expires(key)) for key, one in versions.items()}

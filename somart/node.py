@@ -24,7 +24,8 @@ from .auth.secrets import MissingSecret
 from .backup import BackupError
 from .certificate import mismatch
 from .cluster.alone import Alone
-from .cluster.boot import Addresses, ClusterNode, in_cluster
+from .cluster.assembly import Addresses
+from .cluster.boot import ClusterNode, in_cluster
 from .cluster.bus import Bus
 from .cluster.clocks import SystemClock
 from .cluster.copying import backup_of
@@ -37,6 +38,7 @@ from .cluster.protection import ProtectionError, protection_of, require_protecti
 from .cluster.recovering import RECOVER, begin_anew, keep, refusal
 from .collecting import rare_collections
 from .dispatch import Dispatcher
+from .engines.base import Engine
 from .engines.condition import no_room
 from .engines.standalone import StandaloneEngine
 from .errors import SomaError
@@ -202,13 +204,13 @@ class Node:
         self._engine: StandaloneEngine
         self._app: App | None = None
 
-    def _join(self) -> ClusterNode | None:
+    def _join(self, stopper: Stopper) -> ClusterNode | None:
         """What makes this process a node of a cluster, if it is to be one."""
         if not in_cluster(self._spec, self._options):
             return None
         try:
             begin_anew(self._options.data, self._log.line)
-            return ClusterNode(self._spec, self._options, self._hear)
+            return ClusterNode(self._spec, self._options, self._hear, stopper.request)
         except (BootError, BackupError, OSError) as error:
             raise StartFailure(str(error)) from error
 
@@ -238,14 +240,15 @@ class Node:
         """Starts in the order of spec 3 §8.1, serves, and stops without losing an answer."""
         http_listeners = await self._listen(self._options.port)
         self.http_port = _port_of(http_listeners)
-        self._member = self._join()
+        self._member = self._join(stopper)
         if self._member is not None:
             self._log.node = self._member.id
-            self._member.on_superseded = self._member.on_stop = stopper.request
-            self._member.returning.stop = stopper.request
-        engine = self._member.engine if self._member else self._alone()
-        engine.tell = self._log.line
-        self._engine = engine
+        engine: Engine
+        if self._member is None:
+            engine = self._engine = StandaloneEngine(self._options.data, cache=self._options.cache)
+        else:
+            engine, self._engine = self._member.engine, self._member.engine.local
+        self._engine.tell = self._log.line
         self._answers = Answers(self._spec, engine)
         app = self._app = await self._open_app(engine, stopper)
         app.calls.ports.add(self.http_port)
@@ -258,10 +261,7 @@ class Node:
                 await listener.aclose()
             app.close()
 
-    def _alone(self) -> StandaloneEngine:
-        return StandaloneEngine(self._options.data, cache=self._options.cache)
-
-    async def _open_app(self, engine: StandaloneEngine, stopper: Stopper) -> App:
+    async def _open_app(self, engine: Engine, stopper: Stopper) -> App:
         """Nodes that have to write when they start wait for room on a full disk."""
         told = False
         while True:
@@ -459,8 +459,10 @@ class Node:
             app, me, config=config, protection=protection, rng=rng, log=self._log.line
         )
         member = self._member
+        if member is not None:
+            member.attach(addresses, app.events)
         bus = Bus(
-            me if member is None else self._member_hello(member, addresses),
+            me if member is None else member.hello(addresses),
             config=config,
             protection=protection,
             clock=SystemClock(),
@@ -478,7 +480,6 @@ class Node:
         if member is not None:
             app.node = member.id
             member.run_with(bus)
-            member.feed(app.events)
         return bus
 
     async def _obey(self, app: App, wanted: Command) -> Done | Status:
@@ -509,15 +510,8 @@ class Node:
             return Done(f"nothing is changed: {error}", True)
         self._log.line(f"warning: cluster: told to go on without {lost}, which are gone for good")
         self._begins_anew = True
-        member.on_stop()
+        member.stop()
         return Done(f"'{member.id}' begins anew without {lost}; see /__soma/ready and its log")
-
-    def _member_hello(self, member: ClusterNode, addresses: Addresses) -> Hello:
-        try:
-            member.attach(addresses)
-        except BootError as error:
-            raise StartFailure(str(error)) from error
-        return member.hello(addresses)
 
     def _addresses(self, with_bus: bool) -> Addresses:
         """Where others find this node."""

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from ..auth.credentials import Credentials, credentials_of
 from ..auth.secrets import MissingSecret
 from ..cluster.alone import Alone
-from ..cluster.boot import Addresses
+from ..cluster.assembly import Addresses
 from ..errors import SomaError
 from ..options import limits_of
 from ..running import LOG

@@ -10,7 +10,7 @@ from .phase import SINGLE
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from .boot import Addresses
+    from .assembly import Addresses
 
 
 class Alone:

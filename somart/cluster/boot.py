@@ -5,45 +5,42 @@ from __future__ import annotations
 import math
 import random
 import secrets
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import trio
 
-from ..consensus.core import RaftConfig
-from ..engines.consensus import ConsensusEngine
+from ..engines.cluster import ClusterEngine
+from ..engines.disk import LocalDisk
 from ..errors import SomaError
 from ..files import make_folder, write_whole
 from ..printable import printable
 from .announcing import Announcer, Readiness, StampsAhead
+from .assembly import Addresses, Assembled, Setting, voters_of
 from .belonging import Belonging
 from .carrying import Carrying
 from .clocks import Clock, SystemClock
-from .config import ClusterConfig
 from .core import ClusterCore
 from .doubles import is_double
 from .driver import Driver
-from .feed import Feed
 from .handshake import Hello
 from .identity import digests_of, is_stranger
 from .joining import BootError, prepare, replicas_of
 from .leadership import Leadership
 from .leaving import Leaving
-from .members import JOINING, REMOVED, Change, Superseded, first_record
-from .membership import Membership
+from .members import JOINING, REMOVED, Change, Superseded
 from .messages import Command, Done
 from .origins import member_of
 from .outputs import Send
-from .records import stored_cluster, stored_members, stored_record
 from .returning import Returning
 from .status import group_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from ..consensus.messages import ServiceMessage
     from ..consensus.service import Service
-    from ..engines.etcd.engine import EtcdEngine
+    from ..engines.etcd.engine import Etcd
     from ..events import EventHub
     from ..options import ServeOptions
     from ..spec import ProgramSpec
@@ -55,32 +52,11 @@ ID_FILE = "node.id"
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 
 
-@dataclass(frozen=True, slots=True)
-class Addresses:
-    """Where others find the bus and the HTTP server of this node."""
-
-    bus: str
-    http: str
-
-
 def in_cluster(spec: ProgramSpec, options: ServeOptions) -> bool:
     """Whether the node is one of a cluster: asked to join, declared to have replicas, or one
     already by its data (spec 3 §6 [do])."""
     wanted = bool(options.cluster.join) or replicas_of(spec) > 1 or options.etcd is not None
     return wanted or (options.data / ID_FILE).exists()
-
-
-def voters_of(spec: ProgramSpec) -> int:
-    """How many members vote: the most replicas that a strong cell declares, 0 without one."""
-    strong = (c.soma_scale for c in spec.all_cells if c.soma_scale is not None)
-    return max((s.replicas for s in strong if s.consistency == "strong"), default=0)
-
-
-def raft_config(config: ClusterConfig) -> RaftConfig:
-    """The times of consensus: heartbeats are to elections as in `RaftConfig`."""
-    usual = RaftConfig()
-    heartbeat_ms = max(1, usual.heartbeat_ms * config.election_ms // usual.election_ms)
-    return RaftConfig(election_ms=config.election_ms, heartbeat_ms=heartbeat_ms)
 
 
 def node_id(data: Path, given: str | None, clock: Clock) -> str:
@@ -120,10 +96,16 @@ def _base36(number: int) -> str:
 
 
 class ClusterNode:
-    """The parts of one node. `engine` goes to the App; `attach` follows once that has opened it."""
+    """A process as the host of a node. `engine` goes to the App; `attach` follows once that has
+    opened it. `stop` ends the process: when it has left for good, when another one has its id now,
+    or to begin anew."""
 
     def __init__(
-        self, spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]
+        self,
+        spec: ProgramSpec,
+        options: ServeOptions,
+        log: Callable[[str], None],
+        stop: Callable[[], None],
     ) -> None:
         self._spec = spec
         self._options = options
@@ -132,82 +114,52 @@ class ClusterNode:
         self.rng = random.Random(secrets.randbits(64))
         prepare(spec, options, log)
         self.id = node_id(options.data, options.node_id, self.clock)
-        self._etcd = self._etcd_engine(spec)
-        self.engine = self._etcd or ConsensusEngine(
-            spec, self.id, options.data, clock=self.clock, cache=options.cache
+        self._etcd = self._coordinator(spec)
+        self._disk = LocalDisk()
+        self.engine = ClusterEngine(
+            spec,
+            self.id,
+            options.data,
+            shell=self,
+            clock=self.clock,
+            disk=self._disk,
+            config=options.cluster.config,
+            coordinator=self._etcd,
+            cache=options.cache,
         )
-        self.returning = Returning(self.id, self.engine, self.clock, log)
+        self.returning = Returning(self.id, self.engine.order.tables, self.clock, log, stop)
+        self._parts: Assembled | None = None
         self.driver: Driver | None = None
         self.core: ClusterCore | None = None
-        self.on_superseded: Callable[[], None] = lambda: None
-        """Another process has this node's id now: this one has to stop."""
-        self.on_stop: Callable[[], None] = lambda: None
-        """This node has been told to leave for good, and has to stop."""
+        self.stop = stop
         self._bus: Bus | None = None
         self._leaving: Leaving | None = None
         self._announcer = Announcer(self.id, self._view, self._log)
         self._kicked = trio.Event()
-        self._queued = trio.Event()
         self._running = trio.CancelScope()
 
-    def _etcd_engine(self, spec: ProgramSpec) -> EtcdEngine | None:
-        """The engine for `[cluster] engine = "etcd"`. Raises BootError when it cannot be used."""
+    def _coordinator(self, spec: ProgramSpec) -> Etcd | None:
+        """That of `[cluster] engine = "etcd"`. Raises BootError when it cannot be used."""
         options = self._options
         if options.etcd is None:
             return None
-        from ..engines.etcd.engine import EtcdEngine
+        from ..engines.etcd.engine import Etcd
 
         try:
-            return EtcdEngine(
-                spec, self.id, options.data, etcd=options.etcd, note=self._log, clock=self.clock
-            )
+            return Etcd(spec, self.id, options.etcd, self._log, clock=self.clock.wall)
         except OSError as error:
             raise BootError(f"[cluster] in soma.toml: TLS files of etcd: {error}") from error
 
-    def attach(self, addresses: Addresses) -> Driver:
-        """Puts membership, replication and consensus together. Raises BootError, SomaError."""
-        engine, cluster = self.engine, self._options.cluster
-        record = stored_record(engine)
-        founder = record is None and not cluster.join
-        if record is None:
-            record = first_record(self.id, addresses.bus, addresses.http, founder)
-        else:
-            from msgspec.structs import replace
-
-            record = replace(record, address=addresses.bus, http=addresses.http)
-        membership = Membership(
-            record,
-            cluster.config,
-            self.clock,
-            self.rng,
-            seeds=cluster.join,
-            known=stored_members(engine),
-            cluster=stored_cluster(engine),
-        )
-        membership.belonging.on_claim = self.returning.missed
-        engine.astray = self.returning.unready
-        core = ClusterCore(cluster.config, self.clock, self.rng, engine, membership)
-        core.on_change = self._changed
-        driver = Driver(
-            core,
-            engine,
-            self.clock,
-            self.rng,
-            replicas=0 if self._etcd else voters_of(self._spec),
-            raft=raft_config(cluster.config),
-        )
-        self.core, self.driver = core, driver
+    def attach(self, addresses: Addresses, hub: EventHub) -> None:
+        """Puts the node together; `hub` has the events of its program. Raises SomaError."""
+        cluster = self._options.cluster
+        setting = Setting(addresses, cluster.join, cluster.config, self.clock, self.rng)
+        self._parts = parts = Assembled(self._spec, self.engine, hub, setting, self)
+        self.core, self.driver = parts.core, parts.driver
         if self._etcd is not None:
             self._etcd.session.about = {"bus": addresses.bus, "http": addresses.http}
             self._etcd.session.on_change = self._announcer.stand
-        announcer = self._announcer
-        driver.on_lead = lambda _leader: announcer.stand()
-        if self._etcd is None:
-            core.beginning.await_members()
-        driver.start()
-        if founder:
-            engine.flush()  # the name of its cluster: whoever joins keeps it
-        return driver
+        parts.start()
 
     @property
     def belonging(self) -> Belonging:
@@ -219,7 +171,7 @@ class ClusterNode:
         """How many live members there are, and who leads; None while this node is not one."""
         if self.core is None or self.core.membership.leaving:
             return None
-        membership, service = self.core.membership, self.engine.service
+        membership, service = self.core.membership, self.engine.log.service
         if self._etcd is not None:
             return self._etcd.view()
         if membership.me.ring == JOINING and len(membership.live()) == 1:
@@ -229,29 +181,47 @@ class ClusterNode:
         leader = service.raft.leader
         return len(membership.live()), member_of(leader) if leader else ""
 
-    def _changed(self, change: Change) -> None:
+    # --- what the parts tell (`assembly.Host`) ---------------------------------------------------
+
+    def wake(self) -> None:
+        """The bus is to look for outputs, in the next turn."""
+        self._kicked.set()
+
+    def speak(self, messages: list[tuple[str, ServiceMessage]]) -> None:
+        """Sends at once."""
+        if self._bus is not None:
+            self._bus.say(Send(member_of(to), message) for to, message in messages)
+
+    def astray(self) -> str:
+        """Why its strong memory is not that of the cluster which misses it."""
+        return self.returning.unready()
+
+    def led(self, leader: str) -> None:
+        """That is worth a line in the log."""
+        self._announcer.stand()
+
+    def changed(self, change: Change) -> None:
+        """Likewise; and a process ends whose id another one has now."""
         self._announcer.changed(change)
         if isinstance(change, Superseded):
-            self.on_superseded()
+            self.stop()
+
+    def missed(self, peer: Hello) -> str:
+        """See `Returning.missed`."""
+        return self.returning.missed(peer)
+
+    def is_called_on(self) -> bool:
+        """Whether a handshake is under way."""
+        return self._bus is not None and self._bus.pending > 0
+
+    # --- life ------------------------------------------------------------------------------------
 
     def run_with(self, bus: Bus) -> None:
         """Lets the bus carry what the parts have to say."""
-        assert self.core is not None
         assert self.driver is not None
         self._bus = bus
         self._leaving = Leaving(self.driver, bus.pump, self._log)
-        self.core.beginning.is_called_on = lambda: bus.pending > 0
-        self.engine.wake = self.core.context.wake = self._kick
-        self.engine.queued = self._store
-        self.engine.speak = lambda signs: bus.say(Send(member_of(to), sign) for to, sign in signs)
-        self._store()  # what has been written while the parts were put together
-        self._kick()
-
-    def _kick(self) -> None:
-        self._kicked.set()
-
-    def _store(self) -> None:
-        self._queued.set()
+        self.wake()
 
     async def run(self) -> None:
         """Carries on what nobody waits for, until `leave`."""
@@ -259,7 +229,7 @@ class ClusterNode:
         with self._running:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._pump)
-                nursery.start_soon(self._flush)
+                nursery.start_soon(self._disk.store_all, self.engine.local.commits, self._complain)
                 nursery.start_soon(self._tell_if_unready)
                 if self._etcd is not None:
                     nursery.start_soon(self._etcd.run)
@@ -272,16 +242,8 @@ class ClusterNode:
             if self._bus is not None:
                 self._bus.pump()
 
-    async def _flush(self) -> None:
-        """Stores also what no client waits for: batches of others, the log, acknowledgements."""
-        while True:
-            await self._queued.wait()
-            self._queued = trio.Event()
-            try:
-                await self.engine.wait_durable(self.engine.last_ticket)
-            except SomaError as error:
-                self._log(f"cluster: {error}")
-                await trio.sleep(1)
+    def _complain(self, error: SomaError) -> None:
+        self._log(f"cluster: {error}")
 
     async def _tell_if_unready(self) -> None:
         readiness, stamps = Readiness(), StampsAhead()
@@ -290,7 +252,7 @@ class ClusterNode:
             if self.core is None or self.core.membership.leaving:
                 continue
             now = self.clock.monotonic()
-            ahead = self.engine.replica.refused_for_ms()
+            ahead = self.engine.shared.replica.refused_for_ms()
             for line in (readiness.look(self.unready(), now), stamps.look(ahead, now)):
                 if line:
                     self._log(printable(line))
@@ -314,27 +276,19 @@ class ClusterNode:
             digests=digests_of(self._spec),
         )
 
-    def feed(self, hub: EventHub) -> None:
-        """Lets the clients of all nodes see the events of each."""
-        assert self.core is not None
-        assert self.driver is not None
-        feed = Feed(self.core, hub, self.engine.origin, self.engine.boot)
-        self.driver.on_signal = feed.receive
-        self.driver.on_events = feed.applied
-
     def gate(self) -> Leadership:
         """Who runs the timers. To be asked once the parts are put together."""
-        assert self.core is not None
-        return Leadership(self.core, self.engine, self.clock)
+        assert self._parts is not None
+        return self._parts.gate()
 
     def duty(self) -> Carrying:
         """Which stored calls it carries out. To be asked once the parts are put together."""
-        assert self.core is not None
-        return Carrying(self.core, self.engine)
+        assert self._parts is not None
+        return self._parts.duty()
 
     def concealed(self, table: str) -> bool:
         """Whether `bus tail` must not show the values of a table."""
-        found = self.engine.replicated(table)
+        found = self.engine.shared.replicated(table)
         return found is not None and found[0].rules.encrypted
 
     # --- what operators order --------------------------------------------------------------------
@@ -350,7 +304,7 @@ class ClusterNode:
             more = await self._leaving.removed(wanted.member)
             return Done(f"'{wanted.member}' is out of the ring{more}")
         if wanted.name == "leave":
-            problem = await self._leaving.ask(self.on_stop)
+            problem = await self._leaving.ask(self.stop)
             return Done(problem or f"'{self.id}' has left for good", bool(problem))
         return Done(f"this node knows no command '{wanted.name}'", True)
 
@@ -377,7 +331,7 @@ class ClusterNode:
 
     def unready(self) -> str:
         """Why the node had better not be asked now; empty if it may."""
-        core, service = self.core, self.engine.service
+        core, service = self.core, self.engine.log.service
         if core is None:
             return "starting"
         if core.membership.me.ring == JOINING:
@@ -388,7 +342,7 @@ class ClusterNode:
             return self._refused()
         if not core.fetching.complete or not core.causality.caught_up():
             return "catching up"
-        if trouble := self.engine.trouble():
+        if trouble := self.engine.local.trouble():
             return trouble
         waits_for = core.beginning.waits_for() if self._etcd is None else ""
         if waits_for:
@@ -398,7 +352,7 @@ class ClusterNode:
         if service is not None and not service.raft.leader:
             return f"no leader is known: {self._leaderless(core, service)}"
         agreement = None if self.driver is None else self.driver.agreement
-        refusal = self.engine.stalled() or ("" if agreement is None else agreement.refusal())
+        refusal = self.engine.log.stalled() or ("" if agreement is None else agreement.refusal())
         if refusal:
             return f"no writes to strong memory: {refusal}"
         return "" if self._etcd is None else self._etcd.unready()
@@ -490,7 +444,7 @@ class ClusterNode:
         """What `/__soma/cluster` shows: without members that are out of the cluster."""
         assert self.core is not None
         core = self.core
-        service = self.engine.service
+        service = self.engine.log.service
         found: dict[str, object] = dict(core.status())
         found["cluster"] = core.membership.belonging.name or None
         members = found["members"]

@@ -16,7 +16,7 @@ from collections.abc import Hashable
 from typing import TYPE_CHECKING
 
 from .. import limits
-from ..engines.consensus import ConsensusEngine
+from ..engines.cluster import ClusterEngine
 from .core import ClusterCore
 from .placement import STRONG
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 class Carrying:
     """Which calls one node carries out (`dispatch.Duty`)."""
 
-    def __init__(self, core: ClusterCore, engine: ConsensusEngine) -> None:
+    def __init__(self, core: ClusterCore, engine: ClusterEngine) -> None:
         self._core = core
         self._engine = engine
         self._leads_since: dict[bool, int] = {}
@@ -43,7 +43,7 @@ class Carrying:
     def view(self) -> Hashable:
         """A value that changes whenever other nodes than before may have to carry out some
         calls."""
-        fence = self._engine.fence()
+        fence = self._engine.order.fence()
         leads = fence is not None and fence.leads
         for strong, chosen in ((True, leads), (False, self._core.schedules.leads)):
             if chosen:
@@ -59,7 +59,7 @@ class Carrying:
         if scale is None:
             return True
         if scale.consistency == STRONG:
-            fence = self._engine.fence()
+            fence = self._engine.order.fence()
             return fence is not None and fence.leads
         live = self._core.membership.live()
         mine = stored_by == self.me or (stored_by not in live and self._core.schedules.leads)
@@ -72,7 +72,7 @@ class Carrying:
         if scale is None or len(self._core.membership.ring.ids) < 2:
             return 0
         since = self._leads_since.get(scale.consistency == STRONG, 0)
-        service = self._engine.service
+        service = self._engine.log.service
         election = 0 if service is None else service.raft.config.election_ms
         return since + max(limits.TAKE_OVER_MS, 4 * election)
 

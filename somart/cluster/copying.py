@@ -32,14 +32,16 @@ _POLL_SECONDS = 0.02
 async def backup_of(spec: ProgramSpec, engine: Engine, node: str) -> Iterator[bytes]:
     """Returns the pieces of a backup when all that it contains is durable. Raises SomaError, also
     when no node answers for a part of a sharded slot."""
-    assert isinstance(engine, StandaloneEngine)
-    copy = Copy(spec, engine, node)
-    if isinstance(engine, ClusterEngine):
+    if isinstance(engine, StandaloneEngine):
+        copy = Copy(spec, engine, node)
+    else:
+        assert isinstance(engine, ClusterEngine)
+        copy = Copy(spec, engine.local, node, engine.shared, engine.order.revision)
         await _fetch_shards(engine, copy)
-        known = set(engine.ids.counters)
+        known = set(engine.shared.ids.counters)
         for name in copy.counters:
             if name in known:
-                copy.ids[name] = await _highest_id(engine.ids, name)
+                copy.ids[name] = await _highest_id(engine.shared.ids, name)
     await engine.wait_durable(copy.ticket)
     return copy.chunks()
 
@@ -47,11 +49,11 @@ async def backup_of(spec: ProgramSpec, engine: Engine, node: str) -> Iterator[by
 async def _fetch_shards(engine: ClusterEngine, copy: Copy) -> None:
     """Adds the parts of sharded slots that lie on other nodes only. They are read a moment later
     than the rest."""
-    remote = engine.remote
+    remote = engine.elsewhere.remote
     for part in copy.parts:
         name = part.table.name
         if remote is not None and engine.sharded(part.table) and not remote.whole(name):
-            part.take(await answered(partial(remote.entries, name, True), engine.waiter))
+            part.take(await answered(partial(remote.entries, name, True), engine.elsewhere.waiter))
 
 
 async def _highest_id(ids: Ids, name: str) -> int:

@@ -130,8 +130,7 @@ class ClusterCore:
         self._anew = "was taken out of the ring"
         """Why it joins anew, if it does."""
         engine.ids.attach(context, self.continuity)
-        engine.on_batch = self.on_batch
-        engine.remote = self.reads
+        engine.attach(self)
 
     def start(self) -> None:
         """The engine is open. Nothing is sent before."""

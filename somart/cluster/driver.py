@@ -7,20 +7,19 @@ consensus by identities of data directories (`{id}~{life}`): one that was wiped 
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
-from typing import get_args
+from typing import Protocol, get_args
 
 from ..consensus.core import HardState, Raft, RaftConfig
 from ..consensus.log import Log
 from ..consensus.messages import Configuration, Here, ServiceMessage
-from ..consensus.proposal import Emitted
 from ..consensus.service import Service, ServiceConfig
 from ..consensus.state import State
 from ..consensus.storage import Changes, Loaded, load, write_applied, write_snapshot
-from ..engines.consensus import ConsensusEngine
+from ..engines.cluster import ClusterEngine
 from .agreement import Agreement
 from .clocks import Clock
 from .core import ClusterCore
+from .feed import Feed
 from .handshake import Hello
 from .members import READY
 from .messages import Message, Signal
@@ -38,15 +37,24 @@ MAIL_MS = 10
 _CONSENSUS = get_args(ServiceMessage)
 
 
+class Leaders(Protocol):
+    """Who wants to know which member leads the consensus."""
+
+    def led(self, leader: str) -> None:
+        """Another member leads now; empty: nobody that is known here."""
+
+
 class Driver:
     """What `Bus` asks of a node (`bus.Driven`). `replicas`: how many vote; 0: no strong cells."""
 
     def __init__(
         self,
         core: ClusterCore,
-        engine: ConsensusEngine,
+        engine: ClusterEngine,
         clock: Clock,
         rng: random.Random,
+        feed: Feed,
+        leaders: Leaders,
         *,
         replicas: int = 0,
         raft: RaftConfig | None = None,
@@ -54,6 +62,9 @@ class Driver:
     ) -> None:
         self.core = core
         self.engine = engine
+        self.log = engine.log
+        self._feed = feed
+        self._leaders = leaders
         self.replicas = replicas
         self._clock = clock
         self._rng = rng
@@ -70,12 +81,6 @@ class Driver:
         """How the node stands with the others that vote; None without strong cells."""
         self.voting: Voting | None = None
         """Who votes, likewise."""
-        self.on_signal: Callable[[Signal], None] = lambda signal: None
-        """An event of another node has come, for the clients of this one."""
-        self.on_lead: Callable[[str], None] = lambda leader: None
-        """Another member leads the consensus now; empty: nobody that is known here."""
-        self.on_events: Callable[[tuple[Emitted, ...], bool], None] = lambda emitted, own: None
-        """A transaction of the log has emitted something, on this node (True) or another one."""
 
     # --- life ------------------------------------------------------------------------------------
 
@@ -89,25 +94,25 @@ class Driver:
         entries of two groups must not meet."""
         beginning = self.core.beginning
         if not beginning.founding:
-            if self.replicas and self.engine.service is None:
+            if self.replicas and self.log.service is None:
                 self._start_consensus(beginning.founds and self.core.membership.me.ring == READY)
             beginning.has_begun()
 
     def _start_consensus(self, founds: bool) -> None:
-        engine, now = self.engine, self._clock.monotonic()
-        state = State(engine.strong, breathe=engine.breathe, on_many=engine.strong.expect)
+        engine, log, now = self.engine, self.log, self._clock.monotonic()
+        state = State(log.tables, breathe=log.breathe, on_many=log.tables.expect)
         loaded = Loaded(HardState(), Log(), 0, fresh=True)
-        if engine.database is not None:
-            loaded = load(engine.database, state)
+        if engine.local.database is not None:
+            loaded = load(engine.local.database, state)
         if loaded.fresh and founds:
             # What the node brings from before counts as a snapshot, so that others get it, too.
-            loaded.log, loaded.applied = Log(1, 0, Configuration((engine.origin,))), 1
+            loaded.log, loaded.applied = Log(1, 0, Configuration((engine.shared.origin,))), 1
             changes: Changes = {}
             write_snapshot(changes, loaded.log, 1)
             write_applied(changes, state, 1)
-            engine.store_now(changes)
+            log.store_now(changes)
         raft = Raft(
-            engine.origin,
+            engine.shared.origin,
             self._raft_config,
             self._rng,
             now,
@@ -116,20 +121,19 @@ class Driver:
             applied=loaded.applied,
         )
         config = self._service_config
-        service = Service(raft, state, engine.strong, engine.boot, config)
-        service.on_events = lambda emitted, own: self.on_events(emitted, own)
-        engine.service = service
+        service = Service(raft, state, log.tables, engine.shared.boot, config)
+        service.on_events = self._feed.applied
         if self.core.continuity.asking:
             raft.owes = UNKNOWN_DEBT
         self.voting = Voting(self.core, service, self.replicas, self._outputs.append)
         self.agreement = Agreement(service, self._hears, self.core.membership.reach)
-        engine.refusal = self.agreement.refusal
+        log.start(service, self.agreement)
         for peer in self.core.context.linked:  # they came while a founder waited, and heard nothing
             self.voting.greet(peer, last=raft.stable)
 
     def leave(self, for_good: bool = False) -> None:
         """The node is about to stop: leadership goes to another one first, if it may."""
-        service = self.engine.service
+        service = self.log.service
         if service is not None and self.voting is not None and service.leads:
             self.voting.hand_over(self._clock.monotonic())
         self.core.leave(for_good)
@@ -137,7 +141,7 @@ class Driver:
     @property
     def handing_over(self) -> bool:
         """Whether another member is about to take over the leadership."""
-        service = self.engine.service
+        service = self.log.service
         return service is not None and bool(service.raft.transferee)
 
     # --- what the bus tells ----------------------------------------------------------------------
@@ -149,14 +153,14 @@ class Driver:
     def connected(self, hello: Hello, dialled: str) -> None:
         """There is a link with a node."""
         self.core.connected(hello.id, dialled)
-        service = self.engine.service
+        service = self.log.service
         if service is not None and self.voting is not None:
             self.voting.greet(hello.id, last=service.raft.stable)
 
     def disconnected(self, peer: str) -> None:
         """The link with that node has gone."""
-        if self.engine.service is not None:
-            self._remember(self.engine.service)
+        if self.log.service is not None:
+            self._remember(self.log.service)
         self.core.disconnected(peer)
         if self.voting is not None:
             self.voting.lost(peer)
@@ -168,12 +172,12 @@ class Driver:
                 self.voting.heard(peer, message)
                 self._compare_logs(peer, message, self.voting)
         elif isinstance(message, _CONSENSUS):
-            service = self.engine.service
+            service = self.log.service
             if service is not None and member_of(message.sender) == peer:
                 self.core.membership.heard(peer)
                 service.receive(message, self._clock.monotonic())
         elif isinstance(message, Signal):
-            self.on_signal(message)
+            self._feed.receive(message)
         else:
             self.core.receive(peer, message)
 
@@ -182,7 +186,7 @@ class Driver:
         now = self._clock.monotonic()
         if self.core.next_wakeup() <= now:
             self.core.tick()
-        service = self.engine.service
+        service = self.log.service
         if service is None:
             return
         if service.wakeup() <= now and self._has_read_its_mail(service, now):
@@ -209,12 +213,12 @@ class Driver:
     def next_wakeup(self) -> int:
         """When to tick."""
         at = self.core.next_wakeup()
-        service = self.engine.service
+        service = self.log.service
         if service is None:
             return at
         if service.leads:
             at = min(at, self._autopilot_at)
-        return min(at, max(service.wakeup(), self._judges_at), self.engine.retry_at())
+        return min(at, max(service.wakeup(), self._judges_at), self.log.retry_at())
 
     def take(self) -> list[Output]:
         """What is to be done now."""
@@ -222,37 +226,37 @@ class Driver:
         self._settle_debt()
         if self.agreement is not None:
             self.agreement.look(self._clock.monotonic())
-        self.engine.drive()
+        self.log.drive()
         outputs = self.core.take()
         if self._outputs:
             outputs += self._outputs
             self._outputs.clear()
-        if self.engine.outbox:
-            outputs += [Send(member_of(to), message) for to, message in self.engine.outbox]
-            self.engine.outbox = []
+        if self.log.outbox:
+            outputs += [Send(member_of(to), message) for to, message in self.log.outbox]
+            self.log.outbox = []
         self._watch_leader()
         return outputs
 
     def store(self) -> bool:
         """Stores what the log waits for, if that takes no time; True: `take` again."""
-        return self.engine.store_at_once()
+        return self.log.store_at_once()
 
     def _hears(self, identity: str) -> bool:
         """Whether a voter, in the life that votes, has been heard of lately."""
         peer = member_of(identity)
         known = None if self.voting is None else self.voting.identities.get(peer)
-        same = identity in (self.engine.origin, known)
+        same = identity in (self.engine.shared.origin, known)
         return same and self.core.membership.members.hears(peer)
 
     def _watch_leader(self) -> None:
-        service = self.engine.service
+        service = self.log.service
         if service is not None and service.raft.leader != self._led:
             self._led = service.raft.leader
             leader = member_of(self._led) if self._led else ""
             term = service.raft.term
             shown = f"'{leader}' leads in term {term}" if leader else f"no leader in term {term}"
             self._outputs.append(Note(f"cluster: {shown}"))
-            self.on_lead(leader)
+            self._leaders.led(leader)
 
     # --- older copies (decision 017) -------------------------------------------------------------
 
@@ -265,7 +269,7 @@ class Driver:
 
     def _compare_logs(self, peer: str, message: Here, voting: Voting) -> None:
         """A member says how long its log is, or that this node's was longer once."""
-        service = self.engine.service
+        service = self.log.service
         if service is None:
             return
         raft = service.raft
@@ -290,7 +294,7 @@ class Driver:
 
     def _settle_debt(self) -> None:
         """Once others have said what they know, a voter that owes nothing votes."""
-        service = self.engine.service
+        service = self.log.service
         asking = self.core.continuity.asking
         if service is not None and service.raft.owes == UNKNOWN_DEBT and not asking:
             service.raft.owes = self._debt

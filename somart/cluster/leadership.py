@@ -18,7 +18,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from .. import limits
-from ..engines.consensus import ConsensusEngine
+from ..engines.ordering import Order
 from ..timers import LATER, RUN, SKIP, Tick, Timer, Verdict
 from .clocks import Clock
 from .core import ClusterCore
@@ -42,9 +42,9 @@ def next_due(last: int, now: int, timer: TimerInfo) -> int:
 class Leadership:
     """The gate through which a node's timers go (`timers.Gate`)."""
 
-    def __init__(self, core: ClusterCore, engine: ConsensusEngine, clock: Clock) -> None:
+    def __init__(self, core: ClusterCore, order: Order, clock: Clock) -> None:
         self._core = core
-        self._engine = engine
+        self._order = order
         self._clock = clock
         self._started = clock.wall()
 
@@ -67,7 +67,7 @@ class Leadership:
         cells two nodes that think so do no harm: the one that commits second finds the run done."""
         if scale.consistency != "strong":
             return self._core.schedules.leads
-        fence = self._engine.fence()
+        fence = self._order.fence()
         return fence is not None and fence.leads
 
     def _judge_after(self, timer: Timer) -> Verdict:
@@ -79,7 +79,7 @@ class Leadership:
         return SKIP if schedules.has_run(timer.name) else LATER
 
     def _judge_fenced(self, timer: Timer) -> Verdict:
-        fence = self._engine.fence()
+        fence = self._order.fence()
         if fence is None:
             return LATER
         now = self._clock.wall()

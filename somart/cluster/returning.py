@@ -13,7 +13,7 @@ from .clocks import Clock
 from .handshake import Hello
 
 if TYPE_CHECKING:
-    from ..engines.consensus import ConsensusEngine
+    from ..engines.strong import StrongTables
 
 MISSED_MS = 30_000
 """Members dial a node that they miss every few seconds: after so long they have given it up."""
@@ -24,11 +24,16 @@ class Returning:
     again as a newcomer."""
 
     def __init__(
-        self, me: str, engine: ConsensusEngine, clock: Clock, log: Callable[[str], None]
+        self,
+        me: str,
+        strong: StrongTables,
+        clock: Clock,
+        log: Callable[[str], None],
+        stop: Callable[[], None],
     ) -> None:
-        self.stop: Callable[[], None] = lambda: None
+        self._stop = stop
         self._me = me
-        self._engine = engine
+        self._strong = strong
         self._clock = clock
         self._log = log
         self.begun = False
@@ -56,12 +61,12 @@ class Returning:
         if not self.begun:
             self.begun, self._address = True, peer.address
             self._log(f"cluster: {peer.address} misses this node, which has lost its data")
-            self.stop()
+            self._stop()
         return f"'{self._me}' has lost its data, and is about to join again"
 
     def unready(self) -> str:
         """Why clients should ask other nodes, which have the data; empty if they need not."""
-        return self._reason if self._clock.monotonic() < self._until else ""
+        return self._reason if self._reason and self._clock.monotonic() < self._until else ""
 
     def _holds_strong(self) -> bool:
-        return any(self._engine.strong.dump())
+        return any(self._strong.dump())

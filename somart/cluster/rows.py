@@ -6,19 +6,19 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Protocol
 
 from ..engines.base import DURABLE
-from ..engines.remote import Remote
+from ..engines.shared import Replication
 from .ids import Ids
-from .messages import Write
 from .replica import Replica, SystemRows
 
 
 class ClusterEngineDoor(Protocol):
-    """What the core needs of `engines.cluster.ClusterEngine`."""
+    """What the core needs of `engines.shared.Shared`."""
 
     replica: Replica
     ids: Ids
-    on_batch: Callable[[list[Write]], SystemRows] | None
-    remote: Remote | None
+
+    def attach(self, core: Replication) -> None:
+        """From now on the core hears of each commit, and answers for keys that lie elsewhere."""
 
     @property
     def origin(self) -> str:

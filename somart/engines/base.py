@@ -68,7 +68,7 @@ class Engine(Protocol):
     def open(self) -> None:
         """Makes durable tables usable. Raises SomaError when the data cannot be used."""
 
-    def commit(self, transaction: Transaction) -> int:
+    def commit(self, transaction: Transaction, /) -> int:
         """Validates and applies; gives a ticket. Raises Conflict, or SomaError for bad values."""
 
     def confirm(self, transaction: Transaction) -> int:
@@ -81,7 +81,7 @@ class Engine(Protocol):
     def check(self, ticket: int) -> None:
         """Raises SomaError when the commit with this ticket could not be stored."""
 
-    async def wait_durable(self, ticket: int) -> None:
+    async def wait_durable(self, ticket: int, /) -> None:
         """Returns when the ticket is durable. Raises SomaError when it could not be stored, and
         Conflict when other nodes were first."""
 

@@ -1,12 +1,20 @@
-"""What an engine with strong tables asks of the log, or of what takes its place."""
+"""What strong memory asks of the log or of what takes its place, and of the node around it."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 
-from ..consensus.proposal import Proposal, TransactionId
+from ..consensus.messages import ServiceMessage
+from ..consensus.proposal import Key, Proposal, TransactionId
 from ..consensus.service import Done, Ready
+from ..memory.properties import SlotRules
+from ..memory.table import Table
+from .standalone import StandaloneEngine
+from .strong import StrongTables
+
+Make = Callable[[TransactionId, int], Proposal]
+"""Gives a proposal, for its id and the oldest number that is in flight."""
 
 
 class Fence(NamedTuple):
@@ -19,14 +27,59 @@ class Fence(NamedTuple):
 
 
 class Order(Protocol):
-    """Who decides on the order of transactions and reads: the log, or what takes its place."""
+    """Who decides on the order of transactions and reads: the log, or etcd.
+
+    `tables` are changed by it alone. `carries_events`: all nodes learn from it what transactions
+    have emitted.
+    """
+
+    tables: StrongTables
+    carries_events: bool
 
     @property
     def revision(self) -> int:
         """That of the newest transaction that is applied here."""
 
-    def propose(self, make: Callable[[TransactionId, int], Proposal], done: Done, now: int) -> None:
+    def table(self, local: StandaloneEngine, name: str, rules: SlotRules, log: bool) -> Table:
+        """Makes a strong table among those of the node. Raises SomaError if it cannot be kept."""
+
+    def open(self) -> None:
+        """The data directory is open."""
+
+    def fence(self) -> Fence | None:
+        """For the timers of strong cells; None while nobody decides."""
+
+    def absent(self) -> str:
+        """Why there is nobody to ask yet; empty if there is."""
+
+    def refusal(self) -> str:
+        """Why no write is taken now; empty if they are."""
+
+    def accept(self, make: Make) -> Make:
+        """What is to be proposed for a transaction. Raises SomaError for one that can never be."""
+
+    def propose(self, make: Make, done: Done) -> None:
         """Proposes what `make` gives; `done` gets what became of it. Raises Failure."""
 
-    def read(self, ready: Ready, now: int) -> None:
+    def read(self, ready: Ready) -> None:
         """Calls `ready` when all that was acknowledged before now is applied here."""
+
+    def overdue(self, table: Table) -> list[Key]:
+        """Keys whose time is over, as many as this node is to delete in one transaction."""
+
+    def breathe(self) -> None:
+        """To be called now and then amid work that holds the event loop up."""
+
+
+class Shell(Protocol):
+    """The node around an engine: a process with its bus, or a simulated one."""
+
+    def wake(self) -> None:
+        """There is something to send or to store, at a time when nobody looks for it."""
+
+    def speak(self, messages: list[tuple[str, ServiceMessage]]) -> None:
+        """Sends these to their voters at once, also amid a turn of the event loop."""
+
+    def astray(self) -> str:
+        """Why strong memory here is not that of the cluster to which the node belongs; empty if it
+        is. Nobody is told anything of it, and nothing is taken, as it would be lost."""

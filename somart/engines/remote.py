@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Protocol, TypeVar
 
 from ..cluster.messages import Write
-from ..cluster.replica import entry_of_write, from_wire, state_of
+from ..cluster.replica import Replica, entry_of_write, from_wire, state_of
 from ..errors import SomaError
 from ..memory.table import Entry, Key, Table
+from ..merge import Stamp
 from ..transaction import Far, Transaction
 
 T = TypeVar("T")
@@ -76,6 +78,52 @@ async def answered(
     if isinstance(found, SomaError):
         raise found
     return found
+
+
+class Elsewhere:
+    """Asks other nodes on behalf of transactions, for tables whose keys do not all lie here."""
+
+    def __init__(self, clock: Callable[[], int], waiter: Callable[[], Waiter]) -> None:
+        self._clock = clock
+        self.waiter = waiter
+        self.remote: Remote | None = None
+        self._replica: Replica | None = None
+
+    def attach(self, remote: Remote, replica: Replica) -> None:
+        """From now on there is somebody to ask. The replica learns the stamps of the answers."""
+        self.remote, self._replica = remote, replica
+
+    async def fetch(self, transaction: Transaction, table: Table, key: Key) -> None:
+        """Makes the transaction see a key of a sharded table; asks other nodes if need be. Raises
+        SomaError when no owner of the key answers."""
+        remote, name = self.remote, table.name
+        if remote is None or knows_key(transaction, table, key) or remote.settled(name, key):
+            return
+        write = await answered(partial(remote.get, name, key), self.waiter)
+        if write is not None and self._replica is not None:
+            self._replica.observe(Stamp(*write.version.stamp))
+        transaction.wait_for = max(transaction.wait_for, table.ticket)  # it may be of this node
+        take_key(transaction, table, key, write, self._clock())
+
+    async def fetch_all(self, transaction: Transaction, table: Table, values: bool) -> None:
+        """The same for all keys, or with `values` for all entries."""
+        remote, far = self.remote, transaction.far
+        if remote is None or remote.whole(table.name):
+            return
+        if far is not None and table in far.tables and (table in far.full or not values):
+            return
+        writes = await answered(partial(remote.entries, table.name, values), self.waiter)
+        take_entries(transaction, table, writes, values, self._clock())
+
+    async def fetch_count(self, transaction: Transaction, table: Table) -> None:
+        """The same for the number of keys only."""
+        remote, pending = self.remote, transaction.writes.get(table)
+        if pending is not None and pending.data:  # which of them are new is to be known
+            await self.fetch_all(transaction, table, False)
+        elif remote is not None and not remote.whole(table.name):
+            far = far_of(transaction)
+            if table not in far.counts:
+                far.counts[table] = await answered(partial(remote.count, table.name), self.waiter)
 
 
 # --- what a transaction sees of it ---------------------------------------------------------------

@@ -1,55 +1,48 @@
-"""One node: state in memory, durable tables behind it in SQLite, commits in groups.
+"""One node: tables in memory or on disk, and the commits that change them.
 
-A commit is applied in memory at once and gets a ticket. Whoever waits first for a ticket becomes
-the leader: it lets the other ready tasks run, then writes all commits that have come together in
-one SQLite transaction with one fsync. On a quick disk that happens on the event loop, on others in
-a thread, so that the loop goes on while the disk works. When a write fails, its commits and those
-that came after it in the queue fail, and memory goes back to what is stored.
+A commit is applied in memory at once and gets a ticket; `commits.py` keeps it until the disk has
+stored it. When that fails, memory goes back to what is stored. A node of a cluster has such an
+engine, too, for all that it keeps itself (`cluster.py`).
 """
 
 from __future__ import annotations
 
 import time
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from .. import limits
 from ..errors import SomaError
 from ..memory.cache import Cache
 from ..memory.codec import check_key
-from ..memory.eviction import Order
 from ..memory.indexfile import Journal
 from ..memory.properties import SlotRules
 from ..memory.stored import StoredTable
 from ..memory.table import Entry, Key, Moved, Table
 from ..transaction import Transaction
 from .base import DURABLE, Conflict
-from .condition import damaged_error, storage_error
+from .commits import Commit, Commits
+from .condition import damaged_error
+from .disk import Disk, LocalDisk
+from .undoing import Ordered, Places, Undo, put_along, put_back
 
 if TYPE_CHECKING:
-    import trio
-
-    from ..cluster.versiontable import VersionTable
     from .database import Changes, DatabaseFactory, Row, Storage
 
-Undo = list[tuple[Table, Key, Entry | None, Entry | None]]
-"""Table, key, the entry before, the entry after."""
+_DURABLE_RULES = SlotRules(persistent=True)
 
 
-Places = dict[tuple[Order, Key], int | None]
-"""The place of a key in an order of eviction."""
+class Ahead(Protocol):
+    """Who changes a table in memory without a commit, and stores the rows later: the log."""
 
+    @property
+    def revision(self) -> int:
+        """That of its last change."""
 
-class _Ordered(list[tuple[Table, Key, Entry | None, Entry | None]]):
-    """What undoes a commit with its tables' orders of eviction."""
-
-    def __init__(self, undo: Undo, places: Places) -> None:
-        super().__init__(undo)
-        self.places = places
+    def unstored(self) -> Iterable[tuple[str, Key]]:
+        """The tables and keys of the rows that it has yet to store."""
 
 
 def wall_clock() -> int:
@@ -57,33 +50,10 @@ def wall_clock() -> int:
     return time.time_ns() // 1_000_000
 
 
-def put_along(table: Table, key: Key, moved: Moved, undo: Undo) -> None:
-    """Puts what an entry has taken along beside its table."""
-    beside, along = table.beside, moved.along
-    assert beside is not None
-    assert along is not None
-    moved.along, along.revision = None, moved.revision
-    undo.append((beside, key, beside.put(key, along), along))
-
-
-@dataclass(slots=True)
-class _Commit:
-    ticket: int
-    changes: Changes
-    undo: Undo
-
-
-@dataclass(slots=True)
-class _Queue:
-    """Commits that are not durable yet: those being written, then those that wait."""
-
-    writing: list[_Commit] = field(default_factory=list)
-    waiting: list[_Commit] = field(default_factory=list)
-
-
 class StandaloneEngine:
     """The engine of a single node. Without a data directory everything is in memory only. `cache`
-    bounds what tables with a data directory take in memory, in bytes."""
+    bounds what tables with a data directory take in memory, in bytes. Without `alone` others store
+    later what they have agreed on, so that indexes cannot be kept for the next process."""
 
     def __init__(
         self,
@@ -93,88 +63,94 @@ class StandaloneEngine:
         clock: Callable[[], int] = wall_clock,
         database_factory: DatabaseFactory | None = None,
         cache: int = limits.CACHE_BYTES,
+        disk: Disk | None = None,
+        alone: bool = True,
     ) -> None:
         self.clock = clock
         self._cache = Cache(cache)
         self.tracks = False
         self.fences = False
-        self._database_factory = database_factory
+        self.disk = LocalDisk(database_factory) if disk is None else disk
+        self.commits = Commits(self)
         self.data_dir = None if data_dir is None else Path(data_dir)
         self._key_file = None if key_file is None else Path(key_file)
-        self._database: Storage | None = None
+        self.database: Storage | None = None
+        """None without a data directory, and until a durable table has made it necessary."""
         self._tables: dict[str, Table] = {}
-        self._revision = 1
-        self._queue = _Queue()
-        self._last_ticket = DURABLE
-        self._settled = DURABLE
-        self._failed: deque[tuple[int, int, SomaError]] = deque(maxlen=limits.FAILED_RANGES)
-        self._flushing = False
-        self._parked: trio.lowlevel.ParkingLot | None = None
-        self._commit_seconds = 0.0
-        self._groups = 0
+        self._own: dict[str, Table] = {}
+        self._ahead: dict[Table, Ahead] = {}
+        self.revision = 1
+        """Counts the commits of this process."""
         self.tell: Callable[[str], None] = _nobody
         """Gets lines for whoever looks after the node: what is wrong with its disk."""
         self._reported: list[str] = []
         self._journal: Journal | None = None
         """Of the indexes that lie on disk."""
-        if self.data_dir is not None and database_factory is None:
-            alone = type(self) is StandaloneEngine  # others store later what they have agreed on
+        if self.data_dir is not None and self.disk.has_files:
             self._journal = Journal(self.data_dir, keep=alone)
 
     @property
     def database_path(self) -> Path | None:
         """The SQLite file, once a durable table has made it necessary."""
-        return None if self._database is None else self._database.path
+        return None if self.database is None else self.database.path
 
     # --- for backups -----------------------------------------------------------------------------
 
     @property
     def tables(self) -> tuple[Table, ...]:
-        """All tables that there are."""
+        """The tables of the program."""
         return tuple(self._tables.values())
 
     @property
     def last_ticket(self) -> int:
         """That of the last commit."""
-        return self._last_ticket
-
-    @property
-    def revision(self) -> int:
-        """Counts commits: with consensus those of the log, else those of this process."""
-        return self._revision
+        return self.commits.last
 
     def row(self, table: Table, key: Key, entry: Entry) -> Row:
         """An entry as it is stored, sealed if its slot is encrypted. Raises SomaError."""
-        assert self._database is not None, "only what is durable has a stored form"
-        return self._database.row(table, key, entry)
+        assert self.database is not None, "only what is durable has a stored form"
+        return self.database.row(table, key, entry)
 
     def proof(self) -> bytes | None:
         """What shows whether a key is that of the encrypted slots; None without any."""
-        return None if self._database is None else self._database.proof()
-
-    def versions_of(self, table: Table) -> VersionTable | None:
-        """The versions of a table that nodes replicate, loaded."""
-        return None
+        return None if self.database is None else self.database.proof()
 
     # --- tables ----------------------------------------------------------------------------------
 
-    def table(self, name: str, rules: SlotRules, log: bool = False) -> Table:
+    def table(
+        self, name: str, rules: SlotRules, log: bool = False, ahead: Ahead | None = None
+    ) -> Table:
         """The table of that name; without a data directory it is never durable."""
         found = self._tables.get(name)
         if found is None:
             if self.data_dir is None and rules.persistent:
                 rules = _in_memory(rules)
-            if self.lies_on_disk(name):  # others, too: one class for all is quicker to call
-                found = StoredTable(name, rules, log, self._cache)
-                found.journal = self._journal
-            else:
-                found = Table(name, rules, log)
-            self._tables[name] = found
+            # Also those that never lie on disk are of this class: one for all is quicker to call.
+            found = self._tables[name] = StoredTable(name, rules, log, self._cache)
+            found.journal = self._journal
+            if ahead is not None:
+                self._ahead[found] = ahead
         return found
 
-    def lies_on_disk(self, name: str) -> bool:
-        """Whether a table may lie on disk when it is too large for the memory."""
-        return True
+    def known(self, name: str) -> Table | None:
+        """The table of that name, if somebody has asked for it before."""
+        return self._tables.get(name)
+
+    def own_table(self, name: str) -> Table:
+        """A durable table of the runtime's own. Its owner reads it from the database row by row,
+        and keeps it in another form."""
+        found = self._own.get(name)
+        if found is None:
+            found = self._own[name] = Table(name, _DURABLE_RULES)
+            if self.database is not None:
+                self.database.prepare([found])
+        return found
+
+    def open_late(self, table: Table) -> None:
+        """Makes a table usable that has come after `open`."""
+        if self.database is not None:
+            self.database.prepare([table])
+            self._load_later(table)
 
     def sharded(self, table: Table) -> bool:
         """Never: all keys are here."""
@@ -216,40 +192,31 @@ class StandaloneEngine:
     def open(self) -> None:
         """Opens the data directory if a table is durable. Raises SomaError when it cannot."""
         durable = [table for table in self._tables.values() if table.durable]
-        if self.data_dir is None or not durable:
+        if self.data_dir is None or not (durable or self._own):
             return
-        fresh = self._database is None
-        if self._database is None:
+        fresh = self.database is None
+        if self.database is None:
             if self._journal is not None:
                 self._journal.look()
-            self._database = self._open_database(self.data_dir)
+            self.database = self.disk.open(self.data_dir, self._key_file)
         try:
-            self._database.prepare(durable)
+            self.database.prepare([*self._own.values(), *durable])
         except SomaError:
-            self._close_database()
+            self.close_database()
             raise
         for table in durable:
             if table.log and not table.textual:
-                table.textual = not self._database.numbered(table)
+                table.textual = not self.database.numbered(table)
             self._load_later(table)
         if fresh and self._journal is not None:
-            self._journal.begin(self._database, durable)
+            self._journal.begin(self.database, durable)
         self._look_at_disk()
 
-    def _open_database(self, folder: Path) -> Storage:
-        if self._database_factory is not None:
-            return self._database_factory(folder, self._key_file)
-        from .database import Database
-
-        return Database(folder, self._key_file)
-
     def _load_later(self, table: Table) -> None:
-        database = self._database
+        database = self.database
         assert database is not None
-        if isinstance(table, StoredTable):
-            table.load_from(database.rows_of(table), lambda: database.load(table))
-        else:
-            table.load_later(lambda: database.load(table))
+        assert isinstance(table, StoredTable)
+        table.load_from(database.rows_of(table), lambda: database.load(table))
 
     def stored(self) -> Iterable[Table]:
         """The durable tables that the program's handlers use."""
@@ -270,12 +237,12 @@ class StandaloneEngine:
 
     def trouble(self) -> str:
         """Why the data of this node had better not be used; empty if they may."""
-        return "" if self._database is None else self._database.condition.unready
+        return "" if self.database is None else self.database.condition.unready
 
     def _look_at_disk(self) -> None:
         """Tells what has changed for the worse, once."""
-        if self._database is not None:
-            lines = self._database.condition.report(self._database.path)
+        if self.database is not None:
+            lines = self.database.condition.report(self.database.path)
             for line in lines:
                 if line not in self._reported:
                     self.tell(line)
@@ -289,15 +256,16 @@ class StandaloneEngine:
             raise Conflict
         ticket = transaction.wait_for
         if transaction.writes:
-            changes = self._changes(transaction)
-            undo = self._apply(transaction)
+            changes = self.changes(transaction)
+            undo = self.apply(transaction)
             if changes:
-                ticket = self._enqueue(changes, undo)
-        return ticket if ticket > self._settled or self._failed else DURABLE
+                ticket = self.enqueue(changes, undo)
+        return ticket if ticket > self.commits.settled or self.commits.failed else DURABLE
 
-    def _changes(self, transaction: Transaction) -> Changes:
+    def changes(self, transaction: Transaction) -> Changes:
+        """The rows that a transaction wants stored. Raises SomaError for bad values."""
         changes: Changes = {}
-        database = self._database
+        database = self.database
         if database is None:
             return changes
         damaged = database.condition.damaged
@@ -314,13 +282,13 @@ class StandaloneEngine:
                     check_key(key)
                 changes[name, key] = None if entry is None else database.row(table, key, entry)
                 if entry.__class__ is Moved:
-                    self._store_along(table, key, entry, changes)
+                    self.store_along(table, key, entry, changes)
             table.dead = []
         return changes
 
-    def _store_along(self, table: Table, key: Key, moved: Moved, changes: Changes) -> None:
+    def store_along(self, table: Table, key: Key, moved: Moved, changes: Changes) -> None:
         """Adds the row of what an entry takes along. Raises SomaError when its table is damaged."""
-        database, beside, along = self._database, table.beside, moved.along
+        database, beside, along = self.database, table.beside, moved.along
         assert database is not None
         assert beside is not None
         assert along is not None
@@ -328,8 +296,9 @@ class StandaloneEngine:
             raise damaged_error(beside.name)
         changes[beside.name, key] = database.row(beside, key, along)
 
-    def _apply(self, transaction: Transaction) -> Undo:
-        revision = self._revision = self._revision + 1
+    def apply(self, transaction: Transaction) -> Undo:
+        """Changes the tables in memory."""
+        revision = self.revision = self.revision + 1
         undo: Undo = []
         places: Places = {}
         for table, pending in transaction.writes.items():
@@ -345,23 +314,34 @@ class StandaloneEngine:
                         put_along(table, key, entry, undo)
         if transaction.uses is not None:
             places.update((place, before) for place, (before, _) in transaction.uses.items())
-        return _Ordered(undo, places) if places else undo
+        return Ordered(undo, places) if places else undo
 
-    def _enqueue(self, changes: Changes, undo: Undo) -> int:
-        self._last_ticket += 1
+    def enqueue(
+        self,
+        changes: Changes,
+        undo: Undo,
+        take_back: Callable[[], None] | None = None,
+        unnoticed: bool = False,
+    ) -> int:
+        """Queues rows for the disk, and gives their ticket; see `Commit`. With `unnoticed` the
+        caller sees to it that they are written."""
+        commits = self.commits
+        ticket = commits.last = commits.last + 1
         if self._journal is not None:
-            self._journal.take(self._last_ticket, changes)
+            self._journal.take(ticket, changes)
         for table, _, _, _ in undo:
             if table.durable:
-                table.ticket = self._last_ticket
-        self._queue.waiting.append(_Commit(self._last_ticket, changes, undo))
+                table.ticket = ticket
+        commits.waiting.append(Commit(ticket, changes, undo, take_back))
         if self._cache.large:
             on_disk = {table.name: table for table in self._on_disk()}
             for name, key in changes:
                 if name in on_disk:
-                    on_disk[name].queued(key, self._last_ticket)
+                    on_disk[name].queued(key, ticket)
         self._cache.wrote(len(changes), self._move_to_disk)
-        return self._last_ticket
+        if self.disk.eager and not unnoticed:
+            self.disk.queued(commits)
+        return ticket
 
     def _on_disk(self) -> Iterator[StoredTable]:
         for table in self._tables.values():
@@ -369,23 +349,18 @@ class StandaloneEngine:
                 yield table
 
     def _move_to_disk(self, table: StoredTable) -> None:
-        table.move_to_disk(self._unstored_keys(table.name), self._latest(table))
-
-    def _latest(self, table: Table) -> int:
-        """The revision of the last commit that may have changed a table."""
-        return self._revision
-
-    def _unstored_keys(self, table: str) -> dict[Key, int]:
-        commits = (*self._queue.writing, *self._queue.waiting)
-        places = ((place, commit.ticket) for commit in commits for place in commit.changes)
-        return {key: ticket for (name, key), ticket in places if name == table}
+        ahead, name = self._ahead.get(table), table.name
+        unstored = {} if ahead is None else {key: 0 for of, key in ahead.unstored() if of == name}
+        for commit in (*self.commits.writing, *self.commits.waiting):
+            unstored.update((key, commit.ticket) for of, key in commit.changes if of == name)
+        table.move_to_disk(unstored, self.revision if ahead is None else max(1, ahead.revision))
 
     def sweep(self) -> None:
         """Forgets entries whose time is over, in memory and with the next write in storage. A disk
         that has failed is tried again."""
         changes: Changes = {}
-        if self._database is not None:
-            self._database.recover()
+        if self.database is not None:
+            self.database.recover()
             self._look_at_disk()
         for table in self._tables.values():
             if table.rules.ttl is not None:
@@ -396,12 +371,12 @@ class StandaloneEngine:
                 table.expire(self.clock())
                 changes.update({(table.name, key): None for key in table.dead})
                 table.dead = []
-        if changes and self._database is not None:
-            self._enqueue(changes, [])
+        if changes and self.database is not None:
+            self.enqueue(changes, [])
 
     def index_some(self) -> bool:
         """See `Engine.index_some`."""
-        if self._database is not None and self._database.clear_some():
+        if self.database is not None and self.database.clear_some():
             return True
         tables = self._tables.values()
         return any(table.indexes.index_some() for table in tables if table.indexes is not None)
@@ -414,17 +389,12 @@ class StandaloneEngine:
 
     def check(self, ticket: int) -> None:
         """Raises the SomaError with which a commit failed."""
-        for low, high, error in self._failed:
-            if low <= ticket <= high:
-                raise SomaError(str(error), error.kind) from error
+        if self.commits.failed:
+            self.commits.check(ticket)
 
     def flush(self) -> None:
         """Writes all waiting commits now. Failures are for `check`."""
-        if self._flushing:
-            raise RuntimeError("App.call and App.close must not run beside App.invoke")
-        while self._queue.waiting:
-            batch = self._take_batch()
-            self._settle(batch, self._write(batch))
+        self.disk.flush(self.commits)
 
     def pause_after(self, conflicts: int) -> float:
         """Nobody else is there to wait for."""
@@ -435,132 +405,60 @@ class StandaloneEngine:
         return False
 
     async def wait_durable(self, ticket: int) -> None:
-        """Returns when the ticket is durable; the first who waits does the work for all."""
-        if ticket > self._settled:
-            await self._settling(ticket)
-        if self._failed:
-            self.check(ticket)
+        """Returns when the ticket is durable. Raises SomaError when it could not be stored."""
+        commits = self.commits
+        if ticket > commits.settled:
+            await self.disk.settle(commits, ticket)
+        if commits.failed:
+            commits.check(ticket)
 
-    async def _settling(self, ticket: int) -> None:
-        import trio
+    def write(self, changes: Changes) -> None:
+        """See `Holder.write`."""
+        assert self.database is not None
+        self.database.write(changes)
 
-        if self._parked is None:
-            self._parked = trio.lowlevel.ParkingLot()
-        while ticket > self._settled:
-            if self._flushing:
-                await self._parked.park()
-            else:
-                await self._lead(self._parked)
-
-    async def _lead(self, parked: trio.lowlevel.ParkingLot) -> None:
-        import trio
-
-        self._flushing = True
-        try:
-            waiting = 0
-            for _ in range(limits.JOIN_TURNS):  # others may join the group, as long as they come
-                if len(self._queue.waiting) == waiting:
-                    break
-                waiting = len(self._queue.waiting)
-                await trio.lowlevel.cancel_shielded_checkpoint()
-            batch = self._take_batch()
-            self._settle(batch, await self._write_group(batch))
-        finally:
-            self._flushing = False
-            parked.unpark_all()
-
-    async def _write_group(self, batch: list[_Commit]) -> SomaError | None:
-        """Writes some commits, on the loop or in a thread; the simulator takes its own time."""
-        import trio
-
-        if self._quick():
-            return self._write(batch)
-        with trio.CancelScope(shield=True):
-            failure = await trio.to_thread.run_sync(self._write, batch)
-        return failure
-
-    def _quick(self) -> bool:
-        """Whether the disk is quick enough to write on the event loop.
-
-        Times measured in a thread include its wait for the interpreter, so now and then a commit
-        on the loop finds out whether it is quick again.
-        """
-        allowed = limits.INLINE_COMMIT_SECONDS
-        self._groups += 1
-        if self._groups % limits.INLINE_PROBE == 0:
-            allowed *= 10
-        return self._commit_seconds < allowed
-
-    def _take_batch(self) -> list[_Commit]:
-        queue = self._queue
-        queue.writing = queue.waiting[: limits.BATCH_TRANSACTIONS]
-        queue.waiting = queue.waiting[limits.BATCH_TRANSACTIONS :]
-        return queue.writing
-
-    def _write(self, batch: list[_Commit]) -> SomaError | None:
-        assert self._database is not None
-        changes = batch[0].changes
-        if len(batch) > 1:
-            changes = {}
-            for commit in batch:
-                changes.update(commit.changes)
-        begin = time.perf_counter()
-        try:
-            self._database.write(changes)
-        except SomaError as error:
-            return error
-        self._commit_seconds += (time.perf_counter() - begin - self._commit_seconds) / 4
-        return None
-
-    def _settle(self, batch: list[_Commit], failure: SomaError | None) -> None:
-        self._queue.writing = []
-        if failure is None:
-            self._settled = batch[-1].ticket
-            if self._cache.large:
-                self._tell_stored(batch)
-            if self._journal is not None:
-                self._journal.stored(self._settled)
-            return
-        lost = batch + self._queue.waiting
-        self._queue.waiting = []
-        for commit in reversed(lost):
-            _undo(commit.undo)
+    def written(self, group: list[Commit]) -> None:
+        """See `Holder.written`."""
         if self._cache.large:
-            self._revision += 1
-            for table in self._on_disk():
-                table.take_back(self._revision)
-        last, tried = lost[-1].ticket, batch[-1].ticket
-        if failure.definite is False and tried < last:  # of those that waited nothing is on disk
-            self._failed.append((tried + 1, last, storage_error("a write before this has failed")))
-            last = tried
-        self._failed.append((lost[0].ticket, last, failure))
-        self._settled = lost[-1].ticket
+            self._tell_stored(group)
         if self._journal is not None:
-            self._journal.settled = self._settled
+            self._journal.stored(self.commits.settled)
+
+    def lost(self, commits: list[Commit]) -> None:
+        """See `Holder.lost`."""
+        for commit in reversed(commits):
+            put_back(commit.undo)
+        if self._cache.large:
+            self.revision += 1
+            for table in self._on_disk():
+                table.take_back(self.revision)
+        if self._journal is not None:
+            self._journal.settled = self.commits.settled
         self._look_at_disk()
 
-    def _tell_stored(self, batch: list[_Commit]) -> None:
+    def _tell_stored(self, group: list[Commit]) -> None:
         """Tables on disk keep in memory what is not there yet."""
         on_disk = {table.name: table for table in self._on_disk()}
-        for commit in batch:
+        for commit in group:
             for (name, key), row in commit.changes.items():
                 if name in on_disk:
                     on_disk[name].stored(key, commit.ticket, row)
 
     def close(self) -> None:
         """Writes what waits and gives up the data directory."""
-        if self._database is not None:
+        if self.database is not None:
             self.flush()
-            self._close_database()
+            self.close_database()
             for table in self._tables.values():
                 if self._journal is not None and table.indexes is not None:
                     table.indexes.leave()
 
-    def _close_database(self) -> None:
+    def close_database(self) -> None:
+        """Gives up the data directory as it is."""
         self._look_at_disk()
-        if self._database is not None:
-            self._database.close()
-        self._database = None
+        if self.database is not None:
+            self.database.close()
+        self.database = None
 
 
 def _nobody(_line: str) -> None:
@@ -571,18 +469,3 @@ def _in_memory(rules: SlotRules) -> SlotRules:
     from dataclasses import replace
 
     return replace(rules, persistent=False)
-
-
-def _undo(undo: Undo) -> None:
-    """Puts back what a commit that was lost had replaced, unless others have replaced it since."""
-    for table, key, before, after in reversed(undo):
-        table.ticket = DURABLE
-        if not table.resident or table.entry(key) is not after:
-            continue
-        if before is None:
-            table.drop(key)
-        else:
-            table.put(key, before)
-    if isinstance(undo, _Ordered):
-        for (order, key), rank in undo.places.items():
-            order.put_back(key, rank)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from ..consensus.breathing import in_parts
 from ..consensus.proposal import Key, Row
@@ -19,26 +19,35 @@ if TYPE_CHECKING:
     from ..memory.ondisk import Rows
     from .database import Row as StoredRow
 
-StoredForm = Callable[[Table, Key, Entry, Row], "StoredRow"]
-"""The database's row of an entry, sealed if its slot is encrypted."""
+
+class Keeper(Protocol):
+    """Who keeps strong tables on this node's disk: the log."""
+
+    @property
+    def stores(self) -> bool:
+        """Whether there is a disk."""
+
+    def stored_form(self, table: Table, key: Key, entry: Entry, row: Row) -> StoredRow:
+        """The database's row of an entry, sealed if its slot is encrypted."""
+
+    def successor(self, table: Table) -> Rows | None:
+        """The rows of a snapshot that are stored beside those of a table."""
+
+    def unknown(self, name: str, log: bool) -> Table | None:
+        """Makes a table that this build of the program does not have: a newer one on another node
+        writes it, and this node must have its rows when it is upgraded, or sends them to others.
+        None: they are passed over."""
+
+    def breathe(self) -> None:
+        """Called now and then while everything is replaced."""
 
 
 class StrongTables:
-    """Tables by name. `stored` says how a row looks in the database; None: nothing is stored.
+    """Tables by name. Without a `keeper` nothing is stored, and other tables are passed over."""
 
-    `unknown` makes a table that this build of the program does not have (by its name, and whether
-    it is a log): a newer one on another node writes it, and this node must have its rows when it
-    is upgraded, or sends them to others. None: they are passed over.
-    """
-
-    def __init__(self, stored: StoredForm | None = None) -> None:
+    def __init__(self, keeper: Keeper | None = None) -> None:
         self.tables: dict[str, Table] = {}
-        self.stored = stored
-        self.unknown: Callable[[str, bool], Table | None] = _passed_over
-        self.breathe: Callable[[], None] = _nothing
-        """Called now and then while everything is replaced."""
-        self.successor: Callable[[Table], Rows | None] = _none
-        """The rows of a snapshot that are stored beside those of a table."""
+        self._keeper = keeper
         self._rows: Changes = {}
         self._staged: list[Placed] = []
         """The rows of a snapshot, where nothing is stored."""
@@ -52,6 +61,16 @@ class StrongTables:
         table.agreed = True
         self.tables[table.name] = table
 
+    def _unknown(self, name: str, log: bool) -> Table | None:
+        return None if self._keeper is None else self._keeper.unknown(name, log)
+
+    def _storing(self) -> Keeper | None:
+        return self._keeper if self._keeper is not None and self._keeper.stores else None
+
+    def _breathe(self) -> None:
+        if self._keeper is not None:
+            self._keeper.breathe()
+
     # --- what the replicated state needs ---------------------------------------------------------
 
     def has(self, table: str, key: Key) -> bool:
@@ -64,7 +83,7 @@ class StrongTables:
 
     def next_key(self, table: str) -> Key:
         """The number of the next record of a log."""
-        found = self.tables.get(table) or self.unknown(table, True)
+        found = self.tables.get(table) or self._unknown(table, True)
         if found is None:
             return 1
         found.ready()
@@ -78,13 +97,14 @@ class StrongTables:
 
     def write(self, table: str, key: Key, row: Row | None, revision: int) -> None:
         """Puts a row, or with None takes the key away."""
-        found = self.tables.get(table) or self.unknown(table, isinstance(key, int))
+        found = self.tables.get(table) or self._unknown(table, isinstance(key, int))
         if found is None:
             return
         found.ready()
+        keeper = self._storing()
         if row is None:
             found.drop(key)
-            if self.stored is not None:
+            if keeper is not None:
                 self._rows[table, key] = None
             return
         text, kind, written, expires = row
@@ -92,8 +112,8 @@ class StrongTables:
         found.put(key, entry)
         if found.log and isinstance(key, int):
             found.next_key = max(found.next_key, key + 1)
-        if self.stored is not None:
-            self._rows[table, key] = self.stored(found, key, entry, row)
+        if keeper is not None:
+            self._rows[table, key] = keeper.stored_form(found, key, entry, row)
 
     # --- what the service needs ------------------------------------------------------------------
 
@@ -118,7 +138,7 @@ class StrongTables:
     def stage(self, rows: Iterable[Placed], begin: bool) -> Changes:
         """Keeps rows of a snapshot beside those that there are; with `begin` they are its first.
         Gives what is to be stored for that."""
-        if self.stored is None:
+        if (keeper := self._storing()) is None:
             self._staged = [*rows] if begin else [*self._staged, *rows]
             return {}
         changes: Changes = {}
@@ -127,12 +147,12 @@ class StrongTables:
             for table in self.tables.values():
                 self._begin(table, changes)
         for name, key, row in rows:
-            found = self.tables.get(name) or self.unknown(name, isinstance(key, int))
+            found = self.tables.get(name) or self._unknown(name, isinstance(key, int))
             if found is not None:
                 if name not in self._begun:
                     self._begin(found, changes)
                 entry = Entry(decode(row[1], row[0]), row[2], row[3])
-                changes[name + NEXT, key] = self.stored(found, key, entry, row)
+                changes[name + NEXT, key] = keeper.stored_form(found, key, entry, row)
         return changes
 
     def _begin(self, table: Table, changes: Changes) -> None:
@@ -147,7 +167,7 @@ class StrongTables:
     def install(self, revision: int) -> Changes:
         """Puts what `stage` has kept, all of which is stored, in place of everything. Gives what
         is to be stored together with the state that belongs to it."""
-        if self.stored is None:
+        if (keeper := self._storing()) is None:
             staged, self._staged = self._staged, []
             self.replace(staged, revision)
             return {}
@@ -156,10 +176,10 @@ class StrongTables:
             if name not in begun:  # it has come since: the snapshot has nothing of it
                 self._drop_all_but({}, table, revision)
                 continue
-            rows = self.successor(table)
+            rows = keeper.successor(table)
             assert isinstance(table, StoredTable)
             assert rows is not None, "the disk had room for it"
-            table.replace(rows, revision, self.breathe)
+            table.replace(rows, revision, self._breathe)
         return {(STEPS, name): step(name, "take") for name in begun}
 
     def _drop_all_but(self, kept: Mapping[Key, Row], table: Table, revision: int) -> None:
@@ -184,25 +204,13 @@ class StrongTables:
             self._drop_all_but(kept.get(name, {}), table, revision)
         self.expect(set(kept))
         for name, wanted in kept.items():
-            for key, row in in_parts(wanted.items(), self.breathe):
+            for key, row in in_parts(wanted.items(), self._breathe):
                 self.write(name, key, row, revision)
-
-
-def _nothing() -> None:
-    return
-
-
-def _none(_table: Table) -> None:
-    return
 
 
 def _placed(name: str, entries: Iterable[tuple[Key, Entry]]) -> Iterator[Placed]:
     for key, entry in entries:
         yield name, key, row_of(entry)
-
-
-def _passed_over(_name: str, _log: bool) -> None:
-    return None
 
 
 def row_of(entry: Entry) -> Row:

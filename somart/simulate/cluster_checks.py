@@ -60,7 +60,7 @@ class ClusterClients(Clients):
         others = [other for other in staying if other is not process]
         return (
             isinstance(process, Member)
-            and all(other.engine.idle for other in others)
+            and all(other.idle for other in others)
             and checks.safe_without(process, others)
             and all(_knows_ids_of(process, other) for other in others)
             and all(has_majority(other, others) for other in others)
@@ -69,17 +69,21 @@ class ClusterClients(Clients):
 
 def _knows_ids_of(victim: Member, other: Member) -> bool:
     """Whether another node knows up to where ids have been given out, if this one keeps them."""
-    ids = victim.engine.ids
-    return all(other.engine.ids.known(name) >= (ids.highest(name) or 0) for name in ids.counters)
+    ids = victim.engine.shared.ids
+    return all(
+        other.engine.shared.ids.known(name) >= (ids.highest(name) or 0) for name in ids.counters
+    )
 
 
 def has_majority(member: Member, up: Sequence[Member]) -> bool:
     """Whether the voters that a member knows have a majority of nodes that are up."""
-    service = member.engine.service
+    service = member.engine.log.service
     if service is None:
         return True
     voters = service.raft.configuration.voters
-    running = {other.engine.service.node for other in up if other.engine.service is not None}
+    running = {
+        other.engine.log.service.node for other in up if other.engine.log.service is not None
+    }
     return 2 * len(running.intersection(voters)) > len(voters)
 
 

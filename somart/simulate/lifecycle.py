@@ -58,11 +58,11 @@ class Observer:
 
     def _watch_lifecycle(self, machine: Machine, table: Table, app: App, report: Report) -> None:
         loaded = False
-        engine: Any = app.engine
+        process: Any = machine.process
 
         def put(key: Key, entry: Entry) -> None:
             place = machine.name, table.name, str(key)
-            if not loaded or engine.undoing:
+            if not loaded or process.commits.undoing:
                 self._return(place, str(entry.value))
             else:
                 self._enter(place, str(entry.value), report)

@@ -3,87 +3,75 @@ the bus has in production."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 from zlib import crc32
 
-from msgspec.structs import replace
-
 from .. import limits
 from ..app import App
-from ..cluster.boot import voters_of
-from ..cluster.carrying import Carrying
-from ..cluster.core import ClusterCore
+from ..cluster.assembly import Addresses, Assembled, Setting
 from ..cluster.departing import Departure, staying
-from ..cluster.driver import Driver
 from ..cluster.handshake import Hello
-from ..cluster.leadership import Leadership
-from ..cluster.members import first_record
-from ..cluster.membership import Membership
+from ..cluster.members import Change
 from ..cluster.messages import Message
 from ..cluster.outputs import Output
-from ..cluster.records import stored_cluster, stored_members, stored_record
 from ..cluster.ring import Ring
 from ..cluster.versions import ABSENT
 from ..cluster.versiontable import VersionTable
+from ..consensus.messages import ServiceMessage
 from ..consensus.service import ServiceConfig
 from ..dispatch import Duty
 from ..engines.base import Conflict
-from ..engines.consensus import ConsensusEngine
+from ..engines.cluster import ClusterEngine
+from ..engines.shared import Shared
 from ..memory.table import Table
 from ..spec import ProgramSpec
 from ..timers import Gate
 from ..transaction import Transaction
-from .application import FOLDER, Application, OnSimulatedDisk
+from .application import FOLDER, Application
+from .drive import Drive
 from .history import RUNNING, Written
-from .machine import Birth, Machine
+from .machine import Birth
 
 NO_CACHE = 1
 """Every other node has its strong tables on disk: all must behave alike."""
 
 
-class SimulatedClusterEngine(ConsensusEngine, OnSimulatedDisk):
-    """The engine of a node of a cluster; it notes what the calls of clients have written."""
+class Notary:
+    """Notes what the calls of clients have written (a `Witness`), with the versions that `shared`
+    gives."""
 
-    def __init__(self, spec: ProgramSpec, machine: Machine) -> None:
-        super().__init__(
-            spec,
-            machine.name,
-            FOLDER,
-            clock=machine.clock,
-            database_factory=lambda folder, key_file: machine.disk.open(),
-            cache=NO_CACHE if crc32(machine.name.encode()) % 2 else limits.CACHE_BYTES,
-        )
-        self.place(machine)
+    def __init__(self, shared: Callable[[], Shared]) -> None:
+        self._shared = shared
 
-    def commit(self, transaction: Transaction) -> int:
+    def commit(self, commit: Callable[[Transaction], int], transaction: Transaction) -> int:
         operation = RUNNING.get()
         if operation is None:
-            return super().commit(transaction)
+            return commit(transaction)
+        replicated = self._shared().replicated
         before = {
             (table, key): found[1].get(key)
             for table, pending in transaction.writes.items()
-            if (found := self.replicated(table.name)) is not None
+            if (found := replicated(table.name)) is not None
             for key in pending.data
         }
         try:
-            ticket = super().commit(transaction)
+            ticket = commit(transaction)
         except Conflict:
             operation.lose(transaction)
             raise
         operation.commits[ticket] = transaction
         for (table, key), earlier in before.items():
-            found, entry = self.replicated(table.name), transaction.writes[table].data[key]
+            found, entry = replicated(table.name), transaction.writes[table].data[key]
             assert found is not None
             value = ABSENT if entry is None else entry.value
             written = Written(table.name, key, found[1].get(key), earlier, value)
             operation.writes.append(written)
         return ticket
 
-    async def wait_durable(self, ticket: int) -> None:
-        """See `Engine.wait_durable`."""
+    async def wait_durable(self, wait: Callable[[int], Awaitable[None]], ticket: int) -> None:
         try:
-            await super().wait_durable(ticket)
+            await wait(ticket)
         except Conflict:
             operation = RUNNING.get()
             if operation is not None:
@@ -92,44 +80,22 @@ class SimulatedClusterEngine(ConsensusEngine, OnSimulatedDisk):
 
 
 class Member(Application):
-    """One life of a node. `seeds` empty: it founds a cluster, unless its disk knows better.
-    `service`: bounds of its log, that a test may want narrower."""
+    """One life of a node, and its host. `service`: bounds of its log, that a test may want
+    narrower."""
 
     def __init__(
         self, birth: Birth, spec: ProgramSpec, service: ServiceConfig | None = None
     ) -> None:
+        self._waking = False
         super().__init__(birth, spec)
-        engine: Any = self.app.engine
-        self.engine: SimulatedClusterEngine = engine
-        stored = stored_record(engine)
-        founder = stored is None and not birth.seeds
-        address = birth.machine.address
-        record = stored or first_record(self.id, address, address, founder)
-        self.membership = Membership(
-            replace(record, address=address, http=address),
-            birth.config,
-            birth.clock,
-            birth.rng,
-            seeds=birth.seeds,
-            known=stored_members(engine),
-            cluster=stored_cluster(engine),
-        )
+        addresses = Addresses(birth.machine.address, birth.machine.address)
+        setting = Setting(addresses, birth.seeds, birth.config, birth.clock, birth.rng, service)
+        self._parts = parts = Assembled(spec, self.engine, self.app.events, setting, self)
+        self.membership, self.core, self.driver = parts.membership, parts.core, parts.driver
         self.boot = self.membership.me.boot
         self.belonging = self.membership.belonging
-        self.core = ClusterCore(birth.config, birth.clock, birth.rng, engine, self.membership)
-        self.driver = Driver(
-            self.core,
-            engine,
-            birth.clock,
-            birth.rng,
-            replicas=voters_of(spec),
-            service=service,
-        )
-        self._gate = Leadership(self.core, engine, birth.clock)
-        self._waking = False
-        self.core.context.wake = engine.wake = self._wake
-        self.core.beginning.await_members()
-        self.driver.start()
+        self._gate = parts.gate()
+        parts.start()
 
     @property
     def gate(self) -> Gate:
@@ -137,12 +103,27 @@ class Member(Application):
 
     @property
     def duty(self) -> Duty:
-        return Carrying(self.core, self.engine)
+        return self._parts.duty()
 
     def _open(self, birth: Birth, spec: ProgramSpec) -> App:
-        return (spec.app_class or App)(spec, SimulatedClusterEngine(spec, birth.machine))
+        name = birth.machine.name
+        self.engine: ClusterEngine = ClusterEngine(
+            spec,
+            name,
+            FOLDER,
+            shell=self,
+            clock=birth.clock,
+            disk=Drive(birth.machine),
+            config=birth.config,
+            witness=Notary(lambda: self.engine.shared),
+            cache=NO_CACHE if crc32(name.encode()) % 2 else limits.CACHE_BYTES,
+        )
+        self.commits = self.engine.local.commits
+        return (spec.app_class or App)(spec, self.engine)
 
-    def _wake(self) -> None:
+    # --- what the parts tell (`assembly.Host`) ---------------------------------------------------
+
+    def wake(self) -> None:
         if not self._waking:
             self._waking = True
             self.machine.world.after(0, self._woken)
@@ -151,6 +132,26 @@ class Member(Application):
         self._waking = False
         if self.machine.process is self:
             self.machine.do(lambda _: None)  # what is to be sent is taken after each input
+
+    def speak(self, messages: list[tuple[str, ServiceMessage]]) -> None:
+        """No work takes virtual time, so that nobody waits for signs of life."""
+
+    def astray(self) -> str:
+        return ""
+
+    def led(self, leader: str) -> None:
+        """The trace has the driver's own note of it."""
+
+    def changed(self, change: Change) -> None:
+        """No two machines have one id."""
+
+    def missed(self, peer: Hello) -> str:
+        """A machine that was wiped has its seeds, and founds nothing."""
+        return ""
+
+    def is_called_on(self) -> bool:
+        """Handshakes take no time."""
+        return False
 
     # --- the process -----------------------------------------------------------------------------
 
@@ -190,12 +191,17 @@ class Member(Application):
     # --- what the checks see ---------------------------------------------------------------------
 
     @property
+    def idle(self) -> bool:
+        """Whether all that was committed is stored."""
+        return not (self.commits.waiting or self.commits.writing)
+
+    @property
     def replica(self) -> Any:
-        return self.engine.replica
+        return self.engine.shared.replica
 
     @property
     def ring(self) -> Ring:
         return self.membership.ring
 
     def replicated(self, name: str) -> tuple[Table, VersionTable] | None:
-        return self.engine.replicated(name)
+        return self.engine.shared.replicated(name)

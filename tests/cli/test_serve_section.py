@@ -12,7 +12,7 @@ from servers import Server, python_module
 from somac.cli import run_command
 from somac.cli.pipeline import compile_in_memory, read_runnable
 from somac.manifest import INTERVALS, parse_manifest
-from somart.cluster.boot import raft_config
+from somart.cluster.assembly import raft_config
 from somart.options import make_parser, options_of
 from somart.spec import ManifestSpec, ServeSpec
 

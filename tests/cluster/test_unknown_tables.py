@@ -7,12 +7,13 @@ from pathlib import Path
 from typing import cast
 
 import pytest
+from shells import Bystander
 
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, ScaleSpec, SlotDecl
 from somart.cluster.identity import difference, digests_of
 from somart.consensus.proposal import Key, Row
 from somart.consensus.service import Service
-from somart.engines.consensus import ConsensusEngine
+from somart.engines.cluster import ClusterEngine
 from somart.engines.strong import StrongTables
 
 
@@ -49,20 +50,20 @@ class Node:
     """An engine that takes rows as if the log had brought them."""
 
     def __init__(self, spec: ProgramSpec, data: Path | None) -> None:
-        self.engine = ConsensusEngine(spec, "n1", data)
+        self.engine = ClusterEngine(spec, "n1", data, shell=Bystander())
         self.app = App(spec, self.engine)
-        self.engine.service = cast(Service, object())  # rows come from a group only
+        self.engine.log.service = cast(Service, object())  # rows come from a group only
 
     def write(self, rows: Sequence[tuple[str, Key, Row | None]]) -> None:
         for table, key, row in rows:
-            self.engine.strong.write(table, key, row, 1)
-        self.engine.store_now(self.engine.strong.take_rows())
+            self.engine.log.tables.write(table, key, row, 1)
+        self.engine.log.store_now(self.engine.log.tables.take_rows())
 
     def rows(self) -> list[tuple[str, Key, Row]]:
-        return list(self.engine.strong.dump())
+        return list(self.engine.log.tables.dump())
 
     def close(self) -> None:
-        self.engine.service = None
+        self.engine.log.service = None
         self.app.close()
 
 
@@ -70,7 +71,7 @@ def test_unknown_rows_are_kept_and_sent_on(tmp_path: Path) -> None:
     node = Node(OLD, tmp_path)
     node.write(ROWS)
     assert node.rows() == ROWS
-    assert node.engine.strong.next_key("Bank.owners#log") == 2
+    assert node.engine.log.tables.next_key("Bank.owners#log") == 2
     node.close()
 
     again = Node(OLD, tmp_path)  # a snapshot of its own still has them
@@ -101,9 +102,9 @@ def test_who_goes_back_to_the_old_version_still_has_them(tmp_path: Path) -> None
 @pytest.mark.parametrize("stored", [True, False])
 def test_a_snapshot_brings_tables_that_are_not_known(tmp_path: Path, stored: bool) -> None:
     node = Node(OLD, tmp_path if stored else None)
-    node.engine.strong.replace(ROWS, 5)
+    node.engine.log.tables.replace(ROWS, 5)
     assert node.rows() == ROWS
-    node.engine.strong.replace(ROWS[:1], 6)
+    node.engine.log.tables.replace(ROWS[:1], 6)
     assert node.rows() == ROWS[:1]
     node.close()
 

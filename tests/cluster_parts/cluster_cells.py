@@ -6,6 +6,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
+from shells import Bystander
+
 from somart import App, Cell, MachineDecl, ProgramSpec, SlotDecl, handler, limits
 from somart.cluster.messages import Write
 from somart.cluster.replica import SystemRows
@@ -123,13 +125,16 @@ class Node:
         cache: int = limits.CACHE_BYTES,
     ) -> None:
         self.clock = clock or ManualClock()
-        self.engine = ClusterEngine(SHOP, name, folder, clock=self.clock, cache=cache)
+        self.engine = ClusterEngine(
+            SHOP, name, folder, clock=self.clock, cache=cache, shell=Bystander()
+        )
         self.batches: list[list[Write]] = []
-        self.engine.on_batch = self.take
+        self.reads = None
+        self.engine.shared.attach(self)
         self.app = App(SHOP, self.engine)
-        self.replica = self.engine.replica
+        self.replica = self.engine.shared.replica
 
-    def take(self, writes: list[Write]) -> SystemRows:
+    def on_batch(self, writes: list[Write]) -> SystemRows:
         self.batches.append(writes)
         return {("journal", str(len(self.batches))): b"batch"}
 

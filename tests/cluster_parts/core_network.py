@@ -15,6 +15,7 @@ from typing import Any
 
 from cluster_cells import SHOP
 from msgspec import msgpack
+from shells import Bystander
 
 from somart import App, SomaError
 from somart.cluster.config import ClusterConfig
@@ -25,6 +26,7 @@ from somart.cluster.messages import Message
 from somart.cluster.outputs import Dial, Drop, Note, Send, Undial
 from somart.cluster.records import stored_cluster, stored_members, stored_record
 from somart.engines.cluster import ClusterEngine
+from somart.engines.disk import LocalDisk
 from somart.simulate.disk import Disk
 from somart.spec import ProgramSpec
 
@@ -73,11 +75,12 @@ class Host:
             self.id,
             Path("data"),
             clock=self.clock,
-            database_factory=lambda folder, key_file: self.disk.open(),
+            disk=LocalDisk(lambda folder, key_file: self.disk.open()),
+            shell=Bystander(),
         )
         self.app = App(net.spec, self.engine)
         rng = Random(net.rng.getrandbits(64))
-        record = stored_record(self.engine)
+        record = stored_record(self.engine.shared)
         if record is None:
             record = first_record(self.id, self.id, "", not self.seeds)
         membership = Membership(
@@ -86,10 +89,10 @@ class Host:
             self.clock,
             rng,
             self.seeds,
-            stored_members(self.engine),
-            stored_cluster(self.engine),
+            stored_members(self.engine.shared),
+            stored_cluster(self.engine.shared),
         )
-        self.core = ClusterCore(net.config, self.clock, rng, self.engine, membership)
+        self.core = ClusterCore(net.config, self.clock, rng, self.engine.shared, membership)
         self.core.context.wake = self.soon
         self.core.start()
         self.drain()
@@ -142,7 +145,7 @@ class Host:
         if not self.net.now < self._ticks_at <= due:
             self._ticks_at = due
             self.net.at(due - self.net.now, lambda: self._tick(life, due))
-        if self.engine._queue.waiting and self._flush_at < self.net.now:
+        if self.engine.local.commits.waiting and self._flush_at < self.net.now:
             delay = 1 + self.net.rng.randrange(4)
             self._flush_at = self.net.now + delay
             self.net.at(delay, lambda: self._flush(life))
@@ -161,14 +164,14 @@ class Host:
     # --- looking at it ---------------------------------------------------------------------------
 
     def value(self, table: str, key: str) -> Any:
-        found = self.engine.replicated(f"Shop.{table}")
+        found = self.engine.shared.replicated(f"Shop.{table}")
         assert found is not None
         held, _ = found
         entry = held.entry(key)
         return None if entry is None else entry.value
 
     def held(self, table: str) -> dict[str, Any]:
-        found = self.engine.replicated(f"Shop.{table}")
+        found = self.engine.shared.replicated(f"Shop.{table}")
         assert found is not None
         held, _ = found
         return {key: entry.value for key, entry in held.scan()}
@@ -282,10 +285,10 @@ class CoreNetwork:
 
     def same(self) -> bool:
         """Whether all hold the same of what lies on all members, and owners of what is theirs."""
-        for table in self.living[0].engine.replica.tables:
+        for table in self.living[0].engine.shared.replica.tables:
             segments: dict[int, dict[str, int]] = {}
             for host in self.living:
-                for segment, digest in host.engine.replica.digests(table).items():
+                for segment, digest in host.engine.shared.replica.digests(table).items():
                     segments.setdefault(segment, {})[host.id] = digest
             for segment, digests in segments.items():
                 owners = self.living[0].core.context.owners(table, segment)

@@ -7,9 +7,11 @@ from typing import Any
 
 import pytest
 from cluster_cells import SHOP, ManualClock, Node
+from shells import Bystander
 
 from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, StandaloneEngine, handler
-from somart.engines.cluster import ClusterEngine, describe_local_data
+from somart.engines.cluster import ClusterEngine
+from somart.engines.shared import describe_local_data
 from somart.engines.stamped import set_aside
 from somart.spec import Prop, ScaleSpec
 from somart.values import Value
@@ -38,7 +40,7 @@ def fill(folder: Path) -> None:
 def test_what_a_standalone_node_has_stored_gets_old_versions(tmp_path: Path) -> None:
     fill(tmp_path)
     node, other = Node("a", tmp_path), Node("b")
-    inventory = describe_local_data(node.engine)
+    inventory = describe_local_data(node.engine.shared)
     assert inventory.entries == {
         "Shop.#machine.order": 1,
         "Shop.brief": 1,
@@ -57,7 +59,7 @@ def test_what_a_standalone_node_has_stored_gets_old_versions(tmp_path: Path) -> 
         assert one.call("get", "notes", "a") == "of the cluster"
         assert one.call("get", "notes", "b") == "standalone b"
         assert one.call("trail_", 0) == [f"line {index}" for index in range(30)]
-    node.engine.ids.found()
+    node.engine.shared.ids.found()
     assert node.call("fresh") == 4
     node.close()
 
@@ -67,11 +69,11 @@ def test_opening_again_adopts_nothing_anew(tmp_path: Path) -> None:
     node = Node("a", tmp_path)
     node.call("say", "later")
     versions = {table: dict(node.replica.digests(table)) for table in node.replica.tables}
-    origin = node.engine.origin
+    origin = node.engine.shared.origin
     node.close()
     again = Node("a", tmp_path, ManualClock(9_000_000))
-    assert again.engine.origin == origin
-    assert again.engine.boot == 2
+    assert again.engine.shared.origin == origin
+    assert again.engine.shared.boot == 2
     assert {t: dict(again.replica.digests(t)) for t in again.replica.tables} == versions
     assert again.call("trail_", 0)[-2:] == ["line 29", "later"]
     again.close()
@@ -80,7 +82,7 @@ def test_opening_again_adopts_nothing_anew(tmp_path: Path) -> None:
 def test_a_clustered_directory_can_be_used_without_a_cluster(tmp_path: Path) -> None:
     fill(tmp_path)
     node, other = Node("a", tmp_path), Node("b")
-    node.engine.ids.found()
+    node.engine.shared.ids.found()
     assert node.call("fresh") == 4
     node.call("say", "in the cluster")
     node.call("put", "notes", "c", "in the cluster")
@@ -122,8 +124,8 @@ def test_a_directory_that_is_set_aside_is_kept(tmp_path: Path) -> None:
     kept = set_aside(tmp_path)
     assert kept is not None
     node = Node("a", tmp_path)
-    assert describe_local_data(node.engine).total == 0
-    assert str(describe_local_data(node.engine)) == "no entries"
+    assert describe_local_data(node.engine.shared).total == 0
+    assert str(describe_local_data(node.engine.shared)) == "no entries"
     node.close()
     with alone(kept) as app:
         assert app.call("Shop", "get", ["notes", "a"]) == "standalone a"
@@ -155,13 +157,13 @@ def test_encrypted_rows_are_adopted_and_stay_encrypted(tmp_path: Path) -> None:
     with App(spec, StandaloneEngine(tmp_path, clock=clock.wall)) as app:
         app.call("Vault", "fill", ["secret words"])
     for _ in range(2):
-        engine = ClusterEngine(spec, "a", tmp_path, clock=clock)
+        engine = ClusterEngine(spec, "a", tmp_path, clock=clock, shell=Bystander())
         with App(spec, engine) as app:
             assert app.call("Vault", "read") == ["secret words", "secret words"]
-            (write,) = engine.replica.writes_of("Vault.notes", ["k"])
-            assert write.version.stamp == (1, 0, engine.origin)
-            assert engine.replica.consistency("Vault.notes") == "causal"
-            assert engine.replica.copies("Vault.notes") is None
+            (write,) = engine.shared.replica.writes_of("Vault.notes", ["k"])
+            assert write.version.stamp == (1, 0, engine.shared.origin)
+            assert engine.shared.replica.consistency("Vault.notes") == "causal"
+            assert engine.shared.replica.copies("Vault.notes") is None
     assert b"secret words" not in (tmp_path / "soma.db").read_bytes()
 
 

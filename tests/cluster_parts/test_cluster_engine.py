@@ -22,7 +22,7 @@ def test_a_commit_makes_one_batch_with_one_stamp_and_a_row_of_the_core(tmp_path:
     assert (order.table, order.key, order.value) == ("Shop.#machine.order", "o1", "paid")
     assert order.past.split("\t")[1:3] == ["paid", "move"]
     assert notes.version.stamp < order.version.stamp
-    assert dict(node.engine.system_table("journal").load()) == {"1": b"batch", "2": b"batch"}
+    assert dict(node.engine.shared.stored_rows("journal")) == {"1": b"batch", "2": b"batch"}
     node.close()
 
 
@@ -78,18 +78,18 @@ def test_a_group_that_cannot_be_stored_leaves_no_version_behind(
     node.call("add", "stock", "n", 1)
     digests = {table: dict(node.replica.digests(table)) for table in node.replica.tables}
     heard: list[bool] = []
-    assert node.engine._database is not None
+    assert node.engine.local.database is not None
 
     def on_batch(writes: list[Write]) -> SystemRows:
-        node.engine.on_durable(node.engine.next_ticket, heard.append)
+        node.engine.shared.on_durable(node.engine.shared.next_ticket, heard.append)
         return {("journal", "9"): "row"}
 
     def full(changes: object) -> None:
         raise SomaError("disk is full")
 
-    node.engine.on_batch = on_batch
+    node.on_batch = on_batch
     with monkeypatch.context() as patch:
-        patch.setattr(node.engine._database, "write", full)
+        patch.setattr(node.engine.local.database, "write", full)
         for call in (("put", "notes", "k", "x"), ("cut", "notes", "k"), ("add", "stock", "n", 5)):
             with pytest.raises(SomaError, match="disk is full"):
                 node.call(*call)
@@ -105,12 +105,12 @@ def test_a_group_that_cannot_be_stored_leaves_no_version_behind(
 def test_callbacks_come_in_the_order_of_tickets_and_late_ones_at_once(tmp_path: Path) -> None:
     node = Node("a", tmp_path)
     heard: list[str] = []
-    first = node.engine.record({("t", "1"): "x"})
-    second = node.engine.record({("t", "2"): "x"})
-    node.engine.on_durable(second, lambda ok: heard.append(f"second {ok}"))
-    node.engine.on_durable(first, lambda ok: heard.append(f"first {ok}"))
+    first = node.engine.shared.record({("t", "1"): "x"})
+    second = node.engine.shared.record({("t", "2"): "x"})
+    node.engine.shared.on_durable(second, lambda ok: heard.append(f"second {ok}"))
+    node.engine.shared.on_durable(first, lambda ok: heard.append(f"first {ok}"))
     node.engine.flush()
-    node.engine.on_durable(first, lambda ok: heard.append(f"late {ok}"))
+    node.engine.shared.on_durable(first, lambda ok: heard.append(f"late {ok}"))
     assert heard == ["first True", "second True", "late True"]
     node.close()
 
@@ -162,7 +162,7 @@ def test_additions_in_one_handler_are_one_addition() -> None:
     trio.run(a.app.run, a.app.top_level[0], True, body)
     versions = {key: a.replica.version("Shop.stock", key) for key in ("k", "plain", "gone")}
     assert versions["k"] is not None
-    assert versions["k"].added == {f"{a.engine.origin}!1": (1, 1)}
+    assert versions["k"].added == {f"{a.engine.shared.origin}!1": (1, 1)}
     assert all(v is not None and v.added is None for k, v in versions.items() if k != "k")
     a.tell(b)
     assert b.call("everything", "stock") == {"gone": 5, "k": 11, "plain": 2}

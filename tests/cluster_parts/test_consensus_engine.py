@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 import trio
 from cluster_cells import ManualClock, Shop
+from shells import Bystander, InGoodStanding
 
 from somart import App, Cell, ProgramSpec, SomaError, handler, limits
 from somart.consensus.core import HardState, Raft, RaftConfig
@@ -19,8 +20,9 @@ from somart.consensus.messages import Configuration
 from somart.consensus.service import Service
 from somart.consensus.state import State
 from somart.consensus.storage import load
-from somart.engines.consensus import RETRY_STORE_MS, ConsensusEngine
+from somart.engines.cluster import ClusterEngine
 from somart.engines.database import Changes, Database, storage_error
+from somart.engines.log import RETRY_STORE_MS
 from somart.errors import NO_QUORUM
 from somart.events import Event
 from somart.spec import ScaleSpec
@@ -58,39 +60,41 @@ class Solo:
 
     def __init__(self, data: Path | None = None) -> None:
         self.clock = ManualClock()
-        self.engine = ConsensusEngine(ProgramSpec("bank", (Bank,)), "a", data, clock=self.clock)
+        self.shell = Bystander()
+        self.engine = ClusterEngine(
+            ProgramSpec("bank", (Bank,)), "a", data, clock=self.clock, shell=self.shell
+        )
         self.app = App(ProgramSpec("bank", (Bank,)), self.engine)
-        state = State(self.engine.strong)
+        state = State(self.engine.log.tables)
         log, hard, applied = Log(1, 0, Configuration(("a",))), HardState(), 1
-        if self.engine.database is not None:
-            found = load(self.engine.database, state)
+        if self.engine.local.database is not None:
+            found = load(self.engine.local.database, state)
             if not found.fresh:
                 log, hard, applied = found.log, found.state, found.applied
                 log = Log(1, 0, Configuration(("a",)), log.entries)
         raft = Raft(
             "a", RaftConfig(), Random(1), self.clock.now, state=hard, log=log, applied=applied
         )
-        self.engine.service = Service(raft, state, self.engine.strong, self.engine.boot)
-        self.engine.wake = lambda: self.woken.set()
-        self.woken = trio.Event()
+        service = Service(raft, state, self.engine.log.tables, self.engine.shared.boot)
+        self.engine.log.start(service, InGoodStanding())
 
     async def carry(self) -> None:
         while True:
-            self.engine.drive()
-            if self.engine.last_ticket:
+            self.engine.log.drive()
+            if self.engine.local.last_ticket:
                 with suppress(SomaError):  # of a full disk: whoever waits for the commit hears it
-                    await self.engine.wait_durable(self.engine.last_ticket)
-            self.engine.drive()
-            await self.woken.wait()
-            self.woken = trio.Event()
+                    await self.engine.wait_durable(self.engine.local.last_ticket)
+            self.engine.log.drive()
+            await self.shell.woken.wait()
+            self.shell.woken = trio.Event()
 
     def lead(self) -> None:
         """Lets so much time pass that the only member elects itself."""
-        service = self.engine.service
+        service = self.engine.log.service
         assert service is not None
         self.clock.now += 5_000
         service.tick(self.clock.now)
-        self.woken.set()
+        self.shell.woken.set()
 
     @asynccontextmanager
     async def running(self) -> Any:
@@ -152,7 +156,7 @@ def test_records_of_a_log_are_numbered_when_they_are_applied() -> None:
                 nursery.start_soon(node.call, "say", f"t{number}")
         said = await node.call("trail_", 0)
         assert sorted(said) == sorted(f"t{number}" for number in range(12))
-        table = node.engine.strong.tables["Bank.trail#log"]
+        table = node.engine.log.tables.tables["Bank.trail#log"]
         assert table.keys() == list(range(1, 13))
 
     solo(body)
@@ -223,7 +227,7 @@ def test_expired_entries_go_by_transaction() -> None:
         await node.call("put", "brief", "x", 1)
         node.clock.now += 4_000
         assert await node.call("get", "brief", "x") == 1
-        table = node.engine.strong.tables["Bank.brief"]
+        table = node.engine.log.tables.tables["Bank.brief"]
         node.clock.now += 2_000
         table.expire(node.clock.now)
         assert table.has("x")  # no clock decides on its own
@@ -271,20 +275,20 @@ def test_a_node_whose_disk_is_full_refuses_for_certain_until_there_is_room(
 
     async def body(node: Solo) -> None:
         await node.call("put", "stock", "x", 1)
-        assert node.engine.stalled() == ""
+        assert node.engine.log.stalled() == ""
         with monkeypatch.context() as full:
             full.setattr(Database, "write", refuse)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(node.call, "put", "stock", "x", 2)  # it waits
-                while not node.engine.stalled():
+                while not node.engine.log.stalled():
                     await trio.lowlevel.checkpoint()
                 with pytest.raises(SomaError, match="the disk of this node takes") as refused:
                     await node.call("put", "stock", "y", 3)
                 assert refused.value.kind == NO_QUORUM
                 full.undo()
                 node.clock.now += RETRY_STORE_MS
-                node.woken.set()
-        assert node.engine.stalled() == ""
+                node.shell.woken.set()
+        assert node.engine.log.stalled() == ""
         assert await node.call("get", "stock", "x") == 2
 
     solo(body, tmp_path)
@@ -292,7 +296,7 @@ def test_a_node_whose_disk_is_full_refuses_for_certain_until_there_is_room(
 
 def test_a_node_outside_of_any_group_refuses_for_certain() -> None:
     async def body(node: Solo) -> None:
-        node.engine.service = None
+        node.engine.log.service = None
         for name, args in (("put", ("stock", "x", 1)), ("get", ("stock", "x"))):
             with pytest.raises(SomaError) as refused:
                 await node.call(name, *args)

@@ -30,7 +30,9 @@ def stocked(size: int, count: int, config: ClusterConfig | None = None) -> CoreN
 
 def deleted(net: CoreNetwork, key: str) -> list[bool]:
     """Per node whether it still remembers that a key was deleted."""
-    return [host.engine.replica.version("Shop.notes", key) is not None for host in net.living]
+    return [
+        host.engine.shared.replica.version("Shop.notes", key) is not None for host in net.living
+    ]
 
 
 # --- joining -------------------------------------------------------------------------------------
@@ -106,13 +108,13 @@ def test_many_keys_are_dropped_in_pieces(monkeypatch: pytest.MonkeyPatch) -> Non
     dropped: Counter[tuple[str, int]] = Counter()
     shown = 0
     for host in net.living:
-        forget = host.engine.replica.forget
+        forget = host.engine.shared.replica.forget
 
         def counting(table: str, keys: list[str], id: str = host.id, do: Forget = forget) -> int:
             dropped[id, net.now] += len(keys)
             return do(table, keys)
 
-        monkeypatch.setattr(host.engine.replica, "forget", counting)
+        monkeypatch.setattr(host.engine.shared.replica, "forget", counting)
     net.add("n3", "n1")
     while not dropped:
         net.run(20)
@@ -130,7 +132,7 @@ def test_who_has_nothing_to_show_any_more_does_not_ask() -> None:
     """What the owner holds of the segment would come back whole, to be shown again."""
     net = stocked(4, 60)
     one = net.hosts["n1"]
-    context, replica = one.core.context, one.engine.replica
+    context, replica = one.core.context, one.engine.shared.replica
     item = next(key for n in range(60) if not context.owns(STOCK, segment_of(key := f"item{n}")))
     segment = segment_of(item)
     assert replica.keys_of(STOCK, segment) == []
@@ -210,8 +212,8 @@ def test_deletions_are_kept_while_a_member_is_away(away: str) -> None:
         net.cut(["n3"], ["n1", "n2"])
     net.hosts["n1"].call("cut", "notes", "k")
     net.run(300_000)
-    assert net.hosts["n1"].engine.replica.version("Shop.notes", "k") is not None
-    assert net.hosts["n2"].engine.replica.version("Shop.notes", "k") is not None
+    assert net.hosts["n1"].engine.shared.replica.version("Shop.notes", "k") is not None
+    assert net.hosts["n2"].engine.shared.replica.version("Shop.notes", "k") is not None
     assert net.hosts["n3"].value("notes", "k") == "v"
     net.hosts["n3"].start()
     net.heal()
@@ -232,7 +234,7 @@ def test_an_older_write_under_way_keeps_a_deletion() -> None:
     for host in net.living:
         host.core.compare = lambda peer: None  # type: ignore[method-assign]
     net.run(200_000)
-    assert net.hosts["n1"].engine.replica.version("Shop.notes", "k") is not None
+    assert net.hosts["n1"].engine.shared.replica.version("Shop.notes", "k") is not None
     net.watch = lambda one, other, message: True
     net.run(10_000)
     assert [host.value("notes", "k") for host in net.living] == [None] * 3

@@ -301,9 +301,9 @@ def unstored_deletion(net: CoreNetwork, host: Host, key: str) -> None:
     """The node has deleted a key, and the disk is about to refuse it."""
     host._flush_at = net.now + 1_000_000  # the test says when
     host.disk.full = True
-    stamp = host.engine.replica.tick()
+    stamp = host.engine.shared.replica.tick()
     gone = Write(STOCK, key, VersionWire((*stamp,), None), None, "")
-    assert host.engine.replica.merge([gone]).applied == 1
+    assert host.engine.shared.replica.merge([gone]).applied == 1
 
 
 def the_disk_refuses(net: CoreNetwork, host: Host) -> None:

@@ -37,7 +37,7 @@ def planted(count: int) -> CoreNetwork:
         Write(NOTES, f"k{n}", VersionWire((n + 1, 0, "x~1")), "string", TEXT) for n in range(count)
     ]
     for host in net.living:
-        host.engine.replica.merge(writes)
+        host.engine.shared.replica.merge(writes)
         host.engine.flush()
     return net
 
@@ -55,7 +55,9 @@ def expel(net: CoreNetwork, host: Host) -> None:
 
 def forgotten(net: CoreNetwork, table: str, keys: list[str]) -> bool:
     return all(
-        host.engine.replica.version(table, key) is None for host in net.living for key in keys
+        host.engine.shared.replica.version(table, key) is None
+        for host in net.living
+        for key in keys
     )
 
 

@@ -38,5 +38,6 @@ def test_deletions_of_a_dozen_nodes_are_forgotten_within_three_turns_of_comparis
     one.call("cut", "notes", "k")
     turn = 12 * config.sync_interval_ms * 9 // 8
     net.until(
-        lambda: not any(h.engine.replica.segments("Shop.notes") for h in net.living), 3 * turn
+        lambda: not any(h.engine.shared.replica.segments("Shop.notes") for h in net.living),
+        3 * turn,
     )

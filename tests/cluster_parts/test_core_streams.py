@@ -89,7 +89,7 @@ def test_a_batch_leaves_when_it_is_durable_and_its_acknowledgement_too() -> None
     said: list[str] = []
     net.watch = lambda a, b, message: said.append(type(message).__name__) is None
     transaction = Transaction(one.app)
-    found = one.engine.replicated("Shop.notes")
+    found = one.engine.shared.replicated("Shop.notes")
     assert found is not None
     transaction.write(found[0], "k", Entry("v"))
     one.engine.commit(transaction)

@@ -19,7 +19,7 @@ NOTES = "Shop.notes"
 
 def plant(host: Host, writes: list[Write]) -> None:
     """Writes that come from nowhere: no batch will carry them."""
-    result = host.engine.replica.merge(writes)
+    result = host.engine.shared.replica.merge(writes)
     assert not result.refused
     host.engine.flush()
 
@@ -79,7 +79,7 @@ def test_equal_nodes_exchange_two_messages() -> None:
 def test_the_traffic_of_ten_differences_among_100000_keys_is_small() -> None:
     net = cluster(2)
     for host in net.living:
-        table, versions = host.engine.replicated(NOTES)
+        table, versions = host.engine.shared.replicated(NOTES)
         for n in range(100_000):
             table.put(f"key{n:06}", Entry("v"))
             versions.put(f"key{n:06}", Version(Stamp(n + 1, 0, "x~1")))

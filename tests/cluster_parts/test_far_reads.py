@@ -10,6 +10,7 @@ import pytest
 import trio
 import trio.testing
 from cluster_cells import ManualClock, Node
+from shells import Bystander
 
 from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, handler, invariant
 from somart.cluster.messages import Write
@@ -62,7 +63,7 @@ class Owners:
 def pair(folder: Path | None = None) -> tuple[Node, Node, Owners]:
     owner, node = Node("b"), Node("a", folder)
     owners = Owners(owner)
-    node.engine.remote = owners
+    node.engine.elsewhere.attach(owners, node.replica)
     return node, owner, owners
 
 
@@ -161,7 +162,7 @@ def test_additions_to_keys_that_were_given_away_are_counted_on(tmp_path: Path) -
     assert node.replica.version(STOCK, "k") is None
     node.close()
     node = Node("a", tmp_path)
-    node.engine.remote = owners
+    node.engine.elsewhere.attach(owners, node.replica)
     assert owners.owner.replica.writes_of(STOCK, ["k"]) == stale  # it has not heard of it yet
     node.call("add", "stock", "k", 7)
     second = node.replica.writes_of(STOCK, ["k"])
@@ -222,7 +223,7 @@ class Store(Cell):
 
 def test_invariants_do_not_wait_for_other_nodes() -> None:
     spec = ProgramSpec("store", (Store,))
-    engines = [ClusterEngine(spec, name, clock=ManualClock()) for name in "ab"]
+    engines = [ClusterEngine(spec, name, clock=ManualClock(), shell=Bystander()) for name in "ab"]
     node, owner = (App(spec, engine) for engine in engines)
 
     class Elsewhere(Owners):
@@ -232,9 +233,10 @@ def test_invariants_do_not_wait_for_other_nodes() -> None:
 
         def get(self, table: str, key: str, answer: GotOne) -> None:
             self.asked.append(key)
-            answer(engines[1].replica.write_of(table, key))
+            answer(engines[1].shared.replica.write_of(table, key))
 
-    remote = engines[0].remote = Elsewhere()
+    remote = Elsewhere()
+    engines[0].elsewhere.attach(remote, engines[0].shared.replica)
     owner.call("Store", "put", ["stock", "a", 1])
     node.call("Store", "put", ["stock", "b", 1])  # one entry here, as far as the invariant sees
     with pytest.raises(SomaError, match="invariant"):

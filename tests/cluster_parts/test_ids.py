@@ -380,10 +380,10 @@ def test_no_id_is_ever_given_out_twice(seed: int, count: int) -> None:
 @pytest.mark.slow
 def test_an_engine_counts_on_after_a_restart(tmp_path: Path) -> None:
     node = Node("a", tmp_path)
-    node.engine.ids.found()
+    node.engine.shared.ids.found()
     assert [node.call("fresh") for _ in range(70)] == list(range(1, 71))
     node.close()
     again = Node("a", tmp_path)
-    again.engine.ids.found()
+    again.engine.shared.ids.found()
     assert again.call("fresh") == 71
     again.close()

@@ -8,12 +8,14 @@ from typing import Any
 
 import pytest
 from cluster_cells import ManualClock
+from shells import Bystander
 
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.engines.cluster import ClusterEngine
+from somart.memory.properties import PLAIN
 
 SOURCE = Path(__file__).parents[1] / "codegen" / "golden" / "tally.cell"
 CALLS: tuple[tuple[str, tuple[Any, ...]], ...] = (
@@ -56,14 +58,14 @@ def outcomes(app: App) -> Iterator[Any]:
             yield app.call("Tally", name, args)
         except SomaError as error:
             yield f"error: {error}"
-        table = app.engine._tables["Tally.counts"]  # type: ignore[attr-defined]
+        table = app.engine.table("Tally.counts", PLAIN)
         yield {key: entry.value for key, entry in table.items()}
 
 
 def on_node(spec: ProgramSpec) -> App:
-    engine = ClusterEngine(spec, "a", clock=ManualClock())
+    engine = ClusterEngine(spec, "a", clock=ManualClock(), shell=Bystander())
     app = App(spec, engine)
-    engine.ids.found()
+    engine.shared.ids.found()
     return app
 
 
@@ -76,16 +78,16 @@ def test_additions_do_what_the_source_says(spec: ProgramSpec, tmp_path: Path) ->
 
 def two_nodes(spec: ProgramSpec) -> tuple[list[ClusterEngine], list[App]]:
     clock = ManualClock()
-    engines = [ClusterEngine(spec, name, clock=clock) for name in "ab"]
+    engines = [ClusterEngine(spec, name, clock=clock, shell=Bystander()) for name in "ab"]
     return engines, [App(spec, engine) for engine in engines]
 
 
 def met(engines: list[ClusterEngine], *keys: str) -> list[dict[str, Any]]:
     """What both have after each has told the other."""
     for engine, other in ((engines[0], engines[1]), (engines[1], engines[0])):
-        other.replica.merge(engine.replica.writes_of("Tally.counts", list(keys)))
+        other.shared.replica.merge(engine.shared.replica.writes_of("Tally.counts", list(keys)))
     return [
-        {key: entry.value for key, entry in engine._tables["Tally.counts"].items()}
+        {key: entry.value for key, entry in engine.local._tables["Tally.counts"].items()}
         for engine in engines
     ]
 

@@ -11,7 +11,7 @@ import pytest
 from somart.calendars import Calendar
 from somart.cluster.leadership import CATCH_UP_MS, Leadership, next_due
 from somart.cluster.schedules import Schedules
-from somart.engines.consensus import Fence
+from somart.engines.ordering import Fence
 from somart.spec import ScaleSpec, TimerInfo
 from somart.timers import LATER, RUN, SKIP, Timer
 
@@ -47,8 +47,8 @@ class Node:
         context = SimpleNamespace(linked={}, send=None, wake=lambda: None)
         self.schedules = Schedules("a", lambda: self.leader)
         core: Any = SimpleNamespace(schedules=self.schedules, context=context)
-        engine: Any = SimpleNamespace(fence=self.fence)
-        self.gate = Leadership(core, engine, self.clock)
+        order: Any = SimpleNamespace(fence=self.fence)
+        self.gate = Leadership(core, order, self.clock)
 
     def fence(self) -> Fence:
         return Fence(self.ticks, self.service.leads, self.raft.term)

@@ -86,7 +86,7 @@ def test_an_id_that_cannot_be_read_is_not_made_anew(tmp_path: Path) -> None:
 def test_a_node_takes_its_id_from_its_data(tmp_path: Path) -> None:
     def start(given: str | None = None) -> ClusterNode:
         options = ServeOptions(data=tmp_path, node_id=given)
-        return ClusterNode(ProgramSpec("empty", ()), options, lambda _line: None)
+        return ClusterNode(ProgramSpec("empty", ()), options, lambda _line: None, lambda: None)
 
     assert not in_cluster(ProgramSpec("empty", ()), ServeOptions(data=tmp_path))
     known = start().id

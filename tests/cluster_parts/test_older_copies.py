@@ -67,7 +67,7 @@ def test_what_was_deleted_since_stays_deleted_and_what_only_it_has_is_kept() -> 
     net.until(lambda: two.value("notes", "gone") == "x")
     copy = copy_of(two)
     one.call("cut", "notes", "gone")
-    table = one.engine.replicated("Shop.notes")
+    table = one.engine.shared.replicated("Shop.notes")
     assert table is not None
     net.until(lambda: table[1].get("gone") is None, 400_000)  # nobody remembers the deletion
     net.cut(["n2"], ["n1", "n3"])

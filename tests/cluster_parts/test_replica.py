@@ -195,11 +195,11 @@ def test_rows_of_the_core_are_stored_with_what_is_merged(tmp_path: Path) -> None
     a.call("put", "notes", "k", "v")
     heard: list[bool] = []
     result = b.replica.merge(a.replica.writes_of(NOTES, ["k"]), {("seen", "a"): "1"})
-    b.engine.on_durable(result.ticket, heard.append)
+    b.engine.shared.on_durable(result.ticket, heard.append)
     assert heard == []
     b.engine.flush()
     assert heard == [True]
-    assert dict(b.engine.stored_rows("seen")) == {"a": "1"}
+    assert dict(b.engine.shared.stored_rows("seen")) == {"a": "1"}
     b.close()
 
 

@@ -70,7 +70,7 @@ def test_rows_on_disk_are_those_that_would_be_in_memory(seed: int, tmp_path: Pat
         if not number % 10:
             assert worlds[0].seen() == worlds[1].seen(), number
     assert worlds[0].seen() == worlds[1].seen()
-    table = worlds[0].here.engine.replicated("Shop.notes")
+    table = worlds[0].here.engine.shared.replicated("Shop.notes")
     assert table is not None
     assert isinstance(table[0], StoredTable)
     assert not table[0].resident

@@ -103,9 +103,8 @@ def test_replicated_bytes_are_counted_before_anything_is_kept(
 @pytest.mark.usefixtures("bank")
 def test_a_leader_sends_heartbeats_while_it_applies_much() -> None:
     async def body(node: Solo) -> None:
-        said: list[Any] = []
-        node.engine.speak = said.extend
-        service = node.engine.service
+        said = node.shell.said
+        service = node.engine.log.service
         assert service is not None
         service.raft.progress["b"] = service.raft.progress["a"].__class__(next=1)
         plain = node.clock.monotonic

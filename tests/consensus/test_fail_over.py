@@ -7,7 +7,7 @@ import pytest
 from service_cluster import World
 
 from somac.manifest import PROFILES
-from somart.cluster.boot import raft_config
+from somart.cluster.assembly import raft_config
 from somart.cluster.config import ClusterConfig
 from somart.consensus.service import Failure, ServiceConfig
 from somart.consensus.state import Outcome

@@ -13,7 +13,8 @@ import trio
 from etcd_apps import until
 
 from somart import App, ProgramSpec
-from somart.cluster.boot import Addresses, ClusterNode
+from somart.cluster.assembly import Addresses
+from somart.cluster.boot import ClusterNode
 from somart.cluster.bus import Bus
 from somart.cluster.config import ClusterConfig
 from somart.cluster.options import ClusterOptions
@@ -34,7 +35,7 @@ class EmbeddedNode:
 
     def voters(self) -> int:
         """How many members vote, as this node knows."""
-        service = self.member.engine.service
+        service = self.member.engine.log.service
         return 0 if service is None else len(service.raft.configuration.voters)
 
 
@@ -44,12 +45,15 @@ async def _started(
     notes: list[str] = []
     cluster = ClusterOptions(join=seeds, config=CONFIG)
     member = ClusterNode(
-        spec, ServeOptions(data=data, node_id=data.name, cluster=cluster), notes.append
+        spec,
+        ServeOptions(data=data, node_id=data.name, cluster=cluster),
+        notes.append,
+        lambda: None,
     )
     app = App(spec, member.engine)
     listeners = await trio.open_tcp_listeners(0, host="127.0.0.1")
     address = f"127.0.0.1:{listeners[0].socket.getsockname()[1]}"
-    driver = member.attach(Addresses(address, ""))
+    member.attach(Addresses(address, ""), app.events)
     bus = Bus(
         member.hello(Addresses(address, "")),
         config=CONFIG,
@@ -57,10 +61,9 @@ async def _started(
         clock=member.clock,
         rng=member.rng,
         log=notes.append,
-        core=driver,
+        core=member.driver,
     )
     member.run_with(bus)
-    member.feed(app.events)
     nursery.start_soon(bus.run, listeners)
     nursery.start_soon(member.run)
     return EmbeddedNode(app, member, address, notes)

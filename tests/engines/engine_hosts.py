@@ -12,15 +12,12 @@ from typing import Any
 import trio
 from embedded_cluster import CONFIG, embedded_nodes
 from etcd_apps import nodes
+from shells import Bystander
 
 from somart import App, ProgramSpec, SomaError
-from somart.cluster.boot import raft_config
+from somart.cluster.assembly import Addresses, Assembled, Setting
 from somart.cluster.clocks import SystemClock
-from somart.cluster.core import ClusterCore
-from somart.cluster.driver import Driver
-from somart.cluster.members import first_record
-from somart.cluster.membership import Membership
-from somart.engines.consensus import ConsensusEngine
+from somart.engines.cluster import ClusterEngine
 from somart.engines.standalone import StandaloneEngine
 from somart.errors import NO_QUORUM
 from somart.events import Event
@@ -37,30 +34,23 @@ async def standalone(spec: ProgramSpec) -> AsyncIterator[Sequence[App]]:
 @asynccontextmanager
 async def embedded(spec: ProgramSpec) -> AsyncIterator[Sequence[App]]:
     """A group of one, driven without a bus."""
-    clock, rng = SystemClock(), random.Random(1)
-    engine = ConsensusEngine(spec, "n0", clock=clock)
+    clock, host = SystemClock(), Bystander()
+    engine = ClusterEngine(spec, "n0", shell=host, clock=clock)
     with App(spec, engine) as app:
-        membership = Membership(first_record("n0", "", "", True), CONFIG, clock, rng)
-        core = ClusterCore(CONFIG, clock, rng, engine, membership)
-        raft = raft_config(CONFIG)
-        driver = Driver(core, engine, clock, rng, replicas=1, raft=raft)
+        setting = Setting(Addresses("", ""), (), CONFIG, clock, random.Random(1))
+        driver = Assembled(spec, engine, app.events, setting, host).driver
+        driver.replicas = 1
         driver.start()
-        kicked = trio.Event()
-
-        def kick() -> None:
-            kicked.set()
 
         async def drive() -> None:
-            nonlocal kicked
             while True:
-                kicked = trio.Event()
+                host.woken = trio.Event()
                 driver.tick()
                 driver.take()
                 pause = max(0, driver.next_wakeup() - clock.monotonic()) / 1000
                 with trio.move_on_after(min(pause, 0.02)):
-                    await kicked.wait()
+                    await host.woken.wait()
 
-        engine.wake = core.context.wake = kick
         async with trio.open_nursery() as nursery:
             nursery.start_soon(drive)
             yield [app]

@@ -20,15 +20,26 @@ LOG = [("C.data#log", number, ("text", "string", 5, 0)) for number in (3, 4)]
 class Node:
     """The strong tables of a node, with nothing but a database."""
 
+    stores = True
+
     def __init__(self, folder: Path) -> None:
         self.database = Database(folder)
-        self.tables = StrongTables(
-            lambda table, key, entry, row: (key, row[0], row[1], row[2], row[3])
-        )
-        self.tables.successor = lambda table: self.database.rows_of(table, successor=True)
+        self.tables = StrongTables(self)
         self.cache = Cache()
         self.add("C.data", False)
         self.add("C.data#log", True)
+
+    def stored_form(self, table, key, entry, row):
+        return (key, *row)
+
+    def successor(self, table):
+        return self.database.rows_of(table, successor=True)
+
+    def unknown(self, name, log):
+        return None
+
+    def breathe(self):
+        return
 
     def add(self, name: str, log: bool) -> None:
         table = StoredTable(name, RULES, log, self.cache)

@@ -9,12 +9,14 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 import trio
+from shells import Bystander
 
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec
-from somart.engines.etcd.engine import EtcdEngine
+from somart.engines.cluster import ClusterEngine
+from somart.engines.etcd.engine import Etcd
 from somart.engines.etcd.order import Times
 from somart.engines.etcd.settings import EtcdOptions, endpoint_of
 
@@ -105,7 +107,7 @@ async def until(condition: Callable[[], bool]) -> None:
 @dataclass
 class Node:
     app: App
-    engine: EtcdEngine
+    etcd: Etcd
     scope: trio.CancelScope
     notes: list[str]
     killed: bool = False
@@ -117,7 +119,7 @@ class Node:
     def kill(self) -> None:
         """As if the process had been killed: its lease runs out by itself."""
         self.killed = True
-        self.engine.session.lost(self.engine.session.lease)
+        self.etcd.session.lost(self.etcd.session.lease)
         self.scope.cancel()
 
 
@@ -147,15 +149,14 @@ async def nodes(
             turned = listed[by:] + listed[:by]
             options = replace(access or EtcdOptions(), endpoints=turned, prefix=place)
             data = None if folder is None else folder / f"data{index}"
-            engine = EtcdEngine(
-                spec, f"n{index}", data, etcd=options, note=notes.append, times=times
-            )
+            etcd = Etcd(spec, f"n{index}", options, notes.append, times)
+            engine = ClusterEngine(spec, f"n{index}", data, shell=Bystander(), coordinator=etcd)
             app = App(spec, engine)
-            scope = await nursery.start(_run, engine)
-            found.append(Node(app, engine, scope, notes))
+            scope = await nursery.start(_run, etcd)
+            found.append(Node(app, etcd, scope, notes))
         for node in found if wait else ():
             with trio.fail_after(60):
-                await until(lambda node=node: not node.engine.unready())
+                await until(lambda node=node: not node.etcd.unready())
         try:
             yield found
         finally:
@@ -164,7 +165,7 @@ async def nodes(
                 node.app.close()
 
 
-async def _run(engine: EtcdEngine, task_status: trio.TaskStatus[trio.CancelScope]) -> None:
+async def _run(etcd: Etcd, task_status: trio.TaskStatus[trio.CancelScope]) -> None:
     with trio.CancelScope() as scope:
         task_status.started(scope)
-        await engine.run()
+        await etcd.run()

@@ -173,7 +173,7 @@ def test_nodes_share_their_memory_over_tls(spec: ProgramSpec, tmp_path: Path) ->
             async with nodes(spec, member.endpoints, 1, access=refused, wait=False) as (c,):
                 await until(lambda c=c: bool(c.notes))
                 assert why in c.notes[0]
-                assert c.engine.unready() == "etcd has not answered yet"
+                assert c.etcd.unready() == "etcd has not answered yet"
 
     try:
         run(test)
@@ -188,7 +188,7 @@ def test_files_that_cannot_be_used_are_found_when_a_node_starts(
     with pytest.raises(
         BootError, match=r"\[cluster\] in soma.toml: TLS files of etcd: .*No such file"
     ):
-        ClusterNode(spec, ServeOptions(data=tmp_path, etcd=etcd), print)
+        ClusterNode(spec, ServeOptions(data=tmp_path, etcd=etcd), print, lambda: None)
 
 
 @pytest.mark.parametrize("tokens", ["simple", "jwt"])
@@ -209,7 +209,7 @@ def test_a_node_needs_rights_for_its_own_keys_only(
 
             await put(1)
             assert await a.app.invoke("Bank", "number", []) == 1
-            await until(lambda: a.engine.fence().leads)
+            await until(lambda: a.etcd.fence().leads)
             # A change of users or roles makes tokens of this kind worthless.
             await root.call("auth/role/add", {"name": "another"})
             await put(2)
@@ -225,7 +225,7 @@ def test_a_node_needs_rights_for_its_own_keys_only(
             assert refused.value.kind == NO_QUORUM
         async with nodes(spec, member.endpoints, 1, access=access, wait=False) as (b,):
             await until(lambda: any("permission denied" in note for note in b.notes))
-            assert b.engine.unready()
+            assert b.etcd.unready()
         wrong = replace(access, password="falsch")
         async with nodes(spec, member.endpoints, 1, PREFIX, access=wrong, wait=False) as (c,):
             await until(lambda: any("invalid user ID or password" in note for note in c.notes))

@@ -326,17 +326,17 @@ def test_what_happened_while_the_history_was_compacted_is_loaded(
             await call(a, "put", "gone", 1)
             assert await call(b, "get", "x") == 1
             key = to_wire(f"{prefix}Bank.accounts/late")
-            b.engine.mirror.applied = 1  # as if it had been away for long
-            watching = b.engine.etcd
+            b.etcd.mirror.applied = 1  # as if it had been away for long
+            watching = b.etcd.order
             await call(a, "remove", "gone")
             await client.call("kv/put", {"key": key, "value": to_wire('["5","int",0,0]')})
             answer = await client.call("kv/range", {"key": key})
             revision = answer["header"]["revision"]
             await client.call("kv/compaction", {"revision": revision, "physical": True})
-            b.engine.mirror.applied = 1
+            b.etcd.mirror.applied = 1
             assert watching._watching is not None
             watching._watching.cancel()
-            await until(lambda: b.engine.mirror.applied >= int(revision))
+            await until(lambda: b.etcd.mirror.applied >= int(revision))
             assert await call(b, "names") == ["late", "x"]
             assert await call(b, "get", "late") == 5
         await client.aclose()
@@ -383,15 +383,15 @@ def test_a_tick_that_runs_nothing_is_known_to_all(spec: ProgramSpec, member: Mem
 
     async def test() -> None:
         async with nodes(spec, member.endpoints, 2) as (a, b):
-            await until(lambda: a.engine.fence().leads or b.engine.fence().leads)
-            leads, follows = (a, b) if a.engine.fence().leads else (b, a)
-            term = leads.engine.fence().term
+            await until(lambda: a.etcd.fence().leads or b.etcd.fence().leads)
+            leads, follows = (a, b) if a.etcd.fence().leads else (b, a)
+            term = leads.etcd.fence().term
             token = TICK.set(Tick("Bank.new", 1_000, term, 0))
             try:
                 await leads.app.run(leads.app.top_level[0], False, lambda: None)
             finally:
                 TICK.reset(token)
-            await until(lambda: follows.engine.fence().ticks.get("Bank.new") == (1_000, term))
+            await until(lambda: follows.etcd.fence().ticks.get("Bank.new") == (1_000, term))
 
     run(test)
 
@@ -400,9 +400,9 @@ def test_ticks_are_fenced_by_the_leaders_term(spec: ProgramSpec, member: Members
     async def test() -> None:
         async with nodes(spec, member.endpoints, 2) as (a, b):
 
-            await until(lambda: a.engine.fence().leads or b.engine.fence().leads)
-            leads, follows = (a, b) if a.engine.fence().leads else (b, a)
-            assert not follows.engine.fence().leads
+            await until(lambda: a.etcd.fence().leads or b.etcd.fence().leads)
+            leads, follows = (a, b) if a.etcd.fence().leads else (b, a)
+            assert not follows.etcd.fence().leads
 
             async def tick(node: Node, due: int, term: int) -> None:
                 token = TICK.set(Tick("Bank.every", due, term))
@@ -411,18 +411,18 @@ def test_ticks_are_fenced_by_the_leaders_term(spec: ProgramSpec, member: Members
                 finally:
                     TICK.reset(token)
 
-            term = leads.engine.fence().term
+            term = leads.etcd.fence().term
             await tick(leads, 1_000, term)
             for node, due, old in ((leads, 1_000, term), (follows, 2_000, term - 1)):
                 with pytest.raises(SomaError) as late:
                     await tick(node, due, old)
                 assert late.value.kind == DEPOSED
             assert await call(follows, "get", "ticks") == 1
-            assert follows.engine.fence().ticks["Bank.every"] == (1_000, term)
+            assert follows.etcd.fence().ticks["Bank.every"] == (1_000, term)
             leads.stop()  # gives its lease back
-            await until(lambda: follows.engine.fence().leads)
-            assert follows.engine.fence().term > term
-            await tick(follows, 2_000, follows.engine.fence().term)
+            await until(lambda: follows.etcd.fence().leads)
+            assert follows.etcd.fence().term > term
+            await tick(follows, 2_000, follows.etcd.fence().term)
             assert await call(follows, "get", "ticks") == 2
 
     run(test)
@@ -433,11 +433,11 @@ def test_a_node_whose_lease_was_lost_gets_another_one(spec: ProgramSpec, member:
         client = client_of(member)
         async with nodes(spec, member.endpoints, 1) as (a,):
             await call(a, "put", "x", 1)
-            lease = a.engine.session.lease
+            lease = a.etcd.session.lease
             await client.call("lease/revoke", {"ID": str(lease)})
             await call(a, "add", "x", 1)
             assert await call(a, "get", "x") == 2
-            assert a.engine.session.lease not in (0, lease)
+            assert a.etcd.session.lease not in (0, lease)
         await client.aclose()
 
     run(test)

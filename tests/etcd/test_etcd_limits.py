@@ -83,9 +83,7 @@ def test_an_etcd_without_space_can_be_read(spec: ProgramSpec, tmp_path: Path) ->
         await refused(node, "database space exceeded", "put", "x", 2)
         assert await node.app.invoke("Bank", "get", ["x"]) == 1
         # What the operators do about it.
-        first, last = (
-            to_wire(f"{node.engine.mirror.prefix}Bank.history{end}") for end in ("", "~")
-        )
+        first, last = (to_wire(f"{node.etcd.mirror.prefix}Bank.history{end}") for end in ("", "~"))
         gone = await client.call("kv/deleterange", {"key": first, "range_end": last})
         revision = gone["header"]["revision"]
         await client.call("kv/compaction", {"revision": revision, "physical": True})

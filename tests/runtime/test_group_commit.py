@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import pytest
 import trio
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler, limits
-from somart.errors import SomaError
 
 CALLERS = 40
 
@@ -41,9 +40,9 @@ class Watched(StandaloneEngine):
         super().__init__(folder)
         self.groups: list[tuple[int, int]] = []
 
-    def _write(self, batch: list[object]) -> SomaError | None:  # type: ignore[override]
-        self.groups.append((len(batch), threading.get_ident()))
-        return super()._write(batch)  # type: ignore[arg-type]
+    def write(self, changes) -> None:
+        self.groups.append((len(self.commits.writing), threading.get_ident()))
+        super().write(changes)
 
 
 def put_all(engine: StandaloneEngine) -> None:
@@ -72,8 +71,8 @@ def test_callers_share_a_write(
 
 def test_a_slow_disk_is_tried_again(tmp_path: Path) -> None:
     engine = Watched(tmp_path)
-    quick: Callable[[], bool] = engine._quick
-    engine._commit_seconds = limits.INLINE_COMMIT_SECONDS * 5
+    quick = partial(engine.disk._quick, engine.commits)
+    engine.disk._seconds = limits.INLINE_COMMIT_SECONDS * 5
     assert sum(quick() for _ in range(limits.INLINE_PROBE * 3)) == 3
-    engine._commit_seconds = limits.INLINE_COMMIT_SECONDS * 20
+    engine.disk._seconds = limits.INLINE_COMMIT_SECONDS * 20
     assert not any(quick() for _ in range(limits.INLINE_PROBE * 3))

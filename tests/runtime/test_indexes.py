@@ -279,7 +279,7 @@ def killed(app: App, folder: str) -> str:
 
 def lose_a_commit(app: App) -> None:
     """The disk fails: what was done in memory is taken back."""
-    database: Any = app.engine._database  # type: ignore[attr-defined]
+    database: Any = app.engine.database  # type: ignore[attr-defined]
     write = database.write
 
     def fail(_: Any) -> None:

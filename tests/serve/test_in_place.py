@@ -11,7 +11,7 @@ import trio
 import trio.testing
 from serve_cells import Client, Harness, run, serving
 
-from somart import SomaError, StandaloneEngine, traces
+from somart import StandaloneEngine, traces
 from somart.engines.base import Conflict
 from somart.engines.database import Changes, Database, storage_error
 from somart.serve import http, polling
@@ -44,9 +44,9 @@ class Gated(StandaloneEngine):
         await self.gate.wait()
         await super().wait_durable(ticket)
 
-    def _write(self, batch: list[object]) -> SomaError | None:  # type: ignore[override]
-        self.groups.append(len(batch))
-        return super()._write(batch)  # type: ignore[arg-type]
+    def write(self, changes) -> None:
+        self.groups.append(len(self.commits.writing))
+        super().write(changes)
 
 
 def put(name: str, number: int = 1) -> bytes:

@@ -107,7 +107,7 @@ async def _with_25_dead(stage: Stage, desk: Desk) -> None:
     await stage.until(lambda: stage.leader() is None, 5_000)
     assert set(await desk.work(40)) == {REFUSED}, "25 of 50 are none"
     assert all(
-        len(stage.member(m).engine.service.raft.configuration.voters) == NODES for m in stage.up
+        len(stage.member(m).engine.log.service.raft.configuration.voters) == NODES for m in stage.up
     )
 
 

@@ -33,8 +33,8 @@ from somart.cluster.versiontable import VersionTable
 from somart.consensus.proposal import TransactionId
 from somart.consensus.service import Service
 from somart.consensus.state import Outcome, State
-from somart.engines import cluster as engine
-from somart.engines.cluster import ClusterEngine
+from somart.engines import shared as engine
+from somart.engines.shared import Shared
 from somart.merge import BEGINNING, Stamp
 
 CUT_OFF = ("join", "depart", "partition", "crash", "oneway", "partial")
@@ -199,9 +199,7 @@ def additions_count_twice(patch: Patch) -> None:
 @mutant("counters")
 def plain_sets_instead_of_additions(patch: Patch) -> None:
     """`+=` writes the sum as a value: concurrent ones are lost."""
-    patch.setattr(
-        ClusterEngine, "_sum", lambda s, t, k, held, a, plain: (engine.Entry(a.value), plain)
-    )
+    patch.setattr(Shared, "_sum", lambda s, t, k, held, a, plain: (engine.Entry(a.value), plain))
 
 
 @mutant("registers sharded")

@@ -87,7 +87,7 @@ class Stage(Simulation):
     def voters(self, machine: Machine) -> tuple[str, ...]:
         """Those that a node knows to vote; nobody while a change is under way, or before its log
         has begun."""
-        service = self.member(machine).engine.service
+        service = self.member(machine).engine.log.service
         if service is None:
             return ()
         raft = service.raft
@@ -97,6 +97,6 @@ class Stage(Simulation):
 
     def leader(self) -> Machine | None:
         """Who leads in the latest term, as far as it knows."""
-        services = {m.name: self.member(m).engine.service for m in self.up}
+        services = {m.name: self.member(m).engine.log.service for m in self.up}
         leading = [m for m in self.up if (service := services[m.name]) and service.leads]
         return max(leading, key=lambda m: services[m.name].raft.term, default=None)

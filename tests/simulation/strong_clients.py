@@ -52,7 +52,7 @@ class StrongClients(Asking):
 
     def unequal(self) -> list[str]:
         """Members with another state than the first one."""
-        states = {m.id: sorted(map(repr, m.engine.strong.dump())) for m in self.processes()}
+        states = {m.id: sorted(map(repr, m.engine.log.tables.dump())) for m in self.processes()}
         first = next(iter(states))
         return [
             f"replicas differ: {first} and {id}" for id in states if states[id] != states[first]
@@ -63,15 +63,15 @@ class StrongClients(Asking):
         victim = machine.process
         staying = [other for other in self.processes() if not other.machine.stopping]
         others = [other for other in staying if other is not victim]
-        if not isinstance(victim, Member) or victim.engine.service is None:
+        if not isinstance(victim, Member) or victim.engine.log.service is None:
             return False
-        voters = victim.engine.service.raft.configuration.members()
+        voters = victim.engine.log.service.raft.configuration.members()
         return len(others) == len(self.simulation.present()) - 1 and all(
-            other.engine.idle
-            and other.engine.origin in voters
-            and other.engine.service.raft.configuration.members() == voters
+            other.idle
+            and other.engine.shared.origin in voters
+            and other.engine.log.service.raft.configuration.members() == voters
             and has_majority(other, others)
-            and other.engine.service.raft.log.last == victim.engine.service.raft.log.last
+            and other.engine.log.service.raft.log.last == victim.engine.log.service.raft.log.last
             for other in others
         )
 

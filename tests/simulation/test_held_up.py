@@ -18,8 +18,8 @@ def test_long_work_costs_no_election(seed: int) -> None:
         await stage.until(lambda: all(len(stage.voters(m)) == 3 for m in stage.machines))
         leader = stage.leader()
         assert leader is not None
-        term = stage.member(leader).engine.service.raft.term
-        service = stage.member(leader).engine.service
+        term = stage.member(leader).engine.log.service.raft.term
+        service = stage.member(leader).engine.log.service
         for _ in range(5):
             leader.pause()  # long work on its event loop, which says now and then that it lives
             for _ in range(20):

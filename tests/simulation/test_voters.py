@@ -37,7 +37,7 @@ async def three_voters(stage: Stage) -> tuple[str, ...]:
 def shown(stage: Stage, number: int) -> object:
     """The summary of the status that a node shows."""
     member = stage.member(stage.machines[number])
-    consensus = group_of(member.core, member.engine.service, 50)["consensus"]
+    consensus = group_of(member.core, member.engine.log.service, 50)["consensus"]
     assert isinstance(consensus, dict)
     return consensus["summary"]
 
@@ -63,7 +63,7 @@ def test_a_founder_that_is_stopped_too_soon_founds_its_group_later(lives: int) -
             machine.crash()  # with them there is a cluster at once
         for _ in range(lives):
             await stage.wait(STEP_MS)
-            assert stage.member(founder).engine.service is None
+            assert stage.member(founder).engine.log.service is None
             founder.crash()
             founder.start()
         for machine in others:
@@ -158,7 +158,7 @@ def test_of_two_voters_one_loses_its_disk() -> None:
         node = stage.member(left)
         await stage.until(lambda: node.driver.voting.without_data() == ["n2"])
         assert node.membership.is_linked("n2")
-        group = group_of(node.core, node.engine.service, 3, ["n2"])
+        group = group_of(node.core, node.engine.log.service, 3, ["n2"])
         assert isinstance(group["consensus"], dict)
         assert (group["consensus"]["present"], group["consensus"]["tolerates"]) == (1, 0)
         status = {**node.core.status(), **group}

@@ -92,7 +92,7 @@ class Pulse(StrongClients):
 
     def _late(self) -> list[str]:
         """The leader serves what is due by its own clock."""
-        leaders = [m for m in self.processes() if m.engine.service.leads]
+        leaders = [m for m in self.processes() if m.engine.log.service.leads]
         late = []
         for leader in leaders:
             for table, beats in self.beats.items():
@@ -125,7 +125,7 @@ class Pulse(StrongClients):
         certain, open_ = len(self.results("add")), len(self.results("add", status=UNKNOWN))
         wrong = []
         for member in self.processes():
-            entry = member.engine.strong.tables["Pulse.sums"].entry("all")
+            entry = member.engine.log.tables.tables["Pulse.sums"].entry("all")
             added = (0 if entry is None else entry.value) - len(_records(member, "Pulse.beats#log"))
             if not certain <= added <= certain + open_:
                 wrong.append(f"wrong sum: {member.id} has {added}, acknowledged were {certain}")
@@ -133,7 +133,7 @@ class Pulse(StrongClients):
 
 
 def _records(member: Member, table: str) -> dict[int, Any]:
-    return dict(member.engine.strong.tables[table].scan())
+    return dict(member.engine.log.tables.tables[table].scan())
 
 
 def _odd(known: Mapping[int, Beat], key: int, beat: Beat, interval: int) -> list[str]:

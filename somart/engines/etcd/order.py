@@ -240,7 +240,7 @@ class EtcdOrder:
 
     # --- reads -----------------------------------------------------------------------------------
 
-    def read(self, ready: Ready, now: int) -> None:
+    def read(self, ready: Ready) -> None:
         """Calls `ready` when all that was acknowledged before now is here."""
         if self._nursery is None:
             ready(Failure("this node has no connection to etcd yet", definite=True))
@@ -300,7 +300,7 @@ class EtcdOrder:
 
     # --- transactions ----------------------------------------------------------------------------
 
-    def propose(self, make: Callable[[TransactionId, int], Proposal], done: Done, now: int) -> None:
+    def propose(self, make: Callable[[TransactionId, int], Proposal], done: Done) -> None:
         """Sends a transaction on its way; `done` gets what became of it. Raises Failure."""
         if self._nursery is None:
             raise Failure("this node has no connection to etcd yet", definite=True)

@@ -1,0 +1,140 @@
+"""Puts a node of a cluster together, for a process and for the simulator alike.
+
+What differs between the two is handed in: the engine with its disk, the clock, the random numbers,
+and the host, which moves messages and hears what happens.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from random import Random
+from typing import TYPE_CHECKING, Protocol
+
+from msgspec.structs import replace
+
+from ..consensus.core import RaftConfig
+from ..engines.ordering import Shell
+from .carrying import Carrying
+from .clocks import Clock
+from .config import ClusterConfig
+from .core import ClusterCore
+from .driver import Driver, Leaders
+from .feed import Feed
+from .handshake import Hello
+from .leadership import Leadership
+from .members import Change, first_record
+from .membership import Membership
+from .records import stored_cluster, stored_members, stored_record
+
+if TYPE_CHECKING:
+    from ..consensus.service import ServiceConfig
+    from ..engines.cluster import ClusterEngine
+    from ..events import EventHub
+    from ..spec import ProgramSpec
+
+
+class Host(Shell, Leaders, Protocol):
+    """What a node runs in: a process with its bus, or a simulated machine."""
+
+    def changed(self, change: Change) -> None:
+        """The membership has changed."""
+
+    def missed(self, peer: Hello) -> str:
+        """A member of another cluster looks for this node. Gives what it is told."""
+
+    def is_called_on(self) -> bool:
+        """Whether somebody has connected who has yet to say who it is."""
+
+
+@dataclass(frozen=True, slots=True)
+class Addresses:
+    """Where others find the bus and the HTTP server of this node."""
+
+    bus: str
+    http: str
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """The circumstances of one life of a node. Without `seeds` it founds a cluster, unless its data
+    know better. `service`: bounds of its log, which a test may want narrower."""
+
+    addresses: Addresses
+    seeds: Sequence[str]
+    config: ClusterConfig
+    clock: Clock
+    rng: Random
+    service: ServiceConfig | None = None
+
+
+class Assembled:
+    """Membership, replication and consensus on an engine that is open. `hub` has the events of the
+    program. Raises SomaError when the data cannot be read or written."""
+
+    def __init__(
+        self, spec: ProgramSpec, engine: ClusterEngine, hub: EventHub, setting: Setting, host: Host
+    ) -> None:
+        shared, config, clock, rng = engine.shared, setting.config, setting.clock, setting.rng
+        self._engine, self._clock = engine, clock
+        self._founds = stored_record(shared) is None and not setting.seeds
+        self.membership = self._membership(setting)
+        self.membership.belonging.on_claim = host.missed
+        self.core = core = ClusterCore(config, clock, rng, shared, self.membership)
+        core.on_change = host.changed
+        core.context.wake = host.wake
+        core.beginning.is_called_on = host.is_called_on
+        self._logs = engine.order is engine.log
+        self.driver = Driver(
+            core,
+            engine,
+            clock,
+            rng,
+            Feed(core, hub, shared.origin, shared.boot),
+            host,
+            replicas=voters_of(spec) if self._logs else 0,
+            raft=raft_config(config),
+            service=setting.service,
+        )
+
+    def _membership(self, setting: Setting) -> Membership:
+        shared, bus, http = self._engine.shared, setting.addresses.bus, setting.addresses.http
+        record = stored_record(shared) or first_record(shared.node_id, bus, http, self._founds)
+        return Membership(
+            replace(record, address=bus, http=http),
+            setting.config,
+            setting.clock,
+            setting.rng,
+            seeds=tuple(setting.seeds),
+            known=stored_members(shared),
+            cluster=stored_cluster(shared),
+        )
+
+    def start(self) -> None:
+        """The host is ready to hear of it. Raises SomaError."""
+        if self._logs:
+            self.core.beginning.await_members()
+        self.driver.start()
+        if self._founds:
+            self._engine.flush()  # the name of its cluster: whoever joins keeps it
+
+    def gate(self) -> Leadership:
+        """Who runs the timers."""
+        return Leadership(self.core, self._engine.order, self._clock)
+
+    def duty(self) -> Carrying:
+        """Which stored calls this node carries out."""
+        return Carrying(self.core, self._engine)
+
+
+def voters_of(spec: ProgramSpec) -> int:
+    """How many members vote: the most replicas that a strong cell declares, 0 without one."""
+    strong = (c.soma_scale for c in spec.all_cells if c.soma_scale is not None)
+    return max((s.replicas for s in strong if s.consistency == "strong"), default=0)
+
+
+def raft_config(config: ClusterConfig) -> RaftConfig:
+    """The times of consensus: heartbeats are to elections as in `RaftConfig`."""
+    usual = RaftConfig()
+    heartbeat_ms = max(1, usual.heartbeat_ms * config.election_ms // usual.election_ms)
+    return RaftConfig(election_ms=config.election_ms, heartbeat_ms=heartbeat_ms)

@@ -1,0 +1,270 @@
+"""The embedded log as the order of strong memory: it stores and sends what Raft asks for."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Protocol
+
+from .. import limits
+from ..cluster.clocks import Clock
+from ..consensus.breathing import PART
+from ..consensus.messages import ServiceMessage
+from ..consensus.proposal import Key, Row
+from ..consensus.service import Done, Ready, Service
+from ..consensus.storage import system_tables, takes_long
+from ..memory.properties import SlotRules
+from ..memory.table import Entry, Table
+from .operations import too_many_rows
+from .ordering import Fence, Make, Shell
+from .shared import Shared
+from .standalone import StandaloneEngine
+from .strong import StrongTables
+
+if TYPE_CHECKING:
+    from ..memory.ondisk import Rows
+    from .database import Changes
+    from .database import Row as StoredRow
+
+KEPT = "kept"
+"""The system table with the names of all strong tables that a build of the program had here."""
+
+RETRY_STORE_MS = 1_000
+LONG_STORE_MS = 10_000
+"""For so long a node that stores something large is not given up by the others: a disk that takes
+nothing must not keep a leader in office."""
+APPLY_MS = 5_000
+"""For what follows upon that."""
+FEW = 2
+"""Proposals of a leader that are stored without waiting for others to join."""
+
+FAR = 1 << 60
+SWEPT = 1_000
+"""Expired entries that one proposal deletes."""
+
+
+class Standing(Protocol):
+    """How a node stands with the others that vote."""
+
+    def refusal(self) -> str:
+        """Why it takes no writes to strong memory now; empty if it does."""
+
+
+class LogOrder:
+    """This node's part in the log (an `Order`). `start` gives it the group that it is a member
+    of."""
+
+    carries_events = True
+
+    def __init__(self, local: StandaloneEngine, shared: Shared, clock: Clock, shell: Shell) -> None:
+        self._local = local
+        self._shared = shared
+        self._clock = clock
+        self._shell = shell
+        self.tables = StrongTables(self)
+        self.stores = False
+        self.service: Service | None = None
+        self._standing: Standing | None = None
+        self.outbox: list[tuple[str, ServiceMessage]] = []
+        self._unstored: Changes | None = None
+        self._store_again_at = 0
+        self._long_until = 0
+        """Until when the group is told that this node lives although its disk is at work."""
+
+    def start(self, service: Service, standing: Standing) -> None:
+        """From now on the node is a member of a group."""
+        self.service, self._standing = service, standing
+
+    # --- the order -------------------------------------------------------------------------------
+
+    @property
+    def revision(self) -> int:
+        """That of the log's state."""
+        return self._local.revision if self.service is None else self.service.state.revision
+
+    def fence(self) -> Fence | None:
+        """For the timers of strong cells."""
+        if (service := self.service) is None:
+            return None
+        return Fence(service.state.ticks, service.leads_here, service.raft.term)
+
+    def absent(self) -> str:
+        """See `Order.absent`."""
+        return "this node is not a member of a cluster yet" if self.service is None else ""
+
+    def refusal(self) -> str:
+        """See `Order.refusal`."""
+        if self.service is None or self._standing is None:
+            return self.absent()
+        why = self.stalled() or self._standing.refusal()
+        return f"no quorum: {why}" if why else ""
+
+    def accept(self, make: Make) -> Make:
+        """The size of a proposal is looked at when it is packed."""
+        return make
+
+    def propose(self, make: Make, done: Done) -> None:
+        """See `Order.propose`."""
+        assert self.service is not None
+        self.service.propose(make, done, self._clock.monotonic())
+
+    def read(self, ready: Ready) -> None:
+        """See `Order.read`."""
+        assert self.service is not None
+        self.service.read(ready, self._clock.monotonic())
+
+    def overdue(self, table: Table) -> list[Key]:
+        """The leader deletes what has expired."""
+        if self.service is None or not self.service.leads or table.rules.ttl is None:
+            return []
+        table.ready()
+        return table.overdue(self._clock.wall())[:SWEPT]
+
+    # --- tables ----------------------------------------------------------------------------------
+
+    def table(self, local: StandaloneEngine, name: str, rules: SlotRules, log: bool) -> Table:
+        """Strong tables are durable, whatever their slot says: a member that forgets is none."""
+        table = local.table(name, replace(rules, persistent=True), log, ahead=self)
+        self.tables.add(table)
+        table.many, table.on_many = PART, self._mind_rows
+        return table
+
+    def unstored(self) -> Iterable[tuple[str, Key]]:
+        """What the log has changed is stored now and then: some of it may wait for that."""
+        return (*self.tables.waiting(), *(self._unstored or ()))
+
+    def _mind_rows(self, count: int) -> None:
+        """A handler writes much: it ends here if it is too much, and not when all is done."""
+        if count % PART == 0:
+            self.breathe()
+        if count > limits.STRONG_ROWS:
+            raise too_many_rows(f"{count:,} rows so far")
+
+    def open(self) -> None:
+        """The data directory is open: it gets the tables of consensus."""
+        if (database := self._local.database) is not None:
+            database.prepare(system_tables())
+            database.on_wait = self.breathe
+            self.stores = True
+            self._keep_all({name: str(kind) for name, kind in self._shared.stored_rows(KEPT)})
+
+    def _keep_all(self, known: dict[str, str]) -> None:
+        """Takes up the tables that other builds had here, and leaves word of this one's."""
+        own = {name: table.log for name, table in self.tables.tables.items() if table.durable}
+        fresh = [name for name in sorted(own) if name not in known]
+        if fresh:
+            self._shared.record({(KEPT, name): _kind(own[name]) for name in fresh})
+        for name, kind in known.items():
+            if name not in own:
+                self._keep(name, kind == _kind(log=True))
+
+    def unknown(self, name: str, log: bool) -> Table | None:
+        """A table of a newer build, which another node runs already."""
+        if self.service is None:
+            return None
+        self._shared.record({(KEPT, name): _kind(log)})
+        return self._keep(name, log)
+
+    def _keep(self, name: str, log: bool) -> Table:
+        table = self._local.table(name, SlotRules(persistent=True), log, ahead=self)
+        self.tables.add(table)
+        self._local.open_late(table)
+        return table
+
+    def successor(self, table: Table) -> Rows | None:
+        """See `Keeper.successor`."""
+        assert self._local.database is not None
+        return self._local.database.rows_of(table, successor=True)
+
+    def stored_form(self, table: Table, key: Key, entry: Entry, row: Row) -> StoredRow:
+        """See `Keeper.stored_form`."""
+        if table.rules.encrypted:
+            return self._local.row(table, key, entry)
+        return (key, row[0], row[1], row[2], row[3])
+
+    def store_now(self, changes: Changes) -> None:
+        """Stores rows before anything else happens. Raises SomaError when it cannot."""
+        if self.stores:
+            ticket = self._local.enqueue(changes, [])
+            self._local.flush()
+            self._local.check(ticket)
+
+    # --- driving ---------------------------------------------------------------------------------
+
+    def drive(self) -> None:
+        """Carries out what the group wants: messages to `outbox`, rows to the next commit."""
+        service = self.service
+        if service is None:
+            return
+        now = self._clock.monotonic()
+        if self._unstored is not None:
+            if now < self._store_again_at:
+                if now < self._long_until:
+                    self.outbox += service.take_heartbeats()
+                return
+            self._store(self._unstored)
+            return
+        turn = service.poll(now)
+        self.outbox += turn.sends
+        if turn.write is not None:
+            self._store(turn.write)
+
+    def breathe(self) -> None:
+        """To be called now and then amid work that holds the event loop up: the others would else
+        elect another leader, or count this node as gone."""
+        if (service := self.service) and (signs := service.signs_of_life(self._clock.monotonic())):
+            self._shell.speak(signs)
+
+    def stalled(self) -> str:
+        """Why nothing of the log can be stored here now; empty if it can."""
+        waits = self._unstored is not None and self._store_again_at != FAR
+        return "the disk of this node takes nothing" if waits else ""
+
+    def store_at_once(self) -> bool:
+        """Stores what `drive` has queued without a turn of the event loop, if the disk is quick and
+        nobody is at it: to be called when the messages are out. A leader with much in flight waits
+        for that turn: more proposals share the sync. True: `drive` may have more to do.
+        """
+        service = self.service
+        if self._unstored is None or service is None:
+            return False
+        if service.leads and len(service.pending) > FEW:
+            return False
+        return self._local.disk.flush_if_quick(self._local.commits) and self._unstored is None
+
+    def retry_at(self) -> int:
+        """When to call `drive` because a write has failed."""
+        return self._store_again_at if self._unstored is not None else FAR
+
+    def _store(self, changes: Changes) -> None:
+        self._unstored = changes
+        if self.service is not None and takes_long(changes):
+            self._long_until = self._clock.monotonic() + LONG_STORE_MS
+            self.service.stores_until = self._long_until
+        if not self.stores:
+            self._stored(stored=True)
+            return
+        ticket = self._local.enqueue(changes, [])
+        if self._long_until:
+            self._local.commits.large = ticket
+        self._store_again_at = FAR
+        self._local.commits.on_durable(ticket, self._stored)
+
+    def _stored(self, stored: bool) -> None:
+        """A full disk is tried again until it is not: nothing was promised, nothing is lost."""
+        service = self.service
+        if service is None:
+            return
+        now = self._clock.monotonic()
+        if self._long_until:  # to be applied, or to be seen by those who wait
+            self._long_until, service.stores_until = 0, now + APPLY_MS
+        if not stored:
+            self._store_again_at = now + RETRY_STORE_MS
+            return
+        self._unstored = None
+        service.written(now)
+        self._shell.wake()
+
+
+def _kind(log: bool) -> str:
+    return "log" if log else "map"

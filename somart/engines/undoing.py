@@ -1,0 +1,45 @@
+"""What a commit has replaced in memory, so that it can be put back when the disk refuses it."""
+
+from __future__ import annotations
+
+from ..memory.eviction import Order
+from ..memory.table import Entry, Key, Moved, Table
+from .base import DURABLE
+
+Undo = list[tuple[Table, Key, Entry | None, Entry | None]]
+"""Table, key, the entry before, the entry after."""
+
+Places = dict[tuple[Order, Key], int | None]
+"""The place of a key in an order of eviction."""
+
+
+class Ordered(list[tuple[Table, Key, Entry | None, Entry | None]]):
+    """What undoes a commit with its tables' orders of eviction."""
+
+    def __init__(self, undo: Undo, places: Places) -> None:
+        super().__init__(undo)
+        self.places = places
+
+
+def put_along(table: Table, key: Key, moved: Moved, undo: Undo) -> None:
+    """Puts what an entry has taken along beside its table."""
+    beside, along = table.beside, moved.along
+    assert beside is not None
+    assert along is not None
+    moved.along, along.revision = None, moved.revision
+    undo.append((beside, key, beside.put(key, along), along))
+
+
+def put_back(undo: Undo) -> None:
+    """Puts back what a commit that was lost had replaced, unless others have replaced it since."""
+    for table, key, before, after in reversed(undo):
+        table.ticket = DURABLE
+        if not table.resident or table.entry(key) is not after:
+            continue
+        if before is None:
+            table.drop(key)
+        else:
+            table.put(key, before)
+    if isinstance(undo, Ordered):
+        for (order, key), rank in undo.places.items():
+            order.put_back(key, rank)

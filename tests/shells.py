@@ -1,0 +1,39 @@
+"""What stands around a cluster's engine in tests that drive it by hand."""
+
+import trio
+
+
+class Bystander:
+    """A `Host` that notes what it is told, and does nothing."""
+
+    def __init__(self):
+        self.woken = trio.Event()
+        self.said = []
+
+    def wake(self):
+        self.woken.set()
+
+    def speak(self, messages):
+        self.said += messages
+
+    def astray(self):
+        return ""
+
+    def led(self, leader):
+        return
+
+    def changed(self, change):
+        return
+
+    def missed(self, peer):
+        return ""
+
+    def is_called_on(self):
+        return False
+
+
+class InGoodStanding:
+    """A member that always takes writes."""
+
+    def refusal(self):
+        return ""
