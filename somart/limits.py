@@ -123,11 +123,17 @@ ROWS_PER_TURN = 2_000
 ROWS_PER_PAGE = 1_000
 """Rows that are read at once of a table that lies on disk."""
 
+KEYS_AT_ONCE = 32
+"""Keys whose rows one statement reads. Each number of them is a statement to be kept prepared."""
+
 READ_WAIT_SECONDS = 0.05
 """For so long a read waits for a write of the database before it looks after something else."""
 
 CACHE_BYTES = 256 * 1024 * 1024
 """What stored tables take in memory, unless `[storage] cache` says otherwise."""
+
+DATABASE_CACHE_KIB = 16 * 1024
+"""Pages of the database that are kept in memory: the ways to ten million rows take half of it."""
 
 CACHE_LEAST = 1024 * 1024
 """The smallest bound that one can ask for."""

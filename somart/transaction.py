@@ -94,9 +94,10 @@ class PageRead:
         self._version = table.version
         self._seen = self._read()
 
-    def _read(self) -> list[tuple[Key, int]]:
-        found = self._table.items(*self._asked)
-        return [(key, entry.revision if self._values else 0) for key, entry in found]
+    def _read(self) -> list[Any]:
+        if not self._values:
+            return self._table.keys(*self._asked)
+        return [(key, entry.revision) for key, entry in self._table.items(*self._asked)]
 
     def valid(self) -> bool:
         """Whether it would be read again."""
@@ -372,15 +373,29 @@ class Transaction:
         return found
 
     def page(
-        self,
-        table: Table,
-        most: int,
-        backwards: bool,
-        after: Key | None = None,
-        values: bool = True,
+        self, table: Table, most: int, backwards: bool, after: Key | None = None
     ) -> list[tuple[Key, Entry]]:
-        """The first visible entries after a key, or the last ones; ascending by key. Without
-        `values` only the keys are looked at."""
+        """The first visible entries after a key, or the last ones; ascending by key."""
+        own = self._see_page(table, most, backwards, after, values=True)
+        found = self._seen(table).items(after, most + len(own), backwards)
+        if own:
+            return _laid_over(dict(found), own, most, backwards, after)
+        return found[::-1] if backwards else found
+
+    def page_of_keys(
+        self, table: Table, most: int, backwards: bool, after: Key | None = None
+    ) -> list[Key]:
+        """The keys of such a page, whose values are not read."""
+        own = self._see_page(table, most, backwards, after, values=False)
+        found = self._seen(table).keys(after, most + len(own), backwards)
+        if own:
+            return [key for key, _ in _laid_over(dict.fromkeys(found), own, most, backwards, after)]
+        return found[::-1] if backwards else found
+
+    def _see_page(
+        self, table: Table, most: int, backwards: bool, after: Key | None, values: bool
+    ) -> dict[Key, Entry | None]:
+        """Notes that a page is read; gives what this transaction has written in its table."""
         own = self.look(table)
         if self.far is not None or table.agreed:
             if values:
@@ -389,15 +404,7 @@ class Transaction:
                 self._read_shape(table)
         elif self.tracking:
             self.part_reads.append(PageRead(table, (after, most + len(own), backwards), values))
-        found = dict(self._seen(table).items(after, most + len(own), backwards))
-        for key, entry in own.items():
-            if entry is None:
-                found.pop(key, None)
-            elif not hidden(key) and (after is None or key > after):
-                found[key] = entry
-        keys = sorted(found)
-        chosen = keys[max(0, len(keys) - most) :] if backwards else keys[:most]
-        return [(key, found[key]) for key in chosen]
+        return own
 
     def look(self, table: Table) -> dict[Key, Entry | None]:
         """For who reads a part of a table: what this transaction has written in it."""
@@ -447,6 +454,24 @@ class Transaction:
         if any(table.version != version for table, version in self.value_reads.items()):
             return False
         return all(read.valid() for read in self.part_reads)
+
+
+def _laid_over(
+    found: dict[Key, Any],
+    own: dict[Key, Entry | None],
+    most: int,
+    backwards: bool,
+    after: Key | None,
+) -> list[tuple[Key, Entry]]:
+    """A page with what a transaction has written."""
+    for key, entry in own.items():
+        if entry is None:
+            found.pop(key, None)
+        elif not hidden(key) and (after is None or key > after):
+            found[key] = entry
+    keys = sorted(found)
+    chosen = keys[max(0, len(keys) - most) :] if backwards else keys[:most]
+    return [(key, found[key]) for key in chosen]
 
 
 class Outside(Transaction):

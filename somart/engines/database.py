@@ -12,7 +12,7 @@ import re
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from functools import partial
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
@@ -44,19 +44,26 @@ _VERSION = "1"
 _PAGE_ROWS = 5_000
 """Rows that are read at once: the tables of a node that starts are loaded beside its requests."""
 
-_PUT = (
-    "VALUES (?, ?, ?, ?, ?) ON CONFLICT(key) DO UPDATE SET value = excluded.value, "
-    "type = excluded.type, written = excluded.written, expires = excluded.expires"
-)
-
 
 def _guarded(action: Callable[[], T], doing: str) -> T:
     try:
         return action()
-    except OSError as error:
-        raise storage_error(f"{doing}: {error.strerror or error}") from error
-    except apsw.Error as error:
-        raise storage_error(f"{doing}: {error}") from error
+    except (OSError, apsw.Error) as error:
+        raise _failure(doing, error) from error
+
+
+def _failure(doing: str, error: Exception) -> SomaError:
+    return storage_error(f"{doing}: {getattr(error, 'strerror', None) or error}")
+
+
+@lru_cache(maxsize=1_024)
+def _put(table: str) -> str:
+    """The statement that stores a row: the same object each time, which apsw finds sooner."""
+    return (
+        f'INSERT INTO "{table}" VALUES (?, ?, ?, ?, ?) ON CONFLICT(key) DO UPDATE SET '
+        "value = excluded.value, type = excluded.type, written = excluded.written, "
+        "expires = excluded.expires"
+    )
 
 
 def _code(error: apsw.Error) -> int:
@@ -154,6 +161,7 @@ class Database:
         try:
             for pragma in ("locking_mode=EXCLUSIVE", "journal_mode=WAL", "synchronous=FULL"):
                 self._connection.execute(f"PRAGMA {pragma}")
+            self._connection.execute(f"PRAGMA cache_size = -{limits.DATABASE_CACHE_KIB}")
             known = self._connection.execute("SELECT 1 FROM sqlite_master").fetchall()
             try:
                 self._pay()
@@ -296,7 +304,9 @@ class Database:
 
     def _value(self, table: Table, key: Key, tag: str, value: Any) -> Any:
         try:
-            return self._reveal(table.name, key, tag, value)
+            if tag != _SEALED:
+                return decode(tag, value)
+            return self._unseal(table.name, key, value)
         except SomaError as error:
             damage = self._damage(table, str(error))
             raise (error if tag == _SEALED else damage) from error
@@ -305,7 +315,7 @@ class Database:
         """What a statement gives that reads a table."""
         if table.name in self.condition.damaged:
             raise damaged_error(table.name)
-        while not self._lock.acquire(timeout=limits.READ_WAIT_SECONDS):
+        while not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
             self.on_wait()
         try:
             return self._connection.execute(sql, args).fetchall()
@@ -364,9 +374,7 @@ class Database:
             value, tag = self._unlock(create=True).seal(f"{tag}\n{stored}", place), _SEALED
         return (key, value, tag, entry.written, entry.expires)
 
-    def _reveal(self, name: str, key: Key, tag: str, value: Any) -> Any:
-        if tag != _SEALED:
-            return decode(tag, value)
+    def _unseal(self, name: str, key: Key, value: Any) -> Any:
         tag, _, stored = self._unlock(create=False).open(value, f"{name}\0{key}").partition("\n")
         return decode(tag, stored)
 
@@ -412,13 +420,14 @@ class Database:
                 deletes.setdefault(name, []).append((key,))
             else:
                 puts.setdefault(name, []).append(row)
-        doing = f"cannot write '{self.path}'"
-        with self._lock:
-            try:
-                _guarded(lambda: self._write(puts, deletes), doing)
-            except _Unsure as error:
-                may = f"{doing}: {error}: the write may have happened"
-                raise storage_error(may, UNKNOWN) from error
+        try:
+            with self._lock:
+                self._write(puts, deletes)
+        except (OSError, apsw.Error) as error:
+            raise _failure(f"cannot write '{self.path}'", error) from error
+        except _Unsure as error:
+            may = f"cannot write '{self.path}': {error}: the write may have happened"
+            raise storage_error(may, UNKNOWN) from error
 
     def _write(self, puts: dict[str, list[Any]], deletes: dict[str, list[Any]]) -> None:
         condition = self.condition
@@ -458,7 +467,7 @@ class Database:
                 connection.executemany(f'DELETE FROM "{sql[name]}" WHERE key = ?', rows)
             for name, rows in puts.items():
                 if name != successors.STEPS:
-                    connection.executemany(f'INSERT INTO "{sql[name]}" {_PUT}', rows)
+                    connection.executemany(_put(sql[name]), rows)
             name = ""
             self._commit()
             self._sql = sql

@@ -41,6 +41,7 @@ class SqlRows:
         self._change = change
         self._reveal = reveal
         self._one = f'SELECT value, type, written, expires FROM "{name}" WHERE key = ?'
+        self._some = f'SELECT key, value, type, written, expires FROM "{name}" WHERE key IN '
         self._any = f'SELECT 1 FROM "{name}" WHERE key = ?'
 
     # --- numbers ---------------------------------------------------------------------------------
@@ -98,6 +99,15 @@ class SqlRows:
         except UnicodeEncodeError:
             return None  # half a character is in no stored key
         return self._kept(key, *found[0]) if found else None
+
+    def some(self, keys: Sequence[Key]) -> Items:
+        """See `Rows`."""
+        rows = self._run(f"{self._some}({', '.join('?' * len(keys))})", keys)
+        reveal = self._reveal
+        return [
+            (key, Kept(reveal(key, tag, value), written, expires, size_of(tag, value)))
+            for key, value, tag, written, expires in rows
+        ]
 
     def has(self, key: Key) -> bool:
         """See `Rows`."""

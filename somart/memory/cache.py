@@ -42,6 +42,8 @@ class Cache:
         self._used = 0
         self._every = max(1, min(1_000, bound // _LOOK_BYTES))
         self._written = 0
+        self._spared = max(1, min(_LOOK_BYTES, bound // 256))
+        """So many bytes of rows go together."""
 
     def add(self, table: StoredTable) -> None:
         """One table more shares the bound."""
@@ -88,10 +90,11 @@ class Cache:
         self._used -= size
 
     def make_room(self) -> None:
-        """Lets rows go that were not used for long, of the table that has most of them."""
+        """Lets rows go that were not used for long, of the table that has most of them: some more
+        than have to, since many at once cost less."""
         most = max(self.bound - self._whole, self.bound // 4)
         while self._used > most:
-            max(self.large, key=lambda one: one.cached).let_go()
+            max(self.large, key=lambda one: one.cached).let_go(self._spared)
 
 
 Unstored = Mapping["Key", int]

@@ -23,8 +23,11 @@ from ..values.binary import TYPE as BYTES
 from ..values.binary import base64_of
 
 _SCALARS = frozenset({int, float, str, bool, type(None)})
+_EXACT = _SCALARS - {float}
 _VARIANT = "__variant__"
 _MAP = "__map__"
+_USUAL_DEPTH = 8
+"""Deeper values are written the slow way, which needs less of the stack."""
 
 
 def storable(value: Value) -> Value:
@@ -33,9 +36,13 @@ def storable(value: Value) -> Value:
     if kind in _SCALARS:
         return value
     if kind is list:
+        if _SCALARS.issuperset(map(type, value)):
+            return value
         items = [storable(item) for item in value]
         return value if _same(items, value) else items
     if kind is dict:
+        if _SCALARS.issuperset(map(type, value.values())):
+            return as_data(value)
         kept = [storable(item) for item in value.values()]
         if not _same(kept, value.values()):
             value = dict(zip(value, kept, strict=True))
@@ -76,6 +83,11 @@ def encode(value: Value) -> tuple[str, str]:
         return "float", repr(value)
     if value is None:
         return "null", ""
+    if _ordinary(value, _USUAL_DEPTH):
+        try:
+            return "json", _quick_writer()(value).decode()
+        except ValueError:
+            pass  # half a character, or more digits than Python writes
     tag = "variant" if kind is Variant or kind is bytes else "json"
     if _deeper_than(value, limits.STORED_DEPTH):
         raise type_error(f"a value nested deeper than {limits.STORED_DEPTH} cannot be stored")
@@ -83,6 +95,31 @@ def encode(value: Value) -> tuple[str, str]:
     if not _is_unicode(encoded):
         encoded = json.dumps(_plain(value), separators=(",", ":"))
     return tag, encoded
+
+
+def _ordinary(value: Value, depth: int) -> bool:
+    """Whether it is a List or a Map within that depth, of which the quick writer makes the very
+    text that Python's does. Limits and checksums are taken of that text."""
+    kind = value.__class__
+    if kind is dict:
+        if _VARIANT in value or _MAP in value:
+            return False
+        value = value.values()
+    elif kind is not list:  # the two write exponents in different ways
+        return kind is float and (value == 0 or 1e-4 <= abs(value) < 1e16)
+    if depth <= 0:
+        return False
+    if _EXACT.issuperset(map(type, value)):
+        return True
+    return all(item.__class__ in _EXACT or _ordinary(item, depth - 1) for item in value)
+
+
+@cache
+def _quick_writer() -> Callable[[Value], bytes]:
+    """Imported with the first row that needs it, as the parser is."""
+    import msgspec
+
+    return msgspec.json.Encoder().encode
 
 
 def _deeper_than(value: Value, limit: int) -> bool:
@@ -163,12 +200,15 @@ def _plain_variant(value: Variant) -> dict[str, Any]:
 def decode(tag: str, stored: str) -> Value:
     """The value behind a tag and a text. Raises SomaError when the record is damaged."""
     try:
-        return _decode(tag, stored)
+        if tag != "json" and tag != "variant":
+            return _scalar(tag, stored)
+        plain = _parsed(stored)
+        return _revived(plain) if _VARIANT in stored or _MAP in stored else plain
     except (ValueError, KeyError, TypeError) as error:
         raise type_error(f"damaged record in the database: {tag} {stored[:40]!r}") from error
 
 
-def _decode(tag: str, stored: str) -> Value:
+def _scalar(tag: str, stored: str) -> Value:
     if tag == "string":
         return stored
     if tag == "int":
@@ -179,10 +219,7 @@ def _decode(tag: str, stored: str) -> Value:
         return stored == "true"
     if tag == "null":
         return None
-    if tag not in ("json", "variant"):
-        raise ValueError(f"unknown tag {tag}")
-    plain = _parsed(stored)
-    return _revived(plain) if _VARIANT in stored or _MAP in stored else plain
+    raise ValueError(f"unknown tag {tag}")
 
 
 @cache

@@ -33,6 +33,12 @@ _ERRORS: tuple[type[Exception], ...] = (MemoryError, OSError, SomaError, ValueEr
 _SHARE = 16
 """To take a row in memory into indexes takes so many times as long as to read it."""
 
+_PLAIN = (str, int, bool, type(None))
+"""Equal values of one of these kinds have the same place, the same sorts and the same text."""
+
+Form = tuple[str, Sequence[int | None], bool]
+"""The SQL of a question, which of its values it takes (None for `ABSENT`), and `Range.by_key`."""
+
 _INCLUSIVE = {"==": "==", "<": "<=", "<=": "<=", ">": ">=", ">=": ">="}
 
 
@@ -48,6 +54,21 @@ class Tree:
         self.insert = f"INSERT INTO {self.name} VALUES ({', '.join('?' * (len(columns) + 1))})"
         matching = " AND ".join(f"{column} = ?" for column in places)
         self.delete = f"DELETE FROM {self.name} WHERE {matching} AND key = ?"
+        moved = ", ".join(f"{column} = ?" for column in places)
+        self.update = f"UPDATE {self.name} SET {moved} WHERE {matching} AND key = ?"
+        self.number = number
+        self.by_state = any(map(is_state, columns))
+        self._fields = tuple(c.removeprefix(STATE_OF) for c in columns if c != STATE)
+
+    def untouched(self, old: Value, new: Value) -> bool:
+        """Whether it is plain that a row keeps its place, when only its value changes."""
+        if old.__class__ is not dict or new.__class__ is not dict:
+            return False
+        for field in self._fields:
+            one, other = old.get(field), new.get(field)
+            if one.__class__ is not other.__class__ or one.__class__ not in _PLAIN or one != other:
+                return False
+        return True
 
 
 class Range:
@@ -78,11 +99,9 @@ class Indexes:
         self._trees = {c: Tree(i, c) for i, c in enumerate(dict.fromkeys(asked))}
         self._numbered = tuple(self._trees.values())
         self._columns = tuple(dict.fromkeys(c for columns in self._trees for c in columns))
-        numbered = tuple(enumerate(self._trees))
-        by_state = tuple((n, columns) for n, columns in numbered if any(map(is_state, columns)))
-        self._told = {table: numbered} if machine is None else {table: numbered, machine: by_state}
-        """The indexes that a change of a table may change, with their columns."""
-        self._forms: dict[Any, tuple[str, Sequence[int | None], bool] | None] = {}
+        self._by_state = tuple(tree for tree in self._numbered if tree.by_state)
+        self._forms: dict[Any, Form | None] = {}
+        """What answers each kind of question, as long as the columns have these sorts."""
         self._sorts: dict[str, int] = {}
         self._memory: apsw.Connection | None = None
         self._file: IndexFile | None = None
@@ -120,11 +139,12 @@ class Indexes:
             return
         try:
             if table is self.table:
-                state = self._state(key)
-                self._move(table, key, (before, state), (after, state))
-            elif (row := self.table.entry(key)) is not None:
-                states = self._state_in(before), self._state_in(after)
-                self._move(table, key, (row, states[0]), (row, states[1]))
+                steps = self._steps_of_row(key, before, after)
+            else:
+                steps = self._steps_of_state(key, self._state_in(before), self._state_in(after))
+            self._apply(self._memory, key, steps)
+            if self._whole and self._file is not None:
+                self._file.log(key, steps)
         except self._errors:  # what is committed is so all the same
             self._give_up()
 
@@ -140,7 +160,7 @@ class Indexes:
         if self._file is not None and self.table.journal is not None:
             self.table.journal.users.remove(self.keep)
         self._memory, self._file, self._sorts = None, None, {}
-        self._last, self._whole = None, False
+        self._last, self._whole, self._forms = None, False, {}
 
     def _give_up(self) -> None:
         self.forget()
@@ -160,8 +180,7 @@ class Indexes:
             if self._memory is None and not self._begin():
                 return False
             rows = self.table.items(self._last, limits.ROWS_PER_PAGE)
-            for key, entry in rows:
-                self._add(key, entry)
+            self._add(rows)
         except self._errors:
             self._give_up()
             return False
@@ -207,39 +226,50 @@ class Indexes:
     def _state_in(self, entry: Entry | None) -> str:
         return self._initial if entry is None else str(entry.value)
 
-    def _move(
-        self,
-        table: Table,
-        key: Key,
-        before: tuple[Entry | None, str],
-        after: tuple[Entry | None, str],
-    ) -> None:
-        (old, was), (new, now) = before, after
+    def _steps_of_row(self, key: Key, old: Entry | None, new: Entry | None) -> list[Step]:
         steps: list[Step] = []
-        for number, columns in self._told[table]:
-            first = None if old is None else self._places(columns, key, old.value, was)
-            second = None if new is None else self._places(columns, key, new.value, now)
+        for tree in self._numbered:
+            if old is not None and new is not None and tree.untouched(old.value, new.value):
+                continue
+            state = self._state(key) if tree.by_state else ""
+            first = None if old is None else self._places(tree.columns, key, old.value, state)
+            second = None if new is None else self._places(tree.columns, key, new.value, state)
             if first != second:
-                steps.append((number, first, second))
-        assert self._memory is not None
-        self._apply(self._memory, key, steps)
-        if self._whole and self._file is not None:
-            self._file.log(key, steps)
+                steps.append((tree.number, first, second))
+        return steps
+
+    def _steps_of_state(self, key: Key, was: str, now: str) -> list[Step]:
+        steps: list[Step] = []
+        if (row := self.table.entry(key)) is not None:
+            for tree in self._by_state:
+                first = self._places(tree.columns, key, row.value, was)
+                second = self._places(tree.columns, key, row.value, now)
+                if first != second:
+                    steps.append((tree.number, first, second))
+        return steps
 
     def _apply(self, memory: apsw.Connection, key: Key, steps: Iterable[Step]) -> None:
         for number, before, after in steps:
             tree = self._numbered[number]
-            if before is not None:
+            if before is not None and after is not None:
+                memory.execute(tree.update, (*after, *before, key))
+            elif before is not None:
                 memory.execute(tree.delete, (*before, key))
-            if after is not None:
+            elif after is not None:
                 memory.execute(tree.insert, (*after, key))
 
-    def _add(self, key: Key, entry: Entry) -> None:
+    def _add(self, rows: list[tuple[Key, Entry]]) -> None:
         assert self._memory is not None
-        state = self._state(key)
+        initial, states = self._initial, {}
+        if self.machine is not None:
+            moved = self.machine.entries([key for key, _ in rows])
+            states = {key: str(entry.value) for key, entry in moved}
         for tree in self._numbered:
-            places = self._places(tree.columns, key, entry.value, state)
-            self._memory.execute(tree.insert, (*places, key))
+            placed = [
+                (*self._places(tree.columns, key, entry.value, states.get(key, initial)), key)
+                for key, entry in rows
+            ]
+            self._memory.executemany(tree.insert, placed)
 
     def _places(self, columns: Columns, key: Key, row: Value, state: str) -> tuple[Place, ...]:
         found = []
@@ -248,6 +278,7 @@ class Indexes:
             found.append(known)
             if sort & ~self._sorts.get(column, 0):
                 self._sorts[column] = self._sorts.get(column, 0) | sort
+                self._forms = {}
         return tuple(found)
 
     # --- files -----------------------------------------------------------------------------------
@@ -261,6 +292,7 @@ class Indexes:
     def _use(self, file: IndexFile) -> None:
         assert self.table.journal is not None
         self._file, self._memory, self._sorts = file, file.connection, file.sorts
+        self._forms = {}
         self.table.journal.users.append(self.keep)
 
     def adopt(self) -> Path | None:
@@ -347,25 +379,31 @@ class Indexes:
     def range(
         self, conditions: Sequence[Condition], order: str = "", descending: bool = False
     ) -> Range | None:
-        """What may answer a question that is regular; None if no index was declared for it."""
-        asked, values = [], []
+        """What may answer a question; None if it is not regular, or has no index."""
+        kind: list[Any] = [order, descending]
+        values = []
         for column, op, value in conditions:
             stored, sort = place(value)
-            asked.append((column, op, not (sort | self.sorts(column)) & ROUGH))
+            if sort & ROUGH and value != value:  # NaN has the sorts of numbers that are regular
+                return None
+            kind += (column, op, sort)
             values.append(stored)
-        form = (tuple(asked), order, descending)
-        if form not in self._forms:
-            self._forms[form] = self._form(*form)
-        found = self._forms[form]
+        try:
+            found = self._forms[tuple(kind)]
+        except KeyError:
+            found = self._forms[tuple(kind)] = self._form(conditions, order, descending)
         if found is None:
             return None
         sql, taken, by_key = found
         return Range(sql, tuple([ABSENT if n is None else values[n] for n in taken]), by_key)
 
-    def _form(
-        self, asked: Sequence[tuple[str, str, bool]], order: str, descending: bool
-    ) -> tuple[str, Sequence[int | None], bool] | None:
-        """The SQL of such a question, and which of its values it takes, None for `ABSENT`."""
+    def _form(self, given: Sequence[Condition], order: str, descending: bool) -> Form | None:
+        if not self.regular(given):
+            return None
+        asked = [
+            (column, op, not (place(value)[1] | self.sorts(column)) & ROUGH)
+            for column, op, value in given
+        ]
         conditions = [(column, op) for column, op, _ in asked]
         columns = serving(conditions, order) if order else nearest(conditions, self._trees)
         tree = self._trees.get(columns)
@@ -408,7 +446,8 @@ class Indexes:
         if self._memory is None:
             return None
         try:
-            return [key for (key,) in self._memory.execute(found.sql, (*found.values, most))]
+            rows = self._memory.execute(found.sql, (*found.values, most)).fetchall()
+            return [key for (key,) in rows]
         except self._errors:
             self._give_up()
             return None

@@ -11,7 +11,7 @@ another one than before if it has changed since, and the same, but for chance, i
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from operator import itemgetter
 from typing import Any, Protocol
 from weakref import WeakSet
@@ -39,7 +39,10 @@ class Kept(Entry):
     __slots__ = ("size",)
 
     def __init__(self, value: Any, written: int, expires: int, size: int) -> None:
-        super().__init__(value, written, expires)
+        self.value = value
+        self.written = written
+        self.expires = expires
+        self.revision = 1
         self.size = size
 
 
@@ -59,6 +62,9 @@ class Rows(Protocol):
 
     def read(self, key: Key) -> Kept | None:
         """One row."""
+
+    def some(self, keys: Sequence[Key]) -> Items:
+        """The rows of up to `limits.KEYS_AT_ONCE` keys, in any order."""
 
     def has(self, key: Key) -> bool:
         """Whether there is a row."""
@@ -162,13 +168,28 @@ class OnDisk:
         return found
 
     def _read(self, key: Key) -> Entry | None:
-        found = self._rows.read(key)
+        found = None if key == self._missing else self._rows.read(key)
         if found is None:
             self._missing = key
             return None
         found.revision = self._stamps[_bucket(key)]
         self._keep(key, found)
         return found
+
+    def entries(self, keys: Sequence[Key]) -> Items:
+        """See `Table.entries`. One statement for many rows takes half as long as one for each."""
+        clean, unstored, former = self._clean, self._unstored, self._former
+        lacking = [k for k in keys if k not in clean and k not in unstored and k not in former]
+        read: dict[Key, Kept] = {}
+        for start in range(0, len(lacking), limits.KEYS_AT_ONCE):
+            read.update(self._rows.some(lacking[start : start + limits.KEYS_AT_ONCE]))
+        absent = () if len(read) == len(lacking) else set(lacking)
+        found = [(k, read.get(k) or (None if k in absent else self.entry(k))) for k in keys]
+        for key, kept in read.items():
+            kept.revision = self._stamps[_bucket(key)]
+            self._keep(key, kept)
+        now = self.now
+        return [item for item in found if item[1] is not None and not 0 < item[1].expires <= now]
 
     def has(self, key: Key) -> bool:
         """See `Table.has`."""
@@ -209,7 +230,9 @@ class OnDisk:
             return found
         size = limits.ROWS_PER_PAGE if most is None else min(most, limits.ROWS_PER_PAGE)
         for page, _ in self._pages(fetch, after, size, backwards):
-            found += [item for item in page if not hidden(item[0])]
+            if page and _around_reserved(page[0][0], page[-1][0]):
+                page = [item for item in page if not hidden(item[0])]
+            found += page
             if most is not None and len(found) >= most:
                 return found[:most]
         return found
@@ -257,11 +280,12 @@ class OnDisk:
         """Puts an entry, or with None takes it away; it is stored later. Gives whether there are
         other keys than before."""
         before = self.has(key)
-        for moment in self._moments:
-            moment.note(key, self.entry(key) if before else None)
+        if self._moments:
+            for moment in self._moments:
+                moment.note(key, self.entry(key) if before else None)
+        change, left = (entry is not None) - before, self._is_left(key, before)
         if key == self._missing:
             self._missing = None
-        change, left = (entry is not None) - before, self._is_left(key, before)
         if hidden(key):
             self._reserved += change - left
         else:
@@ -283,7 +307,7 @@ class OnDisk:
             return False
         if key in self._unstored:
             return self._unstored[key] is not None
-        return self._rows.has(key)
+        return key != self._missing and self._rows.has(key)
 
     def unstored(self) -> list[Key]:
         """The keys that are not on disk yet as they are here."""
@@ -322,15 +346,21 @@ class OnDisk:
             self.cached += entry.size
             self._cache.grew(entry.size)
 
-    def let_go(self) -> None:
-        """Forgets the row that has not been used for longest."""
+    def let_go(self, size: int) -> None:
+        """Forgets the rows that have not been used for longest, so many bytes of them or all."""
         for key in self._leaving:
             if (former := self._former.pop(key, None)) is not None:
                 self._shrink(former)
-                return
+                size -= self._size
+                if size <= 0:
+                    return
         self._former = {}
-        _, entry = self._clean.popitem(last=False)
-        self._shrink(entry)
+        clean, gone = self._clean, 0
+        while gone < size and clean:
+            entry = clean.popitem(last=False)[1]
+            gone += entry.size if isinstance(entry, Kept) else self._size
+        self.cached -= gone
+        self._cache.shrank(gone)
 
     def _shrink(self, entry: Entry) -> None:
         size = entry.size if isinstance(entry, Kept) else self._size
@@ -374,6 +404,11 @@ class OnDisk:
 def _bucket(key: Key) -> int:
     """The same in every process, so that a simulation can be repeated."""
     return crc32(str(key).encode("utf-8", "surrogatepass")) % _BUCKETS
+
+
+def _around_reserved(one: Key, other: Key) -> bool:
+    """Whether reserved keys may lie from one key to another."""
+    return one.__class__ is str and min(one, other) < "_`" and max(one, other) >= "__"
 
 
 def _over(entry: Entry | None, now: int) -> bool:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import islice
 from operator import itemgetter
 from types import FunctionType
 from typing import TYPE_CHECKING
@@ -33,7 +32,8 @@ Test = Callable[[Value], Value]
 Own = dict[Key, "Entry | None"]
 """What a transaction has written, by key; None for what it has deleted."""
 
-_FIRST_PAGE = 16
+_FIRST_PAGE = 2
+"""Keys that are asked for beyond those that will do if all of their rows pass."""
 _NEXT_PAGES = 8
 """How many times more keys are asked for, when the first ones were not enough."""
 
@@ -141,11 +141,13 @@ class Reader:
         if found is None or conditions is None:
             return None
         own = self._own(transaction)
-        if not self._fits(own, conditions, field):
+        if own and not self._fits(own, conditions, field):
             return None
         passed = self._passing(transaction, found, conditions, test, own, most)
         if passed is None:
             return None
+        if not own:  # the order of the index is that of the pipeline
+            return [row for _, row in passed]
         rows = [row for _, row in sorted(passed, key=itemgetter(0))]
         return (ordered(rows, field, descending) if field else rows)[:most]
 
@@ -179,9 +181,7 @@ class Reader:
     def _range(
         self, conditions: Sequence[Condition] | None, order: str = "", descending: bool = False
     ) -> Range | None:
-        if conditions is None or not self.indexes.regular(conditions):
-            return None
-        return self.indexes.range(conditions, order, descending)
+        return None if conditions is None else self.indexes.range(conditions, order, descending)
 
     def _bearable(self) -> int:
         """So many rows by index take as long as all without."""
@@ -194,7 +194,7 @@ class Reader:
         if machine is not None:
             for key in transaction.look(machine):
                 own.setdefault(key, self.table.entry(key))
-        return {key: entry for key, entry in own.items() if not hidden(key)}
+        return {key: entry for key, entry in own.items() if not hidden(key)} if own else own
 
     def _fits(self, own: Own, conditions: Sequence[Condition], field: str) -> bool:
         """Whether own rows are as regular as those of the index."""
@@ -225,9 +225,7 @@ class Reader:
             keys = self.indexes.keys(found, asked)
             if keys is None:
                 return None
-            laid = self._laid_over((key for key in keys if key not in own), {})
-            passing = ((k, e.value) for k, e in laid if test is None or truthy(test(e.value)))
-            rows = list(islice(passing, most))
+            rows = self._pass([key for key in keys if key not in own] if own else keys, test, most)
             if len(rows) == most:  # nobody has looked at what comes then
                 asked = keys.index(rows[-1][0]) + 1 if rows else 0
                 keys = keys[:asked]
@@ -238,8 +236,21 @@ class Reader:
                 return None
             asked *= _NEXT_PAGES
         self._note(transaction, found, conditions, keys, asked)
+        if not own:
+            return rows
         written = ((key, e.value) for key, e in own.items() if e is not None)
         return rows + [(key, row) for key, row in written if test is None or truthy(test(row))]
+
+    def _pass(self, keys: list[Key], test: Test | None, most: int) -> list[tuple[Key, Value]]:
+        """The first committed rows of these that pass a test. No other one is read."""
+        rows: list[tuple[Key, Value]] = []
+        start = 0
+        while len(rows) < most and start < len(keys):
+            end = start + most - len(rows)
+            read = self.table.entries(keys[start:end])
+            rows += [(key, e.value) for key, e in read if test is None or truthy(test(e.value))]
+            start = end
+        return rows
 
     def _stream(
         self, transaction: Transaction, found: Range, conditions: Sequence[Condition]
@@ -308,12 +319,10 @@ class Reader:
         transaction.part_reads.append(read)
         return read
 
-    def _laid_over(self, keys: Iterable[Key], own: Own) -> Iterator[tuple[Key, Entry]]:
+    def _laid_over(self, keys: list[Key], own: Own) -> list[tuple[Key, Entry]]:
         """Rows of the index and own ones, in the order of their keys."""
-        if own:
-            keys = sorted({*keys, *own})
-        committed = self.table.entry
-        for key in keys:
-            entry = own[key] if key in own else committed(key)
-            if entry is not None:
-                yield key, entry
+        if not own:
+            return self.table.entries(keys)
+        found = self.table.entries([key for key in keys if key not in own])
+        found += [(key, entry) for key, entry in own.items() if entry is not None]
+        return sorted(found, key=itemgetter(0))

@@ -152,8 +152,7 @@ class Slot:
         number = -1 if most is None else as_int(most)
         if number < 0 or type(after) not in (str, NoneType):
             return CURRENT.get().keys(self._table)
-        page = CURRENT.get().page(self._table, number, last, after, values=False)
-        return [key for key, _ in page]
+        return CURRENT.get().page_of_keys(self._table, number, last, after)
 
     def values(self, most: Value = None, last: bool = False) -> Values:
         """In the order of `keys`, as stored."""

@@ -7,7 +7,7 @@ other tables that somebody looks through often.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
@@ -140,6 +140,10 @@ class StoredTable(Table):
     def total(self) -> int:
         """See `Table.total`."""
         return super().total() if self._disk is None else self._disk.total()
+
+    def entries(self, keys: Sequence[Key]) -> list[tuple[Key, Entry]]:
+        """See `Table.entries`."""
+        return super().entries(keys) if self._disk is None else self._disk.entries(keys)
 
     def keys(
         self, after: Key | None = None, most: int | None = None, backwards: bool = False

@@ -11,7 +11,7 @@ import gc
 import random
 import sys
 from bisect import bisect_left, bisect_right, insort
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from heapq import heapify, heappop, heappush
 from itertools import islice
 from pathlib import Path
@@ -266,6 +266,11 @@ class Table:
         """The commit that wrote a key, 0 when it is absent."""
         entry = self.entry(key)
         return 0 if entry is None else entry.revision
+
+    def entries(self, keys: Sequence[Key]) -> list[tuple[Key, Entry]]:
+        """Those of some different keys that are there, with their entries, in the same order."""
+        find = self.entry
+        return [(key, entry) for key in keys if (entry := find(key)) is not None]
 
     def keys(
         self, after: Key | None = None, most: int | None = None, backwards: bool = False

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ..memory.cache import size_of
@@ -40,6 +40,10 @@ class SimulatedRows:
         """See `Rows`."""
         row = self._rows().get(key)
         return None if row is None else _kept(row)
+
+    def some(self, keys: Sequence[Key]) -> Items:
+        """See `Rows`."""
+        return [(key, kept) for key in keys if (kept := self.read(key)) is not None]
 
     def has(self, key: Key) -> bool:
         """See `Rows`."""

@@ -7,7 +7,7 @@ import math
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
 from somart import Lambda, SomaError, Variant
@@ -67,6 +67,18 @@ def test_rows_are_read_as_python_reads_json(value: Any) -> None:
     _, stored = encode([value])
     if "__variant__" not in stored and "__map__" not in stored:
         assert shape(decode("json", stored)) == shape(json.loads(stored))
+
+
+@pytest.mark.slow
+@settings(max_examples=200, deadline=None)
+@given(jsons)
+@example([1e16, 1e-5, 1e15, 0.0001, -0.0, 10**30, "\x7f\x1f\u2028"])
+@example({"whole": [1e15, 0.0001, -0.0, 10**30, "\x7f\x1f\u2028", {}]})
+def test_rows_are_written_as_python_writes_json(value: Any) -> None:
+    """Other versions take limits and checksums of the same text."""
+    written = json.dumps([value], ensure_ascii=False, separators=(",", ":"))
+    assume("\ud800" not in written and '__":' not in written)
+    assert encode([value]) == ("json", written)
 
 
 def test_rows_share_the_names_of_their_fields() -> None:

@@ -227,6 +227,9 @@ def test_pages_and_copies_hold_what_is_committed(
     assert table.keys(after, None, backwards) == shown
     found = table.items(after, most, backwards)
     assert [(key, entry.value) for key, entry in found] == [(k, model[k]) for k in shown[:most]]
+    asked = [f"{letter}{number}" for number in range(6) for letter in "ba_"]
+    found = table.entries(asked)
+    assert [(key, e.value) for key, e in found] == [(k, model[k]) for k in asked if k in model]
     assert table.visible() == sum(key[:2] != "__" for key in model)
 
     before, copy, read = dict(model), table.moment(), {}
