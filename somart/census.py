@@ -75,8 +75,11 @@ class Census:
 
     def forget_newcomers(self) -> None:
         """Nobody knows any more who has not moved yet."""
-        for key in list(self._unmoved):
-            self.went(key)
+        unmoved, self._unmoved = self._unmoved, {}
+        self.counts[self._initial] -= len(unmoved)
+        if waiting := self._waiting.get(self._initial):
+            left = {key: since for key, since in waiting.items() if key not in unmoved}
+            self._waiting[self._initial] = left
 
     def changed(self, key: Key, old: Entry | None, new: Entry | None) -> None:
         """An entry has come, gone, or taken the place of another."""

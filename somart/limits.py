@@ -138,6 +138,10 @@ DATABASE_CACHE_KIB = 16 * 1024
 CACHE_LEAST = 1024 * 1024
 """The smallest bound that one can ask for."""
 
+ENDS_INDEXED_ROWS = 30_000
+"""From so many rows on a table whose entries end gets the index that it will need on disk: to make
+it later, at once, would hold the node up."""
+
 ENDED_AT_ONCE = 500
 """Entries of a table on disk that one look deletes when their time is over; others wait unseen."""
 
@@ -238,6 +242,9 @@ LATE_LEAST_MS = 60_000
 LATE_COUNTED = 10_000
 LATE_SHOWN = 5
 """Late entities that are counted and named: a look at them must not hold up calls."""
+
+RECOUNT_MS = 600_000
+"""The states of a lifecycle on disk are read for those who wait longest no more often than this."""
 
 MIXED_MS = 5_000
 """By so much entities may be out of order before those of a state are sorted anew."""

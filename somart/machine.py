@@ -6,11 +6,12 @@ from collections.abc import Sequence
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, overload
 
-from .census import Census, Newcomers
+from .census import Newcomers
 from .chronicle import HISTORY, Chronicle, rules_for
 from .errors import illegal_transition, type_error
 from .memory.properties import SlotRules
 from .memory.table import Entry, Table
+from .recount import Recount
 from .spec import Arrow, Prop
 from .transaction import CURRENT
 from .values import Value, operator_kind, text
@@ -44,13 +45,13 @@ class Machine:
         if not self.table.agreed:  # the log of strong memory knows single rows
             self.table.beside = past
         self.past = Chronicle(past, cell.soma_path, settings)
-        self.census = Census(decl.initial, decl.states, decl.final, self.past.by_hand)
-        self.table.census = self.census
-        self.table.looked_through = True  # its states are counted in memory
+        self.census = Recount(
+            self.table, engine.clock, decl.initial, decl.states, decl.final, self.past.by_hand
+        )
         self.home = home = _home(cell)
         """Where the entities lie that have not moved yet."""
         if home is not None and home.census is None:
-            home.census = Newcomers(self.census, self.table.has, engine.clock)
+            home.census = Newcomers(self.census, self.census.knows_better, engine.clock)
         self._limit = _max_instances(decl.props)
 
     def status(self, instance: Value) -> str:

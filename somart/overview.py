@@ -137,8 +137,9 @@ def _lifecycle(cell: Cell, machine: Machine, now: int) -> Json:
 
 def _state(cell: Cell, machine: Machine, state: str, count: int, now: int) -> Json:
     found: Json = {"name": state, "count": count, "final": state in machine.decl.final}
-    if state == machine.decl.initial and machine.home is not None and not machine.home.resident:
-        found["at_least"] = True  # those that have never moved lie on disk, and are not counted
+    on_disk = machine.home is not None and not (machine.home.resident and machine.table.resident)
+    if (on_disk and state == machine.decl.initial) or not machine.census.counted:
+        found["at_least"] = True  # on disk, those that have never moved are not counted
     oldest = machine.census.oldest(state)
     if oldest is None:
         return found

@@ -194,7 +194,7 @@ class Indexes:
 
     def _on_disk(self) -> bool:
         """Whether reading all of it would take too long."""
-        return not (self.table.resident and (self.machine is None or self.machine.resident))
+        return not self.table.resident
 
     def _may_lie_there(self) -> bool:
         """Nothing that is encrypted may be readable on disk, and entries end there unseen."""
@@ -288,6 +288,26 @@ class Indexes:
         assert journal is not None, "only then may they lie on disk"
         states = None if self.machine is None else (self.machine.name, self._initial)
         return IndexFile(journal, self.table.name, (list(self._trees), states), self._apply)
+
+    def moved(self) -> None:
+        """The table has gone to disk, and its indexes follow as they are: while they were made
+        anew, each question would read all rows."""
+        memory = self._memory
+        if memory is None or not self._may_lie_there():
+            self.forget()
+            return
+        file = self._new_file()
+        file.sorts.update(self._sorts)
+        try:
+            file.begin(memory)
+            self._use(file)
+            if self._whole:
+                file.complete()
+        except self._errors:
+            file.remove()
+            self._give_up()
+        finally:
+            memory.close()
 
     def _use(self, file: IndexFile) -> None:
         assert self.table.journal is not None

@@ -187,8 +187,9 @@ class IndexFile:
 
     # --- the beginning ---------------------------------------------------------------------------
 
-    def begin(self) -> None:
-        """An empty file. Before it has all rows nobody could use it, so it needs no journal."""
+    def begin(self, source: apsw.Connection | None = None) -> None:
+        """An empty file, or a copy of indexes in memory. Before it has all rows nobody could use
+        it, so it needs no journal."""
         self.remove()
         database = self._journal.database
         if self._journal.keeps and database is not None:
@@ -197,6 +198,9 @@ class IndexFile:
                 self._pass(number)
         open(self.path, "xb", opener=private).close()
         self._open("OFF")
+        if source is not None:
+            with self.connection.backup("main", source, "main") as copy:
+                copy.step()
         self.connection.execute("BEGIN EXCLUSIVE")
 
     def adopt(self) -> bool:

@@ -8,6 +8,7 @@ other tables that somebody looks through often.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
@@ -39,6 +40,8 @@ class StoredTable(Table):
         """What an entry takes, in bytes."""
         self._since = 1
         """The revision of what is read from disk."""
+        self._unprepared = rules.ttl is not None
+        """Whether the file may lack what finds the ends of its entries."""
         super().__init__(name, rules, log)
         cache.add(self)
 
@@ -90,6 +93,10 @@ class StoredTable(Table):
             values = entries.values()
             some = [*islice(values, _SAMPLE), *islice(reversed(values), _SAMPLE)]
             self._usual = sum(size_of(*encode(entry.value)) for entry in some) // len(some)
+            if self._unprepared and len(entries) >= limits.ENDS_INDEXED_ROWS and self.movable:
+                self._unprepared = False
+                with suppress(SomaError):  # it is damaged, which its next use will say
+                    self._rows.count()
 
     def _load(self, most: int | None) -> None:
         """Reads all of it, unless that turns out to be too much."""
@@ -119,9 +126,10 @@ class StoredTable(Table):
         tickets = {**unstored, **dict.fromkeys(self.dead, 0)}
         self._entries = {}
         disk = OnDisk(rows, self._cache, entries, self._usual, tickets, numbers, revision)
-        self._move(rows, disk)
+        self._move(rows, disk, same=numbers is not None)
 
-    def _move(self, rows: Rows, disk: OnDisk) -> None:
+    def _move(self, rows: Rows, disk: OnDisk, same: bool = False) -> None:
+        """`same`: those who watch have seen all of these rows."""
         if self.log and self._loader is not None and (last := rows.last()) is not None:
             self._continue_log(last)
         self._loader = self._rest = self._sorted = None
@@ -129,7 +137,10 @@ class StoredTable(Table):
         self._disk, self.entry, self.has = disk, disk.entry, disk.has
         if self.census is not None:  # it counts what is in memory
             self.census.clear()
-        self._tell_all_new()
+        if not same:
+            self._tell_all_new()
+        elif self.indexes is not None:
+            self.indexes.moved()
 
     # --- reading ---------------------------------------------------------------------------------
 

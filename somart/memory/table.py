@@ -101,6 +101,9 @@ class Indexed(Protocol):
     def index_some(self) -> bool:
         """Goes on with them for some milliseconds. Whether there is more to do."""
 
+    def moved(self) -> None:
+        """The table lies on disk from now on, with the same rows."""
+
     def adopt(self) -> Path | None:
         """The data have just been opened: takes what the last process has left, if that fits, and
         gives its file."""

@@ -374,6 +374,27 @@ def test_the_next_process_has_the_indexes_if_nobody_else_wrote(
 
 
 @pytest.mark.usefixtures("few")
+def test_indexes_stay_whole_when_rows_and_states_go_to_disk(tmp_path: Path) -> None:
+    """To make them anew takes minutes for a large slot, in which each question reads all of it."""
+    with App(STORED, StandaloneEngine(tmp_path, cache=40_000)) as app:
+        indexes = fill(app, 5)
+        assert indexes.machine is not None
+        assert indexes.table.resident
+        for number in range(5, 120):
+            row = {"id": f"k{number:03}", "customer": "ann", "total": number, "due": 1}
+            app.call("Shop", "put", (row["id"], row))
+            assert indexes._whole
+            assert app.call("Shop", "claim") == f"k{number - 5:03}"
+            assert indexes._whole
+        assert not indexes.table.resident
+        assert not indexes.machine.resident
+    with App(STORED, StandaloneEngine(tmp_path, cache=40_000)) as app:
+        indexes = app.cells["Shop"].orders._reader.indexes  # type: ignore[attr-defined]
+        assert indexes._left is not None
+        assert trees(indexes) == anew(indexes)
+
+
+@pytest.mark.usefixtures("few")
 def test_without_room_for_an_index_all_rows_are_read(tmp_path: Path) -> None:
     with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
         indexes = fill(app, 20)
