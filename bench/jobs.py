@@ -6,17 +6,23 @@ there.
 
 from __future__ import annotations
 
+import http.client
 import json
 import os
+import random
 import shutil
+import socket
 import subprocess
+import sys
+import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
 import apsw
-from processes import Server, server
+import trio
+from processes import Server, server, wait_for
 from serving import free_port
 
 from somac.codegen import generate, load_in_memory
@@ -26,7 +32,11 @@ from somart import App, ProgramSpec, StandaloneEngine
 
 CELL = Path(__file__).parent / "jobs.cell"
 OF_A_CUSTOMER = 50
+QUESTIONS = ("get", "set", "newest", "page", "claim")
+LIMIT = 3_600
+"""Seconds that a server lives at the most."""
 _TASK = "x" * 130
+_USER = "nobody" if os.getuid() == 0 else None
 
 _NUMBERS = "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < {rows})"
 _ID = "printf('%09d', i)"
@@ -73,7 +83,7 @@ def program() -> ProgramSpec:
 
 
 def fill_ours(folder: Path, rows: int) -> None:
-    """A data directory as a node that was ended leaves it, without indexes."""
+    """A data directory as a node that was ended leaves it."""
     with App(program(), StandaloneEngine(folder)) as app:
         app.call("Jobs", "set", [job(0, rows)])
     connection = apsw.Connection(str(folder / "soma.db"))
@@ -85,6 +95,10 @@ def fill_ours(folder: Path, rows: int) -> None:
     made = connection.execute("SELECT * FROM \"Jobs_jobs\" WHERE key = '000000000'").fetchall()
     assert made == stored, "not what a call stores"
     connection.close()
+    with App(program(), StandaloneEngine(folder)) as app:
+        trio.run(app.engine.load)
+        while app.engine.index_some():
+            pass
 
 
 class ByHand:
@@ -131,34 +145,124 @@ class ByHand:
         return json.loads(job)
 
 
-@contextmanager
-def postgres(folder: Path, programs: Path, rows: int, limit: int) -> Iterator[Server]:
-    """A server on the loopback address with the jobs in it. It refuses to run as root, and is given
-    the rights of `nobody` then."""
-    user = "nobody" if os.getuid() == 0 else None
-    data, port = folder / "postgres", free_port()
+def fill_postgres(folder: Path, programs: Path, rows: int) -> None:
+    """A data directory of PostgreSQL. It refuses to run as root, and is given the rights of
+    `nobody` then."""
+    data = folder / "postgres"
     data.mkdir()
-    if user is not None:
-        folder.chmod(0o711)
-        shutil.chown(data, user)
+    if _USER is not None:
+        shutil.chown(data, _USER)
 
     def run(name: str, *words: str) -> None:
         command = [str(programs / name), *words]
-        subprocess.run(command, check=True, user=user, cwd="/", stdout=subprocess.DEVNULL)
+        subprocess.run(command, check=True, user=_USER, cwd="/", stdout=subprocess.DEVNULL)
 
     run("initdb", "-D", str(data), "-U", "postgres", "--auth=trust", "--no-locale", "-E", "UTF8")
+    filling = (
+        _TABLE.format(json="JSONB"),
+        _POSTGRES.format(rows=rows, customers=customers(rows)),
+        *_INDEXES,
+        "VACUUM ANALYZE jobs",
+        "CHECKPOINT",
+    )
+    with postgres(folder, programs) as found:
+        where = ("-h", "127.0.0.1", "-p", str(found.port), "-U", "postgres")
+        for sql in filling:
+            run("psql", "-q", *where, "-v", "ON_ERROR_STOP=1", "-c", sql)
+
+
+@contextmanager
+def postgres(folder: Path, programs: Path) -> Iterator[Server]:
+    """A server of that directory on the loopback address, once it takes questions."""
+    data, port = folder / "postgres", free_port()
     options = ["-D", str(data), "-p", str(port), "-h", "127.0.0.1", "-k", str(data)]
     command = [str(programs / "postgres"), *options]
-    with server("postgres", command, port, folder, limit, user) as found:
-        sizes = {"rows": rows, "customers": customers(rows)}
-        filling = (
-            _TABLE.format(json="JSONB"),
-            _POSTGRES.format(**sizes),
-            *_INDEXES,
-            "VACUUM ANALYZE jobs",
-            "CHECKPOINT",
-        )
-        for sql in filling:
-            where = ("-h", "127.0.0.1", "-p", str(port), "-U", "postgres", "-v", "ON_ERROR_STOP=1")
-            run("psql", "-q", *where, "-c", sql)
+    with server("postgres", command, port, folder, LIMIT, _USER) as found:
+        wait_for(lambda: "ready to accept" in found.log.read_text(), "PostgreSQL", LIMIT)
         yield found
+
+
+@contextmanager
+def node(folder: Path, memory: int | None = None) -> Iterator[Server]:
+    """Ours as a service, once it is ready. `memory` bounds its address space, in MiB."""
+    port = free_port()
+    words = ["-m", "somac", "serve", str(CELL), "-p", str(port), "--quiet"]
+    command = [sys.executable, *words, "--data", str(folder / "data")]
+    if memory is not None:
+        command = ["sh", "-c", f'ulimit -v {memory * 1024} && exec "$@"', "sh", *command]
+    with server("soma", command, port, folder, LIMIT) as found:
+        wait_for(lambda: _is_ready(port), "the node to be ready")
+        yield found
+
+
+def _is_ready(port: int) -> bool:
+    with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=5)) as connection:
+        connection.request("GET", "/__soma/ready")
+        return connection.getresponse().status == 200
+
+
+@contextmanager
+def place(kept: Path | None, rows: int) -> Iterator[Path]:
+    """The folder for so many jobs: within one that is `kept`, or for the time of a measurement."""
+    with ExitStack() as stack:
+        parent = kept or Path(stack.enter_context(tempfile.TemporaryDirectory(dir=".")))
+        if kept is None:
+            parent.chmod(0o711)  # PostgreSQL may run as another user
+        folder = parent.resolve() / str(rows)
+        folder.mkdir(parents=True, exist_ok=True)
+        yield folder
+
+
+class Line:
+    """A connection to a service, with so little work of its own that times are the service's."""
+
+    def __init__(self, port: int) -> None:
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=120)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+    def send(self, name: str, data: dict[str, Any]) -> None:
+        body = json.dumps(data).encode()
+        self.socket.sendall(
+            b"POST /%b HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
+            b"Content-Length: %d\r\n\r\n%b" % (name.encode(), len(body), body)
+        )
+
+    def receive(self) -> bytes:
+        """The body of the answer. Raises RuntimeError unless the call has succeeded."""
+        data = self._more()
+        while b"\r\n\r\n" not in data:
+            data += self._more()
+        head, _, body = data.partition(b"\r\n\r\n")
+        length = int(head.lower().partition(b"content-length: ")[2].split(b"\r\n")[0])
+        while len(body) < length:
+            body += self._more()
+        if not head.startswith(b"HTTP/1.1 200"):
+            raise RuntimeError(f"{head[:40]!r}: {body!r}")
+        return body
+
+    def _more(self) -> bytes:
+        if data := self.socket.recv(65_536):
+            return data
+        raise RuntimeError("the service has closed the connection")
+
+
+def arguments(question: str, chance: random.Random, rows: int) -> dict[str, Any]:
+    """Those of a call about a job drawn at random."""
+    number = chance.randrange(rows)
+    if question == "set":
+        return {"job": {**job(number, rows), "due": chance.randrange(10**9)}}
+    if question == "newest":
+        return {"customer": f"c{number % customers(rows)}"}
+    if question == "claim":
+        return {}
+    return {"id" if question == "get" else "last": f"{number:09}"}
+
+
+def busy(pid: int) -> int:
+    """Nanoseconds of CPU time of a process with its threads and children."""
+    total = 0
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(FileNotFoundError, ProcessLookupError):  # it has just ended
+            total += int((task / "schedstat").read_text().split()[0])
+            total += sum(busy(int(child)) for child in (task / "children").read_text().split())
+    return total

@@ -122,6 +122,10 @@ class Recount(Census):
         and that has not just been done."""
         cut = self._cuts.get(state)
         rested = not self._reading and self._clock() >= self._read_at + limits.RECOUNT_MS
-        if cut is not None and rested and 2 * self.late(state, cut + 1).number < limits.LATE_COUNTED:
+        if (
+            cut is not None
+            and rested
+            and 2 * self.late(state, cut + 1).number < limits.LATE_COUNTED
+        ):
             self._reading, self._last, self._cuts = True, None, {}
         return super().oldest(state)

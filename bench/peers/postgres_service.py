@@ -33,7 +33,7 @@ pool: asyncpg.Pool
 async def connected(_: FastAPI) -> AsyncIterator[None]:
     global pool
     pool = await asyncpg.create_pool(
-        host="127.0.0.1", port=int(sys.argv[2]), user="postgres", min_size=4, max_size=4
+        host="127.0.0.1", port=int(sys.argv[2]), user="postgres", min_size=16, max_size=16
     )
     yield
     await pool.close()

@@ -1,0 +1,173 @@
+"""Ten million jobs (`jobs.cell`) on a node with 512 MiB, beside ten thousand on another one.
+
+Both run under `ulimit -v`, which does not count what the system caches of their files. So calls are
+timed twice: as they come, and with the files of the large node taken out of the system's cache
+before each round, which leaves it less than a cgroup of that size would. The minutes of load come
+first, so that the node's own cache is full and the states of claimed jobs have outgrown it.
+Usage: python bench/large.py [--data FOLDER] [--minutes N] [ROWS]
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import random
+import select
+import statistics
+import time
+from contextlib import ExitStack
+from pathlib import Path
+from typing import NamedTuple
+
+import jobs
+from processes import Server
+
+FEW = 10_000
+MEMORY_MIB = 512
+CLIENTS = 4
+ROUNDS = 40
+CALLS = 25
+PAUSE_MS = 100
+
+
+class Slow(NamedTuple):
+    """A call that took long. Of its milliseconds the node's main thread has computed some, and
+    waited for a core for others; the rest is the disk's, or the client's own wait for a core."""
+
+    taken: float
+    question: str
+    second: float
+    computed: float
+    kept_waiting: float
+
+
+def main(rows: int, minutes: float, kept: Path | None) -> None:
+    """Prints the figures."""
+    with ExitStack() as stack:
+        folders = [stack.enter_context(jobs.place(kept, number)) for number in (FEW, rows)]
+        for folder, number in zip(folders, (FEW, rows), strict=True):
+            if not (folder / "data").exists():
+                jobs.fill_ours(folder / "data", number)
+            (folder / "used").touch()
+        uncache(folders[1] / "data")
+        begin = time.monotonic()
+        large = stack.enter_context(jobs.node(folders[1], MEMORY_MIB))
+        ready, computed = time.monotonic() - begin, jobs.busy(large.pid) / 1e9
+        print(f"{rows:,} jobs: ready after {ready:.2f} s, {computed:.2f} s of CPU time", flush=True)
+        load(large, rows, minutes * 60)
+        small = stack.enter_context(jobs.node(folders[0], MEMORY_MIB))
+        print(f"\n{'µs (of CPU)':12}{FEW:>14,}{rows:>22,}{'from the disk':>22}")
+        for question in jobs.QUESTIONS:
+            compare(question, small, large, rows, folders[1] / "data")
+        status = Path(f"/proc/{large.pid}/status").read_text().split()
+        most = [int(status[status.index(name) + 1]) // 1024 for name in ("VmHWM:", "VmPeak:")]
+        print(f"\nat most {most[0]} MiB of memory, and {most[1]} of address space")
+
+
+def uncache(folder: Path) -> None:
+    """Has the system forget what it holds of the files in a folder."""
+    for path in folder.iterdir():
+        with path.open("rb") as file:
+            os.fdatasync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def load(node: Server, rows: int, seconds: float) -> None:
+    """Clients ask all questions at random, each the next one as soon as it has an answer."""
+    chance, calls, longest = random.Random(), 0, list[Slow]()
+    lines = {line.socket: line for line in (jobs.Line(node.port) for _ in range(CLIENTS))}
+    asked: dict[jobs.Line, tuple[str, float, bytes]] = {}
+    with open(f"/proc/{node.pid}/schedstat", "rb", buffering=0) as account:
+
+        def ask(line: jobs.Line) -> None:
+            question = chance.choice(jobs.QUESTIONS)
+            data = jobs.arguments(question, chance, rows)
+            asked[line] = question, time.monotonic(), os.pread(account.fileno(), 100, 0)
+            line.send(question, data)
+
+        begin = time.monotonic()
+        for line in lines.values():
+            ask(line)
+        while asked:
+            for ready in select.select(list(lines), [], [])[0]:
+                lines[ready].receive()
+                now, calls = time.monotonic(), calls + 1
+                question, sent, before = asked.pop(lines[ready])
+                if (taken := (now - sent) * 1000) > PAUSE_MS / 10:
+                    after = os.pread(account.fileno(), 100, 0).split()
+                    spent = [(int(after[n]) - int(before.split()[n])) / 1e6 for n in (0, 1)]
+                    longest.append(Slow(taken, question, sent - begin, *spent))
+                if now < begin + seconds:
+                    ask(lines[ready])
+    tell_pauses(calls, seconds, longest)
+
+
+def tell_pauses(calls: int, seconds: float, longest: list[Slow]) -> None:
+    """Prints the calls that took longest, and that in which the node has computed most."""
+    late = sum(one.taken > PAUSE_MS for one in longest)
+    print(f"{calls:,} calls of {CLIENTS} clients in {seconds:.0f} s, {late} above {PAUSE_MS} ms")
+    by_second = {int(one.second): one for one in sorted(longest)}  # all clients feel one pause
+    shown = sorted(by_second.values(), reverse=True)[:5]
+    for one in [*shown, *sorted(longest, key=lambda one: one.computed)[-1:]]:
+        print(
+            f"  {one.taken:4.0f} ms, {one.question} after {one.second:.0f} s: the node computed "
+            f"{one.computed:.0f} ms and waited {one.kept_waiting:.0f} for a core",
+            flush=True,
+        )
+
+
+def compare(question: str, small: Server, large: Server, rows: int, data: Path) -> None:
+    """Prints the median time of a call as its client sees it, and the node's CPU time for one."""
+    chance = random.Random()
+    sides = [(small, FEW, False), (large, rows, False), (large, rows, True)]
+    found: list[tuple[list[float], list[float]]] = [([], []) for _ in sides]
+    for cold in (False, True):  # apart: what was taken out of the cache stays out
+        if not cold:
+            recache(data)
+        for _ in range(ROUNDS):
+            for (node, number, uncached), (times, computed) in zip(sides, found, strict=True):
+                if uncached != cold:
+                    continue
+                if cold:
+                    uncache(data)
+                calls = [jobs.arguments(question, chance, number) for _ in range(CALLS + 1)]
+                computed.append(one_by_one(node, question, calls, times))
+    medians = [(statistics.median(times), statistics.median(cpu)) for times, cpu in found]
+    shown = [f"{taken:.0f} ({cpu:.0f})" for taken, cpu in medians]
+    ratios = [f"{taken / medians[0][0]:7.2f}x" for taken, _ in medians]
+    print(f"{question:12}{shown[0]:>14}{shown[1]:>14}{ratios[1]}{shown[2]:>14}{ratios[2]}")
+
+
+def recache(folder: Path) -> None:
+    """Reads the files of a folder, so that the system holds them as after long use."""
+    for path in folder.iterdir():
+        with path.open("rb", buffering=0) as file:
+            while file.read(1 << 20):
+                pass
+
+
+def one_by_one(
+    node: Server, question: str, calls: list[dict[str, object]], times: list[float]
+) -> float:
+    """Adds the microseconds of each call to `times`, but of the first, which opens the connection.
+    Gives the node's CPU time for one."""
+    line = jobs.Line(node.port)
+    with line.socket:
+        line.send(question, calls[0])
+        line.receive()
+        before = jobs.busy(node.pid)
+        for data in calls[1:]:
+            begin = time.perf_counter()
+            line.send(question, data)
+            line.receive()
+            times.append((time.perf_counter() - begin) * 1e6)
+        return (jobs.busy(node.pid) - before) / 1000 / (len(calls) - 1)
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--data", type=Path)
+    parser.add_argument("--minutes", type=float, default=15)
+    parser.add_argument("rows", type=int, nargs="?", default=10_000_000)
+    given = parser.parse_args()
+    main(given.rows, given.minutes, given.data)
