@@ -10,8 +10,9 @@ import random
 import secrets
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from ipaddress import ip_address
 from pathlib import Path
 
 from processes import Node
@@ -66,6 +67,15 @@ def _until_full() -> Iterator[None]:
 # --- networks ------------------------------------------------------------------------------------
 
 
+_SETTINGS = Path("/etc/netns")
+"""What lies here under the name of a namespace takes the place of the files in /etc."""
+
+_NAT = """table ip nat {
+    chain coming { type nat hook prerouting priority -100; iifname != "home" dnat to 192.168.7.2; }
+    chain going { type nat hook postrouting priority 100; oifname != "home" masquerade; }
+}"""
+
+
 class Network:
     """A machine per node: network namespaces on a bridge, which the test is on as well."""
 
@@ -97,6 +107,54 @@ class Network:
         run(*inside, "link", "set", "lo", "up")
         return space, address
 
+    def machine_on_ipv6(self) -> tuple[str, str]:
+        """The same with an address of IPv6."""
+        prefix = f"fd00:{self._tag[1:4]}:{self._tag[4:]}:"
+        run("ip", "addr", "replace", f"{prefix}:ffff/64", "dev", self._tag, "nodad")
+        space, _ = self.machine()
+        number = len(self._spaces)
+        address = str(ip_address(f"{prefix}:{number}"))
+        device = f"{self._tag}i{number}"
+        run("ip", "-n", space, "addr", "add", f"{address}/64", "dev", device, "nodad")
+        return space, address
+
+    def behind_nat(self) -> tuple[str, str]:
+        """A new namespace, and the address of its router, which passes connections on. All that are
+        made like this have the same address of their own."""
+        router, outer = self.machine()
+        space = f"{router}h"
+        run("ip", "netns", "add", space)
+        self._spaces.append(space)
+        run(
+            "ip",
+            "-n",
+            router,
+            "link",
+            "add",
+            "home",
+            "type",
+            "veth",
+            "peer",
+            "home",
+            "netns",
+            space,
+        )
+        for where, address in ((router, "192.168.7.1"), (space, "192.168.7.2")):
+            run("ip", "-n", where, "addr", "add", f"{address}/24", "dev", "home")
+            run("ip", "-n", where, "link", "set", "home", "up")
+        run("ip", "-n", space, "link", "set", "lo", "up")
+        run("ip", "-n", space, "route", "add", "default", "via", "192.168.7.1")
+        run("ip", "netns", "exec", router, "sh", "-c", "echo 1 > /proc/sys/net/ipv4/ip_forward")
+        run("ip", "netns", "exec", router, "nft", _NAT)
+        return space, outer
+
+    def name(self, addresses: Mapping[str, str]) -> None:
+        """On all machines that there are, these names lead to these addresses."""
+        lines = [f"{address} {name}\n" for name, address in addresses.items()]
+        for space in self._spaces:
+            (_SETTINGS / space).mkdir(parents=True, exist_ok=True)
+            (_SETTINGS / space / "hosts").write_text("".join(["127.0.0.1 localhost\n", *lines]))
+
     def cut(self, one: Node, other: Node, healed: bool = False) -> None:
         """Nothing gets from one node to the other any more, in both directions."""
         self.mute(one, other, healed)
@@ -111,6 +169,7 @@ class Network:
     def remove(self) -> None:
         for space in self._spaces:
             subprocess.run(["ip", "netns", "del", space], capture_output=True, timeout=60)
+            shutil.rmtree(_SETTINGS / space, ignore_errors=True)
         subprocess.run(["ip", "link", "del", self._tag], capture_output=True, timeout=60)
 
 

@@ -100,13 +100,9 @@ class StatefulSet:
     def _name_all(self) -> None:
         """The headless service: each pod's name, from every pod."""
         service = self.spec["serviceName"]
-        lines = [f"{pod.address} {pod.name}.{service}" for pod in self.pods if pod.address]
-        text = "\n".join(["127.0.0.1 localhost", *lines, ""])
-        for pod in self.pods:
-            if pod.space:
-                folder = Path("/etc/netns") / pod.space
-                folder.mkdir(parents=True, exist_ok=True)
-                (folder / "hosts").write_text(text)
+        self.network.name(
+            {f"{pod.name}.{service}": pod.address for pod in self.pods if pod.address}
+        )
 
     def ready(self, pod: Pod) -> bool:
         """What the readiness probe finds."""

@@ -69,8 +69,6 @@ def network() -> Iterator[Network]:
         pytest.skip(f"no network namespaces here: {error}")
     yield made
     made.remove()
-    for folder in Path("/etc/netns").glob(f"{made._tag}*"):
-        shutil.rmtree(folder)
 
 
 class Clients(threading.Thread):
