@@ -43,6 +43,8 @@ bench: $(READY) ## measure code, storage, serving, proofs and clusters against t
 	$(BIN)/python bench/run.py
 	$(BIN)/python bench/verifying.py --large
 	$(BIN)/python bench/exploring.py
+	$(BIN)/python bench/histories.py
+	$(BIN)/python bench/crowd.py
 	$(BIN)/python bench/bus.py 3
 	$(BIN)/python bench/cluster.py
 

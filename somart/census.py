@@ -6,7 +6,7 @@ all entities to know. What is too long, those tell that have left a state before
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
@@ -19,6 +19,9 @@ if TYPE_CHECKING:
 
 _SHORT_MS = limits.LATE_LEAST_MS // limits.LATE_FACTOR
 """Stays up to this length hide nobody who is late."""
+
+_SAMPLE = 64
+"""Entities of each state whose histories tell, after a start, how long one stays."""
 
 _Long = tuple[int, "Key", int]
 """A longer stay, of whom, and when it ended. Who ended it is asked only when somebody looks: that
@@ -63,6 +66,8 @@ class Census:
         self._stays: dict[str, deque[int | _Long]] = {}
         self._by_hand = by_hand
         """Whether a person moved an entity at a time: how long it had been stuck is not usual."""
+        self._newest: dict[str, deque[Key]] = defaultdict(lambda: deque(maxlen=_SAMPLE))
+        """Those that were loaded last in each state, or have come to it as their first."""
         self.learnt = False
         """Whether histories have been asked how long entities stay, and need not be again."""
 
@@ -85,8 +90,10 @@ class Census:
         """An entry has come, gone, or taken the place of another."""
         if old is not None:
             self._left(key, old.value, new)
-        elif key in self._unmoved:
-            self.went(key, new)
+        elif new is not None:
+            self._newest[new.value].append(key)
+            if key in self._unmoved:
+                self.went(key, new)
         if new is None:
             return
         state = new.value
@@ -125,6 +132,10 @@ class Census:
             if stays is None:
                 stays = self._stays[state] = deque(maxlen=limits.STAYS_KNOWN)
             stays.append(stay if stay <= _SHORT_MS else (stay, key, new.written))
+
+    def sample(self) -> set[Key]:
+        """Some of the youngest entities of each state, however many are stuck in one of them."""
+        return {key for keys in self._newest.values() for key in keys}
 
     def learn(self, state: str, stays: Iterable[int]) -> None:
         """Takes these for what is usual, unless enough have left the state since the start."""
@@ -170,8 +181,8 @@ class Census:
     def _in_order(self, state: str) -> dict[Key, int]:
         waiting = self._waiting.get(state, {})
         if self._mixed.pop(state, False):
-            waiting = dict(sorted(waiting.items(), key=lambda item: item[1]))
-            self._waiting[state] = waiting
+            keys = sorted(waiting, key=waiting.__getitem__)  # much sooner than pairs are
+            waiting = self._waiting[state] = {key: waiting[key] for key in keys}
         return waiting
 
 

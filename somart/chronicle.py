@@ -7,13 +7,12 @@ lines are kept, and the row goes some time after the last one.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import lru_cache
-from itertools import islice, pairwise
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 from .causes import BY_HAND
-from .limits import STAYS_KNOWN
 from .memory.properties import SlotRules
 from .memory.table import Entry, Moved, Table
 from .printable import printable
@@ -115,12 +114,11 @@ class Chronicle:
         """Whether a person has moved an entity at that time."""
         return any(step.at == at and step.handler == BY_HAND for step in self.of(instance, at))
 
-    def stays(self) -> dict[str, list[int]]:
-        """How long some entities have stayed in each state, in ms, unless a person helped."""
+    def stays(self, instances: Iterable[str], now: int) -> dict[str, list[int]]:
+        """How long these entities have stayed in each state, in ms, unless a person helped."""
         found: dict[str, list[int]] = {}
-        self.table.ready()
-        for _, entry in islice(self.table.scan(), STAYS_KNOWN):
-            for step, after in pairwise(steps(entry.value)):
+        for instance in instances:
+            for step, after in pairwise(self.of(instance, now)):
                 if after.handler != BY_HAND:
                     found.setdefault(step.state, []).append(after.at - step.at)
         return found

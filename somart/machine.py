@@ -149,7 +149,8 @@ class Machine:
         census = self.census
         if census.usual(state) is not None or census.learnt:
             return
-        for known, times in self.past.stays().items():
+        stays = self.past.stays(sorted(census.sample()), self.cell.app.engine.clock())
+        for known, times in stays.items():
             census.learn(known, times)
         census.learnt = True
 

@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 import trio
 
 from ..errors import SomaError, as_soma_error
-from ..overview import state_of
+from ..overview import lifecycles_of, state_of
 from ..portrait import portrait
 from ..reviewing import drop, try_again
 from ..spec import Access, HandlerInfo
@@ -73,6 +73,11 @@ class Console:
         self._watchers = 0
         self._latest = (0.0, "")
         self.stopping = False
+
+    def prepare(self) -> None:
+        """The first look sorts the entities that were loaded by their ages: better now than while
+        requests wait."""
+        lifecycles_of(self._app, starting=True)
 
     async def respond(self, name: str, request: Request, local: bool, sender: str) -> Response:
         """The answer to one of these routes. Raises Refused."""

@@ -177,6 +177,7 @@ class Site:
 
     def open(self) -> None:
         """Lets requests through: `on init` has run."""
+        self.console.prepare()
         self.ready = True
         self._opened.set()
 

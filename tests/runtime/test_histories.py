@@ -28,6 +28,9 @@ cell Lamps {
     state lamp { initial: dark  dark -> lit  lit -> dark  lit -> broken }
     on buy(id: String) { lamps.set(id, map("id", id))  id }
     on turn(id: String, to: String) { transition(id, to)  get_status(id) }
+    on turn_all(first: Int, count: Int, to: String) {
+        for id in range(first, first + count) { transition(id, to) }
+    }
     on crack(id: String) {
         transition(id, "broken")
         1 / 0
@@ -169,6 +172,24 @@ def test_a_few_that_went_on_at_last_hide_nobody_and_many_are_what_is_usual() -> 
         assert _stuck(app) == ["k", "l"]
         app.call("Lamps", "turn", ["k", "broken"])
         assert _stuck(app) == []
+
+
+def test_after_a_start_those_that_went_their_way_say_what_is_usual(
+    opened: Callable[..., App],
+) -> None:
+    """Neither the oldest entities nor the youngest have anything to tell."""
+    with opened(days=1) as app:
+        clock: Clock = app.engine.clock  # type: ignore[assignment]
+        for first, count, wait in ((0, 300, 3 * 86_400_000), (300, 10, 0)):
+            app.call("Lamps", "turn_all", [first, count, "lit"])
+            clock.now += 3_000
+            app.call("Lamps", "turn_all", [first, count, "broken"])
+            clock.now += wait
+        app.call("Lamps", "turn_all", [1_000, 300, "lit"])
+        clock.now += 3_600_000
+    with opened(days=1) as app:
+        [stuck] = state_of(app, {}, None)["attention"]
+        assert (stuck["state"], stuck["count"], stuck["usual"]) == ("lit", 300, 3_000)
 
 
 def test_a_damaged_table_leaves_the_rest_of_the_state_to_be_seen(
