@@ -6,12 +6,13 @@ history of an entity names it (`chronicle.py`).
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from time import perf_counter
 
 from . import traces
+from .errors import SomaError
 
 TIMER, LATER, PYTHON, BUS, OPERATOR = "timer", "later", "Python", "bus", "operator"
 """Who calls, where it is no client: an `every` or `after`, a stored call, the program around,
@@ -37,6 +38,8 @@ class Cause:
 
 CAUSE: ContextVar[Cause | None] = ContextVar("somart_cause", default=None)
 """That of what runs now; None for what the runtime does of its own accord."""
+ENTITY: ContextVar[str | None] = ContextVar("somart_entity", default=None)
+"""The one that an `after … in STATE` runs for."""
 
 
 @contextmanager
@@ -51,7 +54,18 @@ def caused(cell: str, handler: str, by: str = "") -> Iterator[Cause]:
 
 
 @contextmanager
-def on_time(cell: str, block: str) -> Iterator[None]:
-    """The same for an `every` or `after`. Nobody asks for it, so it begins a trace."""
-    with caused(cell, block, TIMER), traces.work(f"{block} [{cell}]", traces.INTERNAL, ""):
-        yield
+def on_time(
+    cell: str, block: str, tell: Callable[[SomaError], None], entity: str | None = None
+) -> Iterator[None]:
+    """The same for an `every` or `after`, which may run for an `entity`. Nobody asks for it, so it
+    begins a trace. `tell` gets a SomaError before it is raised, while a log can see whose it is."""
+    token = ENTITY.set(entity)
+    try:
+        with caused(cell, block, TIMER), traces.work(f"{block} [{cell}]", traces.INTERNAL, ""):
+            try:
+                yield
+            except SomaError as error:
+                tell(error)
+                raise
+    finally:
+        ENTITY.reset(token)

@@ -134,10 +134,9 @@ class Stay:
             return await result if isawaitable(result) else result
 
         try:
-            with on_time(self._cell.soma_path, self._info.title):
+            with on_time(self._cell.soma_path, self._info.title, tell, instance):
                 await self._app.run(self._cell, True, run)
-        except SomaError as error:
-            tell(error)
+        except SomaError:
             await self._app.run(self._cell, True, self._postpone, [instance])
 
     def begin(self, instance: str) -> bool:

@@ -200,13 +200,18 @@ async def _run_body(
     app: App, timer: Timer, log: Log, tick: Tick | None, body: Callable[[], Any]
 ) -> bool:
     """Whether it has succeeded."""
-    token = TICK.set(tick)
-    try:
-        with nullcontext() if body is _nothing else on_time(timer.cell.soma_path, timer.info.title):
-            await app.run(timer.cell, iscoroutinefunction(body), body)
-    except SomaError as error:
+
+    def tell(error: SomaError) -> None:
         if error.kind != DEPOSED:  # else another node has served this due time
             _tell(app, timer, log, error)
+
+    token, runs = TICK.set(tick), body is not _nothing
+    try:
+        with on_time(timer.cell.soma_path, timer.info.title, tell) if runs else nullcontext():
+            await app.run(timer.cell, iscoroutinefunction(body), body)
+    except SomaError as error:
+        if not runs:
+            tell(error)
         return False
     finally:
         TICK.reset(token)

@@ -13,10 +13,12 @@ from pathlib import Path
 from typing import Any, TextIO
 
 from .. import traces
+from ..causes import CAUSE, ENTITY
 from ..printable import HIDDEN as HIDDEN
 from ..printable import SECRET
 from ..printable import SECRET_NAME as SECRET_NAME
 from ..printable import printable as printable
+from ..transaction import CURRENT
 from .loglines import ERROR, INFO, JSON, TEXT, UNNAMED, Fields, as_json, as_text, leveled
 
 _IN_QUERY = re.compile(rf"([?&][^=&]*(?:{SECRET})[^=&]*=)[^&]+", re.IGNORECASE)
@@ -107,9 +109,7 @@ class ServerLog:
         now = self._clock()
         if not self.structured:
             return as_text(now, self.node, level, text)
-        trace = traces.CURRENT.get()
-        known = {"trace": None if trace is None else trace.id, **(fields or {})}
-        return as_json(now, self.node, level, text, known)
+        return as_json(now, self.node, level, text, {**_running(), **(fields or {})})
 
     def output(self, stream: TextIO) -> OutputOfHandlers:
         """What handlers print to."""
@@ -162,6 +162,17 @@ class ServerLog:
         """A line of `--verbose` under a request."""
         if self.verbose:
             self.record(INFO, f"  {name}: {printable(value)}")
+
+
+def _running() -> Fields:
+    """To what a line belongs that is written now, as far as that is known."""
+    trace, transaction = traces.CURRENT.get(), CURRENT.get(None)
+    cause = CAUSE.get() if transaction is None else transaction.cause
+    return {
+        "trace": None if trace is None else trace.id,
+        "handler": None if cause is None else f"{cause.cell}.{cause.handler}",
+        "entity": (transaction and transaction.entity) or ENTITY.get(),
+    }
 
 
 class OutputOfHandlers:

@@ -21,6 +21,8 @@ UNNAMED = "-"
 _SAID = re.compile(rf"({WARNING}|{ERROR}): ")
 _BAD = re.compile(r"\b((?<!os )error|failed|damaged)\b")
 _ODD = re.compile(r"\b(cannot|refused|closed|does not answer|removed|no heartbeat|waiting until)\b")
+_PLACE = "  at "
+"""Begins the line that says where the error before it arose."""
 
 Fields = Mapping[str, Any]
 
@@ -32,7 +34,7 @@ def leveled(text: str) -> tuple[str, str]:
     """
     if said := _SAID.match(text):
         return said[1], text[said.end() :]
-    if _BAD.search(text):
+    if _BAD.search(text) or text.startswith(_PLACE):
         return ERROR, text
     return (WARNING if _ODD.search(text) else INFO), text
 

@@ -5,14 +5,21 @@ from __future__ import annotations
 import io
 import json
 import os
+from contextlib import redirect_stdout
 from pathlib import Path
 
 import pytest
+import trio
 from serve_cells import Shop, run, serving
 
-from somart import traces
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somart import App, traces
+from somart.engines.standalone import wall_clock
 from somart.serve.log import LogFile, ServerLog
 from somart.serve.loglines import JSON, leveled
+from somart.timers import RUN, act, schedule_of
 
 NOON = 1_767_268_800.25
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
@@ -73,6 +80,32 @@ def test_what_handlers_print_is_a_record_for_machines() -> None:
     print("half", end="", file=output)
     record = json.loads(out.getvalue())
     assert (record["message"], record["printed"], record["node"]) == ("a b", True, "n1")
+
+
+def test_what_a_handler_prints_and_why_a_timer_fails_say_whose_they_are() -> None:
+    source = """cell Desk {
+        state order { initial: new  new -> paid  paid -> sent }
+        on pay(id: String) { transition(id, "paid")  print("paid") }
+        after 1ms in paid { 1 / 0 }
+    }"""
+    program, out = load_text(source, "desk.cell").program, io.StringIO()
+    assert program is not None
+    log = log_on(out, JSON)
+
+    async def test(app: App) -> None:
+        await app.invoke("Desk", "pay", ["7"])
+        app.engine.clock = lambda: wall_clock() + 1_000
+        [timer] = schedule_of(app).timers
+        await act(app, timer, RUN, log.line)
+
+    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    with App(spec) as app, redirect_stdout(log.output(out)):
+        trio.run(test, app)
+    records = [json.loads(line) for line in out.getvalue().splitlines()]
+    assert [(one["level"], one["handler"], one["entity"]) for one in records] == [
+        ("info", "Desk.pay", "7"),
+        *[("error", "Desk.after 1ms in paid", "7")] * 2,
+    ]
 
 
 def test_a_log_goes_on_in_a_new_file_when_the_old_one_was_moved(tmp_path: Path) -> None:
