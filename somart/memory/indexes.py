@@ -392,6 +392,10 @@ class Indexes:
         """The sorts of values that a column has, or has had."""
         return self._sorts.get(column, 0)
 
+    def all_sorts(self) -> dict[str, int]:
+        """Those of each column, as they are now."""
+        return dict(self._sorts)
+
     def sortable(self, column: str) -> bool:
         """Whether an index has the order of `sort_by`."""
         return column in self._columns and sortable(self.sorts(column))

@@ -42,13 +42,14 @@ class PartRead:
     """What a transaction has read of an index: as long as the same question finds the same rows,
     nothing that it has seen has changed, and nothing came that it should have seen."""
 
-    __slots__ = ("_conditions", "_found", "_indexes", "_versions", "keys", "most")
+    __slots__ = ("_conditions", "_found", "_indexes", "_sorts", "_versions", "keys", "most")
 
     def __init__(self, indexes: Indexes, found: Range, conditions: Sequence[Condition]) -> None:
         self._indexes = indexes
         self._found = found
         self._conditions = conditions
         self._versions = indexes.versions()
+        self._sorts = indexes.all_sorts()
         self.keys: list[tuple[Key, int]] = []
         """Those that were looked at, with their revisions."""
         self.most = 0
@@ -65,6 +66,8 @@ class PartRead:
         if indexes.versions() == self._versions:
             return True
         if not indexes.ready() or not indexes.regular(self._conditions):
+            return False
+        if indexes.all_sorts() != self._sorts:  # places may not have the order of values any more
             return False
         revision, keys = indexes.table.revision, indexes.keys(self._found, self.most)
         return keys is not None and [(key, revision(key)) for key in keys] == self.keys
