@@ -31,7 +31,7 @@ PAUSE_MS = 100
 
 
 class Slow(NamedTuple):
-    """A call that took long. Of its milliseconds the node's main thread has computed some, and
+    """A call that took long. Of its milliseconds the node's event loop has computed some, and
     waited for a core for others; the rest is the disk's, or the client's own wait for a core."""
 
     taken: float
@@ -72,12 +72,19 @@ def uncache(folder: Path) -> None:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
+def account_of(node: Server) -> Path:
+    """Where the system says how long the thread of a node's handlers has run, and has waited to."""
+    others = [p for p in Path(f"/proc/{node.pid}/task").iterdir() if p.name != str(node.pid)]
+    accounts = [path / "schedstat" for path in others]  # the first thread only waits for signals
+    return max(accounts, key=lambda path: int(path.read_text().split()[0]))
+
+
 def load(node: Server, rows: int, seconds: float) -> None:
     """Clients ask all questions at random, each the next one as soon as it has an answer."""
     chance, calls, longest = random.Random(), 0, list[Slow]()
     lines = {line.socket: line for line in (jobs.Line(node.port) for _ in range(CLIENTS))}
     asked: dict[jobs.Line, tuple[str, float, bytes]] = {}
-    with open(f"/proc/{node.pid}/schedstat", "rb", buffering=0) as account:
+    with open(account_of(node), "rb", buffering=0) as account:
 
         def ask(line: jobs.Line) -> None:
             question = chance.choice(jobs.QUESTIONS)

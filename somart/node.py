@@ -51,7 +51,7 @@ from .serve.log import LogFile, ServerLog, printable
 from .serve.loglines import INFO, WARNING
 from .serve.routing import start_hook
 from .serve.site import JOIN_SECONDS, Site, SiteOptions, Standing, served_cell
-from .stopping import Signals, Stopper, deep_thread
+from .stopping import Signals, Stopper, deep_thread, recursion_limit
 from .telemetry import telemetry_of
 from .timers import run_timers
 
@@ -61,7 +61,6 @@ if TYPE_CHECKING:
 
 VERSION = "0.1.0"
 
-RECURSION_LIMIT = 220_000
 
 ROOM_SECONDS = 1.0
 """Between two looks whether a full disk has room again."""
@@ -139,7 +138,7 @@ def serve_program(spec: ProgramSpec, options: ServeOptions) -> int:
 
     def body() -> None:
         limit = sys.getrecursionlimit()
-        sys.setrecursionlimit(max(RECURSION_LIMIT, limit))
+        sys.setrecursionlimit(max(recursion_limit(), limit))
         try:
             with rare_collections():
                 outcome.append(trio.run(_run_node, spec, options, stopper, log))

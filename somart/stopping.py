@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import resource
 import signal
 import socket
 import sys
@@ -14,6 +15,22 @@ import trio
 
 STACK_BYTES = 512 * 1024 * 1024
 """Address space for deep recursion of handlers, the same as under `soma run`."""
+RECURSION_LIMIT = 220_000
+"""Frames that such a stack holds."""
+_SHARE = 16
+"""Where `ulimit` bounds the address space, the stack takes one part in so many."""
+
+
+def stack_bytes() -> int:
+    """The size of the stack on which handlers run."""
+    bounds = (resource.getrlimit(kind)[0] for kind in (resource.RLIMIT_AS, resource.RLIMIT_DATA))
+    shares = [bound // _SHARE >> 20 << 20 for bound in bounds if bound != resource.RLIM_INFINITY]
+    return min([STACK_BYTES, *shares])
+
+
+def recursion_limit() -> int:
+    """The frames that this stack holds."""
+    return RECURSION_LIMIT * stack_bytes() // STACK_BYTES
 
 
 def deep_thread(body: Callable[[], None]) -> None:
@@ -30,7 +47,7 @@ def deep_thread(body: Callable[[], None]) -> None:
                 with suppress(BlockingIOError):  # full: then there is something to wake up from
                     waker.send(b"\0")
 
-        before = threading.stack_size(STACK_BYTES)
+        before = threading.stack_size(stack_bytes())
         try:
             thread = threading.Thread(target=whole, name="soma")
             thread.start()
