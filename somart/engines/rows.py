@@ -98,11 +98,16 @@ class SqlRows:
             found = self._run(self._one, (key,))
         except UnicodeEncodeError:
             return None  # half a character is in no stored key
-        return self._kept(key, *found[0]) if found else None
+        if not found:
+            return None
+        value, tag, written, expires = found[0]
+        return Kept(self._reveal(key, tag, value), written, expires, size_of(tag, value))
 
     def some(self, keys: Sequence[Key]) -> Items:
         """See `Rows`."""
-        rows = self._run(f"{self._some}({', '.join('?' * len(keys))})", keys)
+        return self._items(self._run(f"{self._some}({', '.join('?' * len(keys))})", keys))
+
+    def _items(self, rows: list[tuple[Any, ...]]) -> Items:
         reveal = self._reveal
         return [
             (key, Kept(reveal(key, tag, value), written, expires, size_of(tag, value)))
@@ -116,13 +121,10 @@ class SqlRows:
         except UnicodeEncodeError:
             return False
 
-    def _kept(self, key: Key, value: Any, tag: str, written: int, expires: int) -> Kept:
-        return Kept(self._reveal(key, tag, value), written, expires, size_of(tag, value))
-
     def page(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
         """See `Rows`."""
         rows = self._page("key, value, type, written, expires", after, most, backwards, now)
-        return [(row[0], self._kept(*row)) for row in rows]
+        return self._items(rows)
 
     def keys(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
         """See `Rows`."""

@@ -35,6 +35,8 @@ class Cache:
 
     def __init__(self, bound: int = limits.CACHE_BYTES) -> None:
         self.bound = bound
+        self.largest = bound // 16
+        """A row of more bytes is not worth the rows that would have to go for it."""
         self.large: list[OnDisk] = []
         """What lies on disk."""
         self._tables: list[StoredTable] = []
@@ -74,10 +76,6 @@ class Cache:
         self.make_room()
 
     # --- rows of tables on disk ------------------------------------------------------------------
-
-    def takes(self, size: int) -> bool:
-        """Whether a row of that size is worth the rows that would have to go for it."""
-        return size <= self.bound // 16
 
     def grew(self, size: int) -> None:
         """A row has come, or several."""

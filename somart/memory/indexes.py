@@ -125,7 +125,8 @@ class Indexes:
     def changed(self, table: Table, key: Key, before: Entry | None, after: Entry | None) -> None:
         """A table got or lost an entry. Without entries: all is read again."""
         if before is None and after is None:
-            self.forget()
+            if not (table.going_back and self._go_back()):
+                self.forget()
             return
         if table.loading:
             return
@@ -147,6 +148,13 @@ class Indexes:
                 self._file.log(key, steps)
         except self._errors:  # what is committed is so all the same
             self._give_up()
+
+    def _go_back(self) -> bool:
+        """Takes out what was not stored, if the file knows what that is. Whether it has."""
+        try:
+            return self._whole and self._file is not None and self._file.go_back()
+        except self._errors:
+            return False
 
     def forget(self) -> None:
         """Begins anew, with the next rows."""
@@ -232,8 +240,8 @@ class Indexes:
             if old is not None and new is not None and tree.untouched(old.value, new.value):
                 continue
             state = self._state(key) if tree.by_state else ""
-            first = None if old is None else self._places(tree.columns, key, old.value, state)
-            second = None if new is None else self._places(tree.columns, key, new.value, state)
+            first = None if old is None else self._places(tree, key, old.value, state)
+            second = None if new is None else self._places(tree, key, new.value, state)
             if first != second:
                 steps.append((tree.number, first, second))
         return steps
@@ -242,8 +250,8 @@ class Indexes:
         steps: list[Step] = []
         if (row := self.table.entry(key)) is not None:
             for tree in self._by_state:
-                first = self._places(tree.columns, key, row.value, was)
-                second = self._places(tree.columns, key, row.value, now)
+                first = self._places(tree, key, row.value, was)
+                second = self._places(tree, key, row.value, now)
                 if first != second:
                     steps.append((tree.number, first, second))
         return steps
@@ -266,18 +274,19 @@ class Indexes:
             states = {key: str(entry.value) for key, entry in moved}
         for tree in self._numbered:
             placed = [
-                (*self._places(tree.columns, key, entry.value, states.get(key, initial)), key)
+                (*self._places(tree, key, entry.value, states.get(key, initial)), key)
                 for key, entry in rows
             ]
             self._memory.executemany(tree.insert, placed)
 
-    def _places(self, columns: Columns, key: Key, row: Value, state: str) -> tuple[Place, ...]:
-        found = []
-        for column in columns:
-            known, sort = place_in(column, key, row, state)
+    def _places(self, tree: Tree, key: Key, row: Value, state: str) -> tuple[Place, ...]:
+        found, sorts = [], self._sorts
+        plain = not tree.by_state and row.__class__ is dict
+        for column in tree.columns:
+            known, sort = place(row.get(column)) if plain else place_in(column, key, row, state)
             found.append(known)
-            if sort & ~self._sorts.get(column, 0):
-                self._sorts[column] = self._sorts.get(column, 0) | sort
+            if sort & ~sorts.get(column, 0):
+                sorts[column] = sorts.get(column, 0) | sort
                 self._forms = {}
         return tuple(found)
 

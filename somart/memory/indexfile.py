@@ -287,13 +287,7 @@ class IndexFile:
 
     def keep(self) -> None:
         """Writes into the file what is stored, and only that. The log forgets it then."""
-        stored, late = self._journal.settled, deque[Change]()
-        while self._since and self._since[-1].ticket > stored:
-            change = self._since.pop()
-            self._apply(
-                self.connection, change.key, [(tree, new, old) for tree, old, new in change.steps]
-            )
-            late.appendleft(change)
+        late = self._take_out_unstored()
         if not self._whole:
             self.connection.execute("CREATE TABLE about(id INTEGER PRIMARY KEY, mark TEXT)")
             self.connection.execute("COMMIT")
@@ -308,6 +302,26 @@ class IndexFile:
         for change in self._since:
             self._journal.rows[self._log.name, change.number] = None
         self._since = late
+
+    def go_back(self) -> bool:
+        """The commits that are not stored never will be. Whether the indexes are without them now:
+        of those from before the log began nobody knows the steps."""
+        if not self._journal.keeps or self._unlogged > self._journal.settled:
+            return False
+        for change in self._take_out_unstored():
+            self._journal.rows.pop((self._log.name, change.number), None)
+        self._logged = {}
+        return True
+
+    def _take_out_unstored(self) -> deque[Change]:
+        late = deque[Change]()
+        while self._since and self._since[-1].ticket > self._journal.settled:
+            change = self._since.pop()
+            self._apply(
+                self.connection, change.key, [(tree, new, old) for tree, old, new in change.steps]
+            )
+            late.appendleft(change)
+        return late
 
     def _say(self, position: int, ended: bool = False) -> None:
         """Ends the transaction with what the file holds."""

@@ -193,7 +193,9 @@ class OnDisk:
 
     def has(self, key: Key) -> bool:
         """See `Table.has`."""
-        if self._ends or key in self._unstored or key in self._clean or key in self._former:
+        if not self._ends and key in self._clean:
+            return True
+        if self._ends or key in self._unstored or key in self._former:
             return self.entry(key) is not None
         return key != self._missing and self._rows.has(key)
 
@@ -341,7 +343,7 @@ class OnDisk:
     # --- the rows in memory ----------------------------------------------------------------------
 
     def _keep(self, key: Key, entry: Kept) -> None:
-        if self._cache.takes(entry.size):
+        if entry.size <= self._cache.largest:
             self._clean[key] = entry
             self.cached += entry.size
             self._cache.grew(entry.size)

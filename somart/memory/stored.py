@@ -257,7 +257,9 @@ class StoredTable(Table):
             self.shape += 1
             if self.observer is not None:
                 self.observer(self, None)
+            self.going_back = True
             self._tell_all_new()
+            self.going_back = False
 
 
 def _all(rows: Rows, revision: int, breathe: Callable[[], None]) -> Iterator[tuple[Key, Entry]]:

@@ -149,6 +149,8 @@ class Table:
         """Whether somebody often looks at all entries: they stay in memory."""
         self.agreed = False
         """Whether all replicas have to change it alike: what is over goes by transactions."""
+        self.going_back = False
+        """Whether its watchers are being told that all is as it is stored, since a write failed."""
         self.beside: Table | None = None
         """What its entries take along lies there: they are `Moved`."""
         self._bind()

@@ -277,7 +277,10 @@ def killed(app: App, folder: str) -> str:
     return left
 
 
-def lose_a_commit(app: App) -> None:
+LOST = ("k1", {"id": "k1", "customer": "lost", "total": 1})
+
+
+def lose_a_commit(app: App, name: str = "put", args: tuple[Any, ...] = LOST) -> None:
     """The disk fails: what was done in memory is taken back."""
     database: Any = app.engine.database  # type: ignore[attr-defined]
     write = database.write
@@ -287,7 +290,7 @@ def lose_a_commit(app: App) -> None:
 
     database.write = fail
     with pytest.raises(SomaError):
-        app.call("Shop", "put", ("k1", {"id": "k1", "customer": "lost", "total": 1}))
+        app.call("Shop", name, args)
     database.write = write
 
 
@@ -389,6 +392,29 @@ def test_indexes_stay_whole_when_rows_and_states_go_to_disk(tmp_path: Path) -> N
         assert not indexes.table.resident
         assert not indexes.machine.resident
     with App(STORED, StandaloneEngine(tmp_path, cache=40_000)) as app:
+        indexes = app.cells["Shop"].orders._reader.indexes  # type: ignore[attr-defined]
+        assert indexes._left is not None
+        assert trees(indexes) == anew(indexes)
+
+
+@pytest.mark.usefixtures("few")
+@pytest.mark.parametrize("cache", [0, 8_000], ids=["states on disk", "states in memory"])
+def test_indexes_stay_whole_when_a_write_fails(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cache: int
+) -> None:
+    monkeypatch.setattr(indexfile, "_identity", lambda _: "the copy is the same file")
+    folder = str(tmp_path / "data")
+    app = App(STORED, StandaloneEngine(folder, cache=cache))
+    indexes = fill(app, 20)
+    assert app.call("Shop", "claim") == "k000"
+    assert indexes.machine is not None
+    assert (indexes.table.resident, indexes.machine.resident) == (False, bool(cache))
+    lose_a_commit(app)
+    lose_a_commit(app, "claim", ())
+    assert indexes._whole
+    assert app.call("Shop", "claim") == "k001"
+    assert trees(indexes) == anew(indexes)
+    with App(STORED, StandaloneEngine(killed(app, folder), cache=cache)) as app:
         indexes = app.cells["Shop"].orders._reader.indexes  # type: ignore[attr-defined]
         assert indexes._left is not None
         assert trees(indexes) == anew(indexes)
