@@ -37,7 +37,9 @@ PAIR = """
 def joined(*parts: Any) -> st.SearchStrategy[str]:
     """Texts one after the other: each is given, or one of a list, or drawn."""
     drawn = [st.just(p) if isinstance(p, str) else p for p in parts]
-    return st.tuples(*(st.sampled_from(p) if isinstance(p, list) else p for p in drawn)).map("".join)
+    return st.tuples(*(st.sampled_from(p) if isinstance(p, list) else p for p in drawn)).map(
+        "".join
+    )
 
 
 OPS = [" == ", " == ", " < ", " <= ", " > ", " >= ", " != "]
@@ -95,7 +97,9 @@ def under_way(app: App, own: list[Change]) -> Iterator[Transaction]:
         CURRENT.reset(token)
 
 
-def take_turn(app: App, count: int, args: tuple[Any, ...], own: list[Change], other: Change) -> None:
+def take_turn(
+    app: App, count: int, args: tuple[Any, ...], own: list[Change], other: Change
+) -> None:
     """All questions are asked, each in a transaction; then another one commits. Those that may
     still commit would get the same answer now."""
     shop = app.cells["Shop"]
