@@ -90,7 +90,14 @@ def ways(folder: Path) -> list[list[Call]]:
         notes.with_suffix(".wanted").touch()
         wait_for(notes.exists, "the calls to be written")
     calls = json.loads(notes.read_text())
-    return [[call for call in calls if sent <= call[0] <= came] for sent, came in times]
+    return [served([call for call in calls if sent <= call[0] <= came]) for sent, came in times]
+
+
+def served(calls: list[Call]) -> list[Call]:
+    """From reading the request to writing the answer."""
+    first = min(n for n, call in enumerate(calls) if call[1].startswith("serve/"))
+    last = max(n for n, call in enumerate(calls) if call[1] == "serve/pipes.py")
+    return calls[first : last + 1]
 
 
 def stays(way: list[Call]) -> list[tuple[str, list[str]]]:

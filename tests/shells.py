@@ -35,5 +35,4 @@ class Bystander:
 class InGoodStanding:
     """A member that always takes writes."""
 
-    def refusal(self):
-        return ""
+    refusal = ""

@@ -7,7 +7,7 @@ up when it has applied the log up to there: all that was acknowledged is here.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 from ..consensus.service import Failure, Service
 from .phase import PARTITIONED, SINGLE, acknowledges, may_cease, needed, phase, still_behind
@@ -18,13 +18,13 @@ LOOK_MS = 50
 
 
 class Agreement:
-    """The standing of one node. `hears` tells whether a voter has been heard of lately; `others`
+    """The standing of one node. `hears` counts the voters that were heard of lately; `others`
     counts members and reachable ones while no configuration is known."""
 
     def __init__(
         self,
         service: Service,
-        hears: Callable[[str], bool],
+        hears: Callable[[Collection[str]], int],
         others: Callable[[], tuple[int, int]],
     ) -> None:
         self._service = service
@@ -34,15 +34,17 @@ class Agreement:
         self.members, self.reachable = 1, 1
         self._losses = 0
         self._asking = False
-        self._look_at = 0
+        self.look_at = 0
+        """When `look` has something to do again."""
+        self.refusal = self._refusal()
+        """Why this node refuses writes to strong memory now; empty if it takes them."""
 
     @property
     def phase(self) -> str:
         """One of `phase.PHASES`, as of the last look."""
         return phase(self.members, self.reachable, self.behind, STRONG)
 
-    def refusal(self) -> str:
-        """Why this node refuses writes to strong memory now; empty if it takes them."""
+    def _refusal(self) -> str:
         state = self.phase
         if acknowledges(state, STRONG):
             return ""
@@ -51,17 +53,18 @@ class Agreement:
         return "this node has yet to learn what was decided without it"
 
     def look(self, now: int) -> None:
-        """Looks which voters can be reached, and asks for what this node has missed. Cheap enough
-        for every turn."""
-        if now < self._look_at:
-            return
-        self._look_at = now + LOOK_MS
+        """Looks which voters can be reached, and asks for what this node has missed."""
+        self.look_at = now + LOOK_MS
+        before = self.members, self.reachable
         self.members, self.reachable = self._reach()
+        if not (self.behind or self.refusal) and (self.members, self.reachable) == before:
+            return
         if self.reachable < needed(self.members, STRONG):
             self._losses += 1
         self.behind = still_behind(self.behind, self.members, self.reachable, STRONG)
         if self.phase == SINGLE:
             self.behind = False
+        self.refusal = self._refusal()
         if self.behind and not self._asking and self._may_ask():
             self._asking = True
             losses = self._losses
@@ -72,7 +75,7 @@ class Agreement:
         voters = {*configuration.voters, *configuration.outgoing}
         if not voters:
             return self._others()
-        return len(voters), sum(map(self._hears, voters))
+        return len(voters), self._hears(voters)
 
     def _may_ask(self) -> bool:
         known = bool(self._service.raft.leader)
@@ -82,3 +85,4 @@ class Agreement:
         self._asking = False
         if failure is None and losses == self._losses:
             self.behind = False
+            self.refusal = self._refusal()

@@ -9,21 +9,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from random import Random
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from ..consensus.core import RaftConfig
-from ..engines.ordering import Shell
 from .carrying import Carrying
 from .clocks import Clock
 from .config import ClusterConfig
 from .core import ClusterCore
-from .driver import Driver, Leaders
+from .driver import Driver
 from .feed import Feed
-from .handshake import Hello
+from .hosts import Host
 from .leadership import Leadership
-from .members import Change, first_record
+from .members import first_record
 from .membership import Membership
 from .records import stored_cluster, stored_members, stored_record
 
@@ -32,19 +31,6 @@ if TYPE_CHECKING:
     from ..engines.cluster import ClusterEngine
     from ..events import EventHub
     from ..spec import ProgramSpec
-
-
-class Host(Shell, Leaders, Protocol):
-    """What a node runs in: a process with its bus, or a simulated machine."""
-
-    def changed(self, change: Change) -> None:
-        """The membership has changed."""
-
-    def missed(self, peer: Hello) -> str:
-        """A member of another cluster looks for this node. Gives what it is told."""
-
-    def is_called_on(self) -> bool:
-        """Whether somebody has connected who has yet to say who it is."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,12 +64,8 @@ class Assembled:
         shared, config, clock, rng = engine.shared, setting.config, setting.clock, setting.rng
         self._engine, self._clock = engine, clock
         self._founds = stored_record(shared) is None and not setting.seeds
-        self.membership = self._membership(setting)
-        self.membership.belonging.on_claim = host.missed
-        self.core = core = ClusterCore(config, clock, rng, shared, self.membership)
-        core.on_change = host.changed
-        core.context.wake = host.wake
-        core.beginning.is_called_on = host.is_called_on
+        self.membership = self._membership(setting, host)
+        self.core = core = ClusterCore(config, clock, rng, shared, self.membership, host)
         self._logs = engine.order is engine.log
         self.driver = Driver(
             core,
@@ -97,7 +79,7 @@ class Assembled:
             service=setting.service,
         )
 
-    def _membership(self, setting: Setting) -> Membership:
+    def _membership(self, setting: Setting, host: Host) -> Membership:
         shared, bus, http = self._engine.shared, setting.addresses.bus, setting.addresses.http
         record = stored_record(shared) or first_record(shared.node_id, bus, http, self._founds)
         return Membership(
@@ -108,6 +90,7 @@ class Assembled:
             seeds=tuple(setting.seeds),
             known=stored_members(shared),
             cluster=stored_cluster(shared),
+            missed=host.missed,
         )
 
     def start(self) -> None:

@@ -30,6 +30,7 @@ class Beginning:
         ids: Ids,
         store: Rows,
         known: bool,
+        is_called_on: Callable[[], bool],
     ) -> None:
         """`known`: the data directory has been that of a node before."""
         self._store = store
@@ -42,7 +43,7 @@ class Beginning:
         self._ids = ids
         self._alone = False
         self._early: list[tuple[str, IdRequest]] = []
-        self.is_called_on: Callable[[], bool] = lambda: False
+        self.is_called_on = is_called_on
         """Whether somebody has connected to this node and not yet said who it is."""
 
     def await_members(self) -> None:

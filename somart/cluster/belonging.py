@@ -23,6 +23,8 @@ from .messages import Join, MemberState
 _ID_CHARS = 200
 _LIFE_CHARS = 8
 
+Missed = Callable[[Hello], str]
+
 
 def name_after(founder: MemberState) -> str:
     """The name of a cluster that a node founds. It names the founder's present life, too: another
@@ -46,10 +48,11 @@ class Belonging:
         bell: Bell,
         newcomer: bool,
         first: bool,
+        missed: Missed | None,
     ) -> None:
         self.name = name_after(me) if first else name
         self.newcomer = newcomer
-        self.on_claim: Callable[[Hello], str] = lambda peer: ""
+        self._missed = missed
         """Called when a member of another cluster takes this node for a lost member, while the node
         has just founded a cluster of its own. Returns what the node will do about it, for the log;
         empty if it stays a stranger to them."""
@@ -99,10 +102,11 @@ class Belonging:
         return None
 
     def _claim(self, peer: Hello) -> str:
-        """What becomes of this node if the peer's cluster misses it as a lost member (`on_claim`);
+        """What becomes of this node if the peer's cluster misses it as a lost member (`missed`);
         empty if it does not."""
         sought = peer.seeks == self._me != peer.id and peer.cluster != self.name
-        return self.on_claim(peer) if sought and self._first and len(self._members) == 1 else ""
+        claimed = sought and self._first and len(self._members) == 1
+        return self._missed(peer) if claimed and self._missed is not None else ""
 
     def _knows(self, peer: Hello, dialled: str) -> bool:
         return peer.id in self._members or self._dialling.is_seed(dialled)

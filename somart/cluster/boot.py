@@ -181,7 +181,7 @@ class ClusterNode:
         leader = service.raft.leader
         return len(membership.live()), member_of(leader) if leader else ""
 
-    # --- what the parts tell (`assembly.Host`) ---------------------------------------------------
+    # --- what the parts tell (`hosts.Host`) ------------------------------------------------------
 
     def wake(self) -> None:
         """The bus is to look for outputs, in the next turn."""
@@ -352,7 +352,7 @@ class ClusterNode:
         if service is not None and not service.raft.leader:
             return f"no leader is known: {self._leaderless(core, service)}"
         agreement = None if self.driver is None else self.driver.agreement
-        refusal = self.engine.log.stalled() or ("" if agreement is None else agreement.refusal())
+        refusal = self.engine.log.stalled() or ("" if agreement is None else agreement.refusal)
         if refusal:
             return f"no writes to strong memory: {refusal}"
         return "" if self._etcd is None else self._etcd.unready()

@@ -231,9 +231,11 @@ class Bus:
         core = self._core
         if core is None or self._nursery is None:
             return
-        self._carry_out(core)
-        while core.store():
-            self._carry_out(core)
+        more = True
+        while more:
+            if outputs := core.take():
+                self.say(outputs)
+            more = core.store()
         wakeup = core.next_wakeup()
         if wakeup is not None and wakeup < self._sleeping_until:
             self._woken.set()
@@ -245,9 +247,6 @@ class Bus:
         for channel in self._posted:
             channel.flush()
         self._posted.clear()
-
-    def _carry_out(self, core: Driven) -> None:
-        self.say(core.take())
 
     def _do(self, output: Output) -> None:
         match output:
@@ -274,7 +273,7 @@ class Bus:
             self._complaints.say(f"bus: cannot send to '{printable(to)}': {printable(str(error))}")
             return
         self._posted[channel] = None
-        if self._watchers and size:
+        if self._watchers.sinks and size:
             self._watchers.note("out", to, message, size)
 
     # --- connections that others make ------------------------------------------------------------
@@ -404,7 +403,7 @@ class Bus:
             self._watchers.remove(sink)
 
     def _observe(self, direction: str, peer: str, message: Message, size: int) -> None:
-        if self._watchers:
+        if self._watchers.sinks:
             self._watchers.note(direction, peer, message, size)
 
     # --- links with nodes ------------------------------------------------------------------------
@@ -462,7 +461,7 @@ class Bus:
             if self._peers.get(peer) is not channel:
                 return
             for message, size in batch:
-                if self._watchers:
+                if self._watchers.sinks:
                     self._watchers.note("in", peer, message, size)
                 core.receive(peer, message)
             self.pump()

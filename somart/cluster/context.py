@@ -43,6 +43,7 @@ class Context:
         replica: Replica,
         store: Rows,
         bell: Bell,
+        wake: Callable[[], None],
     ) -> None:
         self.me = me
         self.config = config
@@ -62,7 +63,7 @@ class Context:
         self.bell = bell
         """Rung by a part that has outputs which it has yet to put into `outputs`."""
         self.agenda = Agenda()
-        self.wake: Callable[[], None] = lambda: None
+        self.wake = wake
         """Called when there may be outputs at a time when the shell does not look for them by
         itself."""
         self._store = store

@@ -25,6 +25,7 @@ from .context import Context
 from .continuity import Continuity
 from .fetching import Fetching
 from .handover import Handover
+from .hosts import CoreHost
 from .inbox import Inbox
 from .journal import JOURNAL, STATE, Journal
 from .keeping import Keeping
@@ -83,13 +84,16 @@ class ClusterCore:
         rng: random.Random,
         engine: ClusterEngineDoor,
         membership: Membership,
+        host: CoreHost,
     ) -> None:
         self.me = membership.id
         self.config = config
         self.membership = membership
         self.engine = engine
         self.store = store = Rows(engine, (JOURNAL, STATE, RECEIVED, MEMBERS, COLLECTED))
-        context = Context(self.me, config, clock, rng, engine.replica, store, membership.bell)
+        context = Context(
+            self.me, config, clock, rng, engine.replica, store, membership.bell, host.wake
+        )
         self.context = context
         self.journal = journal = Journal(context, store)
         self.seen = seen = Seen(store, journal)
@@ -113,8 +117,7 @@ class ClusterCore:
         )
         self.reads = Reads(context, causality, self.fetching, handover)
         self.schedules = Schedules(self.me, membership.lowest_live)
-        self.on_change: Callable[[Change], None] = lambda change: None
-        """The membership has changed; for log lines and for whoever runs schedules."""
+        self._host = host
         self.last_sync: dict[str, int] = {}
         self.standing = Standing(len(membership.ring.ids))
         self._held: list[Output] = []
@@ -125,7 +128,13 @@ class ClusterCore:
         self.ids = engine.ids
         self._known = before is not None
         self.beginning = Beginning(
-            context, membership, self.continuity, engine.ids, self.store, self._known
+            context,
+            membership,
+            self.continuity,
+            engine.ids,
+            self.store,
+            self._known,
+            host.is_called_on,
         )
         self._anew = "was taken out of the ring"
         """Why it joins anew, if it does."""
@@ -260,6 +269,7 @@ class ClusterCore:
         self.context.outputs = []
         self._held.extend(outputs)
         if self._gates:
+            self.context.bell.rung = True  # whoever looks next finds them
             return []
         outputs, self._held = self._held, []
         return outputs
@@ -291,7 +301,7 @@ class ClusterCore:
             self.store.record(rows)
         self._view(any(isinstance(change, RingChanged) for change in changes))
         for change in changes:
-            self.on_change(change)
+            self._host.changed(change)
 
     def _store_record(self, rows: SystemRows) -> None:
         """Nothing leaves before this node's own record is durable."""

@@ -7,7 +7,8 @@ consensus by identities of data directories (`{id}~{life}`): one that was wiped 
 from __future__ import annotations
 
 import random
-from typing import Protocol, get_args
+from collections.abc import Collection
+from typing import get_args
 
 from ..consensus.core import HardState, Raft, RaftConfig
 from ..consensus.log import Log
@@ -21,6 +22,7 @@ from .clocks import Clock
 from .core import ClusterCore
 from .feed import Feed
 from .handshake import Hello
+from .hosts import Host
 from .members import READY
 from .messages import Message, Signal
 from .origins import member_of
@@ -37,13 +39,6 @@ MAIL_MS = 10
 _CONSENSUS = get_args(ServiceMessage)
 
 
-class Leaders(Protocol):
-    """Who wants to know which member leads the consensus."""
-
-    def led(self, leader: str) -> None:
-        """Another member leads now; empty: nobody that is known here."""
-
-
 class Driver:
     """What `Bus` asks of a node (`bus.Driven`). `replicas`: how many vote; 0: no strong cells."""
 
@@ -54,7 +49,7 @@ class Driver:
         clock: Clock,
         rng: random.Random,
         feed: Feed,
-        leaders: Leaders,
+        host: Host,
         *,
         replicas: int = 0,
         raft: RaftConfig | None = None,
@@ -64,7 +59,7 @@ class Driver:
         self.engine = engine
         self.log = engine.log
         self._feed = feed
-        self._leaders = leaders
+        self._host = host
         self.replicas = replicas
         self._clock = clock
         self._rng = rng
@@ -77,6 +72,7 @@ class Driver:
         self._matches: dict[str, int] = {}
         """By identity up to where it has acknowledged this node's log, when that last led."""
         self._debt = 0
+        self._begun = False
         self.agreement: Agreement | None = None
         """How the node stands with the others that vote; None without strong cells."""
         self.voting: Voting | None = None
@@ -92,11 +88,16 @@ class Driver:
     def _begin_consensus(self) -> None:
         """Once it is known whether this node founds a group or comes back to one without its disk:
         entries of two groups must not meet."""
-        beginning = self.core.beginning
-        if not beginning.founding:
-            if self.replicas and self.log.service is None:
-                self._start_consensus(beginning.founds and self.core.membership.me.ring == READY)
-            beginning.has_begun()
+        beginning, local = self.core.beginning, self.engine.local
+        if beginning.founding:
+            return
+        if self.replicas and self.log.service is None:
+            if local.disk.busy:  # a founder's first entry has to be stored at once
+                local.commits.on_durable(local.commits.last, lambda _: self._host.wake())
+                return
+            self._start_consensus(beginning.founds and self.core.membership.me.ring == READY)
+        beginning.has_begun()
+        self._begun = True
 
     def _start_consensus(self, founds: bool) -> None:
         engine, log, now = self.engine, self.log, self._clock.monotonic()
@@ -126,7 +127,7 @@ class Driver:
         if self.core.continuity.asking:
             raft.owes = UNKNOWN_DEBT
         self.voting = Voting(self.core, service, self.replicas, self._outputs.append)
-        self.agreement = Agreement(service, self._hears, self.core.membership.reach)
+        self.agreement = Agreement(service, self._heard_of, self.core.membership.reach)
         log.start(service, self.agreement)
         for peer in self.core.context.linked:  # they came while a founder waited, and heard nothing
             self.voting.greet(peer, last=raft.stable)
@@ -174,8 +175,9 @@ class Driver:
         elif isinstance(message, _CONSENSUS):
             service = self.log.service
             if service is not None and member_of(message.sender) == peer:
-                self.core.membership.heard(peer)
-                service.receive(message, self._clock.monotonic())
+                now = self._clock.monotonic()
+                self.core.membership.members.heard(peer, now)
+                service.receive(message, now)
         elif isinstance(message, Signal):
             self._feed.receive(message)
         else:
@@ -186,6 +188,7 @@ class Driver:
         now = self._clock.monotonic()
         if self.core.next_wakeup() <= now:
             self.core.tick()
+            self._begin_consensus()  # also again, if the disk has lost the word that it has begun
         service = self.log.service
         if service is None:
             return
@@ -216,47 +219,53 @@ class Driver:
         service = self.log.service
         if service is None:
             return at
-        if service.leads:
+        if self._led == service.node:
             at = min(at, self._autopilot_at)
-        return min(at, max(service.wakeup(), self._judges_at), self.log.retry_at())
+        return min(at, max(service.wakeup(), self._judges_at), self.log.retry_at)
 
     def take(self) -> list[Output]:
-        """What is to be done now."""
-        self._begin_consensus()
-        self._settle_debt()
-        if self.agreement is not None:
-            self.agreement.look(self._clock.monotonic())
-        self.log.drive()
-        outputs = self.core.take()
+        """What is to be done now. Parts are asked only if they have said that they have something,
+        or their time has come."""
+        if not self._begun:
+            self._begin_consensus()
+        log, service = self.log, self.log.service
+        if service is None:
+            return self.core.take()
+        now, raft = self._clock.monotonic(), service.raft
+        if raft.owes == UNKNOWN_DEBT and not self.core.continuity.asking:
+            raft.owes = self._debt  # others have said what they know: who owes nothing votes
+        if self.agreement is not None and now >= self.agreement.look_at:
+            self.agreement.look(now)
+        log.drive(now)
+        if raft.leader != self._led:
+            self._tell_leader(raft)
+        context = self.core.context
+        outputs = self.core.take() if context.bell.rung or context.outputs else []
         if self._outputs:
             outputs += self._outputs
             self._outputs.clear()
-        if self.log.outbox:
-            outputs += [Send(member_of(to), message) for to, message in self.log.outbox]
-            self.log.outbox = []
-        self._watch_leader()
+        for to, message in log.outbox:
+            outputs.append(Send(member_of(to), message))
+        log.outbox.clear()
         return outputs
 
     def store(self) -> bool:
         """Stores what the log waits for, if that takes no time; True: `take` again."""
-        return self.log.store_at_once()
+        return self.log.queued and self.log.store()
 
-    def _hears(self, identity: str) -> bool:
-        """Whether a voter, in the life that votes, has been heard of lately."""
-        peer = member_of(identity)
-        known = None if self.voting is None else self.voting.identities.get(peer)
-        same = identity in (self.engine.shared.origin, known)
-        return same and self.core.membership.members.hears(peer)
+    def _heard_of(self, voters: Collection[str]) -> int:
+        """How many voters, in the lives that vote, have been heard of lately."""
+        own, hears = self.engine.shared.origin, self.core.membership.members.hears
+        known = {} if self.voting is None else self.voting.identities
+        peers = [member_of(one) for one in voters if one in (own, known.get(member_of(one)))]
+        return sum(map(hears, peers))
 
-    def _watch_leader(self) -> None:
-        service = self.log.service
-        if service is not None and service.raft.leader != self._led:
-            self._led = service.raft.leader
-            leader = member_of(self._led) if self._led else ""
-            term = service.raft.term
-            shown = f"'{leader}' leads in term {term}" if leader else f"no leader in term {term}"
-            self._outputs.append(Note(f"cluster: {shown}"))
-            self._leaders.led(leader)
+    def _tell_leader(self, raft: Raft) -> None:
+        self._led = raft.leader
+        leader = member_of(self._led) if self._led else ""
+        shown = f"'{leader}' leads" if leader else "no leader"
+        self._outputs.append(Note(f"cluster: {shown} in term {raft.term}"))
+        self._host.led(leader)
 
     # --- older copies (decision 017) -------------------------------------------------------------
 
@@ -291,10 +300,3 @@ class Driver:
         if message.last < known:
             voting.greet(peer, known=known)
             self._matches[message.sender] = message.last
-
-    def _settle_debt(self) -> None:
-        """Once others have said what they know, a voter that owes nothing votes."""
-        service = self.log.service
-        asking = self.core.continuity.asking
-        if service is not None and service.raft.owes == UNKNOWN_DEBT and not asking:
-            service.raft.owes = self._debt

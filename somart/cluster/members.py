@@ -303,6 +303,11 @@ class Table(Mapping[str, Member]):
     def __len__(self) -> int:
         return len(self._members)
 
+    def heard(self, id: str, now: int) -> None:
+        """A message has come from a peer, which may be no member."""
+        if (member := self._members.get(id)) is not None:
+            member.heard = now
+
     def put(self, state: MemberState, now: int) -> Member | None:
         """Stores the state of a member. None when the table is full of members that must not be
         forgotten."""

@@ -18,7 +18,7 @@ from random import Random
 from msgspec.structs import replace
 
 from .agenda import Agenda, Bell
-from .belonging import Belonging
+from .belonging import Belonging, Missed
 from .clocks import Clock
 from .comparing import Comparing
 from .config import ClusterConfig
@@ -74,6 +74,7 @@ class Membership:
         seeds: Iterable[str] = (),
         known: Iterable[MemberState] = (),
         cluster: str = "",
+        missed: Missed | None = None,
     ) -> None:
         self.config = config
         self.id = record.id
@@ -110,7 +111,7 @@ class Membership:
         first = self._fresh and record.ring == READY
         newcomer = record.ring == JOINING and not (others or cluster)
         self.belonging = Belonging(
-            self.me, cluster, self.members, self._dialling, self.bell, newcomer, first
+            self.me, cluster, self.members, self._dialling, self.bell, newcomer, first, missed
         )
         self._comparing = Comparing(
             config, clock, self.agenda, self.members, self.send, self.belonging
@@ -223,9 +224,7 @@ class Membership:
 
     def heard(self, peer: str) -> None:
         """A message of any kind has come from a peer."""
-        member = self.members.get(peer)
-        if member is not None:
-            member.heard = self._now()
+        self.members.heard(peer, self._now())
 
     def receive(self, peer: str, message: Message) -> None:
         """Takes a message from a peer; those that are not about the membership are ignored."""

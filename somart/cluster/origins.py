@@ -9,6 +9,7 @@ name (`continuity.py`).
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from ..merge import covers
@@ -22,6 +23,7 @@ RECEIVED = "received"
 """System table: per origin the number of its last batch that is here."""
 
 
+@lru_cache(maxsize=1_024)
 def member_of(origin: str) -> str:
     """The member to which an origin belongs."""
     return origin.rpartition("~")[0] or origin

@@ -32,26 +32,24 @@ class Watchers:
     def __init__(self, clock: Clock, concealed: Callable[[str], bool]) -> None:
         self._clock = clock
         self._concealed = concealed
-        self._lost: dict[Sink, int] = {}
-
-    def __bool__(self) -> bool:
-        return bool(self._lost)
+        self.sinks: dict[Sink, int] = {}
+        """Who watches, each with the number of copies that it has lost."""
 
     def add(self, sink: Sink) -> None:
         """Sends copies to this sink from now on."""
-        self._lost[sink] = 0
+        self.sinks[sink] = 0
 
     def remove(self, sink: Sink) -> None:
         """Sends no more copies to this sink."""
-        self._lost.pop(sink, None)
+        self.sinks.pop(sink, None)
 
     def note(self, direction: str, peer: str, message: Message, size: int) -> None:
         """A message of `size` bytes was sent to (`out`) or has come from (`in`) a peer."""
         summary = summarise(message, self._concealed)
         now = self._clock.wall()
-        for sink, lost in self._lost.items():
+        for sink, lost in self.sinks.items():
             copy = Traffic(now, direction, peer, name_of(message), size, summary, lost)
-            self._lost[sink] = 0 if sink(copy) else lost + 1
+            self.sinks[sink] = 0 if sink(copy) else lost + 1
 
 
 def summarise(message: Message, concealed: Callable[[str], bool]) -> str:

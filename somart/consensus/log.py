@@ -15,6 +15,7 @@ class Log:
     __slots__ = (
         "_configurations",
         "entries",
+        "last",
         "size",
         "snapshot_configuration",
         "snapshot_index",
@@ -32,6 +33,8 @@ class Log:
         self.snapshot_term = snapshot_term
         self.snapshot_configuration = snapshot_configuration
         self.entries: list[Entry] = []
+        self.last = snapshot_index
+        """The index of the newest entry, also if that is in the snapshot."""
         self.size = 0
         """Bytes of data in the entries."""
         self._configurations: list[tuple[int, Configuration]] = []
@@ -41,10 +44,6 @@ class Log:
     def first(self) -> int:
         """The first index that is still here."""
         return self.snapshot_index + 1
-
-    @property
-    def last(self) -> int:
-        return self.snapshot_index + len(self.entries)
 
     @property
     def last_term(self) -> int:
@@ -77,6 +76,7 @@ class Log:
     def append(self, entries: Sequence[Entry]) -> None:
         """Adds entries that follow the last one."""
         self.entries.extend(entries)
+        self.last += len(entries)
         for entry in entries:
             self.size += len(entry.data)
             if entry.kind == "configuration":
@@ -87,6 +87,7 @@ class Log:
         position = index - self.snapshot_index - 1
         self.size -= sum(len(entry.data) for entry in self.entries[position:])
         del self.entries[position:]
+        self.last = self.snapshot_index + len(self.entries)
         while self._configurations and self._configurations[-1][0] >= index:
             self._configurations.pop()
 
@@ -104,6 +105,7 @@ class Log:
     def reset(self, index: int, term: int, configuration: Configuration) -> None:
         """Empties the log, after a snapshot from the leader has replaced everything."""
         self.entries, self._configurations, self.size = [], [], 0
+        self.last = index
         self.snapshot_index, self.snapshot_term = index, term
         self.snapshot_configuration = configuration
 

@@ -13,7 +13,6 @@ from typing import Protocol
 
 import msgspec
 
-from .. import limits
 from .core import Output, Raft, Role
 from .failures import Failure as Failure
 from .failures import Oversized as Oversized
@@ -27,6 +26,7 @@ from .messages import (
     SnapshotChunk,
 )
 from .proposal import Command, Emitted, Proposal, TransactionId, pack, unpack
+from .settings import ServiceConfig as ServiceConfig
 from .snapshots import Placed, Receiving, since_last_beginning
 from .state import WINDOW, Change, Outcome, State, Tables
 from .storage import (
@@ -60,33 +60,6 @@ class ReplicatedTables(Tables, Source, Protocol):
 
 EAGER_MS = 1_000
 """For so long after its last request a member is told at once which entries are committed."""
-
-
-@dataclass(frozen=True, slots=True)
-class ServiceConfig:
-    """Times in milliseconds, sizes in bytes or entries."""
-
-    give_up_ms: int = 4_500
-    """After so long a proposal fails, so that a client has its answer within 5 s."""
-    resend_ms: int = 500
-    sweep_ms: int = 50
-    flush_ms: int = 200
-    flush_changes: int = 256
-    """Changed rows are stored after so many revisions, or after `flush_ms`. The log has every
-    change, so a row that changes often need not be stored each time."""
-    entry_bytes: int = 256 * 1024
-    log_entries: int = 6_000
-    """A longer log is cut to `kept_entries`, a little at a time, as that holds up the loop."""
-    log_bytes: int = 64 * 1024 * 1024
-    kept_entries: int = 5_000
-    chunk_bytes: int = 256 * 1024
-    in_flight: int = 4_096
-    command_bytes: int = limits.STRONG_BYTES
-    """The most bytes that one command may have."""
-    light_bytes: int = 32 * 1024
-    """For each so many bytes of a command its answer may take another `resend_ms`."""
-    patience: int = 4
-    """Clients wait `give_up_ms` once, and once more for each `entry_bytes`: at most so often."""
 
 
 Done = Callable[[Outcome | Failure], None]
@@ -135,7 +108,7 @@ class Service:
         state: State,
         tables: ReplicatedTables,
         session: int,
-        config: ServiceConfig = ServiceConfig(),
+        config: ServiceConfig = ServiceConfig(),  # noqa: B008 (frozen)
         *,
         stored: int | None = None,
     ) -> None:
@@ -216,6 +189,7 @@ class Service:
             raise Oversized(len(raw))
         times = min(1 + len(raw) // self.config.entry_bytes, self.config.patience)
         entry = _Pending(raw, done, now + times * self.config.give_up_ms, now)
+        self._expect()
         self.pending[self.number] = entry
         self._hand_over(entry)
 
@@ -224,8 +198,19 @@ class Service:
         self.now = now
         if self._joining is None:
             config = self.config
+            self._expect()
             self._joining = _Reading([], now + config.give_up_ms, now + config.resend_ms)
         self._joining.ready.append(ready)
+
+    def _expect(self) -> None:
+        """Something is about to be asked for. If nothing else waits, nothing is late before it."""
+        if not (self.pending or self._reads or self._joining):
+            self._sweep_at = self.now + min(self.config.resend_ms, self.config.give_up_ms)
+
+    def _soon(self, at: int) -> int:
+        """Something is to be sent again before its usual time. Gives that time."""
+        self._sweep_at = min(self._sweep_at, at)
+        return at
 
     def receive(self, message: ServiceMessage, now: int) -> None:
         """Takes a message of another member."""
@@ -294,7 +279,7 @@ class Service:
         entry.resend = self.now + times * self.config.resend_ms
         leader = self.raft.leader
         if not leader:
-            entry.resend = self.now + self.raft.config.heartbeat_ms
+            entry.resend = self._soon(self.now + self.raft.config.heartbeat_ms)
             return
         if not self.leads and leader in self._forwards:
             attempt, commands = self._forwards[leader]
@@ -325,7 +310,7 @@ class Service:
         entry = self.pending.get(number)
         if entry is not None:
             entry.open.discard(attempt)
-            entry.resend = min(entry.resend, self.now + self.raft.config.heartbeat_ms)
+            entry.resend = min(entry.resend, self._soon(self.now + self.raft.config.heartbeat_ms))
 
     def _propose_queue(self) -> None:
         """Proposes the waiting commands, in as few entries as their size allows."""
@@ -424,7 +409,7 @@ class Service:
         self._serve_reads()
         if (last := self._arrived()) is not None:
             self._install(last, output)
-        for chunk in since_last_beginning(output.chunks):
+        for chunk in output.chunks and since_last_beginning(output.chunks):
             self._receive_chunk(chunk)
         for wanted in output.snapshots:
             self._loading.send(*wanted, self.now)
@@ -521,7 +506,7 @@ class Service:
         if index:
             reading.index = index
         else:  # no leader, or a new one: ask again soon
-            reading.resend = self.now + self.config.sweep_ms
+            reading.resend = self._soon(self.now + self.config.sweep_ms)
 
     def _serve_reads(self) -> None:
         applied = self.raft.applied

@@ -12,7 +12,7 @@ import random
 from collections.abc import Callable
 
 from .. import limits
-from ..consensus.breathing import PART, in_parts
+from ..consensus.breathing import PART, in_parts, with_pauses
 from ..consensus.proposal import APPENDED, Emitted, Key, Proposal, Row, TransactionId
 from ..consensus.service import Failure
 from ..consensus.state import DEPOSED, Outcome
@@ -118,7 +118,7 @@ class Agreed:
 
     def _operation(self, follow: int) -> tuple[int, Operation]:
         self._last_operation += 1
-        operation = Operation(self._waiter(), follow)
+        operation = Operation(follow)
         self._operations[self._last_operation] = operation
         return self._last_operation, operation
 
@@ -126,7 +126,7 @@ class Agreed:
         """A ticket of something that runs again when the blocker is done."""
         number, operation = self._operation(DURABLE)
         before = self._operations[blocker]
-        operation.event, operation.tell = before.event, before.tell
+        operation.tell = before.tell
         operation.blocker, operation.done = before, True
         return -number
 
@@ -162,11 +162,11 @@ class Agreed:
             operation.error = SomaError(why, NO_QUORUM)
             self._finished(number)
             return -number
+        at = self._order.revision
         if len(transaction.writes) > 1:
             self._mind_all_rows(transaction)
-        make = self._order.accept(self._proposal(transaction))
+        make = self._proposal(transaction, at)
         number, operation = self._operation(transaction.wait_for)
-        self._hold(number, transaction)
 
         def done(answer: Outcome | Failure) -> None:
             if isinstance(answer, Failure):
@@ -181,6 +181,11 @@ class Agreed:
             self._order.propose(make, done)
         except Failure as failure:
             done(failure)
+        except SomaError:
+            del self._operations[number]
+            raise
+        else:
+            self._hold(number, transaction)
         if len(operation.keys) > PART:
             self._order.breathe()
         self._shell.wake()
@@ -192,8 +197,7 @@ class Agreed:
         if rows > limits.STRONG_ROWS:
             raise too_many_rows(f"{rows:,} rows")
 
-    def _proposal(self, transaction: Transaction) -> Make:
-        at = self._order.revision
+    def _proposal(self, transaction: Transaction, at: int) -> Make:
         keys = tuple((t.name, key) for t, key in transaction.key_reads if t.agreed)
         shapes = tuple(t.name for t in transaction.shape_reads if t.agreed)
         tables = tuple(t.name for t in transaction.value_reads if t.agreed)
@@ -227,9 +231,9 @@ class Agreed:
         """Keeps others off what the transaction writes, until the log has decided."""
         operation = self._operations[number]
         for table, pending in transaction.writes.items():
-            for key in in_parts(pending.data, self._order.breathe):
-                self._busy[table, key] = number
-                operation.keys.append((table, key))
+            keys = [(table, key) for key in pending.data]
+            self._busy.update(dict.fromkeys(keys, number))
+            operation.keys += keys
             self._busy_tables.setdefault(table, {})[number] = None
             if not table.agreed:
                 if operation.local is None:
@@ -239,7 +243,8 @@ class Agreed:
     def _finished(self, number: int) -> None:
         """The log has decided: writes of other memory follow, others may go on."""
         operation = self._operations[number]
-        for table, key in in_parts(operation.keys, self._order.breathe):
+        keys = operation.keys
+        for table, key in keys if len(keys) <= PART else with_pauses(keys, self._order.breathe):
             if self._busy.get((table, key)) == number:
                 del self._busy[table, key]
             self._busy_tables[table].pop(number, None)
@@ -250,7 +255,6 @@ class Agreed:
             except SomaError as error:
                 operation.error = error
         operation.done = True
-        operation.event.set()
         told, operation.tell = operation.tell, []
         for tell in told:
             tell()
@@ -291,7 +295,7 @@ class Agreed:
         if ticket >= 0:
             return False
         operation = self._operations[-ticket]
-        if operation.over:
+        if (operation.blocker or operation).done:
             return False
         operation.tell.append(tell)
         return True
@@ -303,8 +307,10 @@ class Agreed:
             return
         operation = self._operations[-ticket]
         try:
-            if not operation.over:
-                await operation.event.wait()
+            if not (operation.blocker or operation).done:
+                event = self._waiter()
+                operation.tell.append(event.set)
+                await event.wait()
         finally:
             if operation.done:
                 del self._operations[-ticket]

@@ -29,11 +29,13 @@ class Disk(Protocol):
     """The disk of one engine.
 
     `has_files`: other files than the database may lie in the data directory. `eager`: it writes
-    also what nobody waits for, and has to be told of each commit.
+    also what nobody waits for, and has to be told of each commit. `busy`: it cannot `flush`
+    now, as somebody is writing a group.
     """
 
     has_files: bool
     eager: bool
+    busy: bool
 
     def open(self, folder: Path, key_file: Path | None) -> Storage:
         """The database of a data directory. Raises SomaError when it cannot be used."""
@@ -58,7 +60,7 @@ class LocalDisk:
         self._factory = factory
         self.has_files = factory is None
         self.eager = False
-        self._writing = False
+        self.busy = False
         self._parked: trio.lowlevel.ParkingLot | None = None
         self._queued: trio.Event | None = None
         self._seconds = 0.0
@@ -96,14 +98,14 @@ class LocalDisk:
 
     def flush(self, commits: Commits) -> None:
         """See `Disk.flush`."""
-        if self._writing:
+        if self.busy:
             raise RuntimeError("App.call and App.close must not run beside App.invoke")
         while commits.waiting:
             commits.settle(self._write(commits, commits.take_group()))
 
     def flush_if_quick(self, commits: Commits) -> bool:
         """See `Disk.flush_if_quick`."""
-        if self._writing or not self._quick(commits):
+        if self.busy or not self._quick(commits):
             return False
         self.flush(commits)
         return True
@@ -115,14 +117,14 @@ class LocalDisk:
         if self._parked is None:
             self._parked = trio.lowlevel.ParkingLot()
         while ticket > commits.settled:
-            if self._writing:
+            if self.busy:
                 await self._parked.park()
                 continue
-            self._writing = True
+            self.busy = True
             try:
                 await self._write_group(commits)
             finally:
-                self._writing = False
+                self.busy = False
                 self._parked.unpark_all()
 
     async def _write_group(self, commits: Commits) -> None:

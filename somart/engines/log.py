@@ -46,8 +46,8 @@ SWEPT = 1_000
 class Standing(Protocol):
     """How a node stands with the others that vote."""
 
-    def refusal(self) -> str:
-        """Why it takes no writes to strong memory now; empty if it does."""
+    refusal: str
+    """Why it takes no writes to strong memory now; empty if it does."""
 
 
 class LogOrder:
@@ -67,7 +67,11 @@ class LogOrder:
         self._standing: Standing | None = None
         self.outbox: list[tuple[str, ServiceMessage]] = []
         self._unstored: Changes | None = None
-        self._store_again_at = 0
+        self.queued = False
+        """Whether `store` has something to do."""
+        self._storing = False
+        self.retry_at = FAR
+        """When to call `drive` because a write has failed."""
         self._long_until = 0
         """Until when the group is told that this node lives although its disk is at work."""
 
@@ -96,12 +100,8 @@ class LogOrder:
         """See `Order.refusal`."""
         if self.service is None or self._standing is None:
             return self.absent()
-        why = self.stalled() or self._standing.refusal()
+        why = self.stalled() or self._standing.refusal
         return f"no quorum: {why}" if why else ""
-
-    def accept(self, make: Make) -> Make:
-        """The size of a proposal is looked at when it is packed."""
-        return make
 
     def propose(self, make: Make, done: Done) -> None:
         """See `Order.propose`."""
@@ -191,14 +191,14 @@ class LogOrder:
 
     # --- driving ---------------------------------------------------------------------------------
 
-    def drive(self) -> None:
-        """Carries out what the group wants: messages to `outbox`, rows to the next commit."""
+    def drive(self, now: int) -> None:
+        """Carries out what the group wants: messages to `outbox`, rows to the next commit. `store`
+        has to follow when the messages are out."""
         service = self.service
         if service is None:
             return
-        now = self._clock.monotonic()
         if self._unstored is not None:
-            if now < self._store_again_at:
+            if now < self.retry_at:
                 if now < self._long_until:
                     self.outbox += service.take_heartbeats()
                 return
@@ -217,24 +217,26 @@ class LogOrder:
 
     def stalled(self) -> str:
         """Why nothing of the log can be stored here now; empty if it can."""
-        waits = self._unstored is not None and self._store_again_at != FAR
-        return "the disk of this node takes nothing" if waits else ""
+        return "the disk of this node takes nothing" if self.retry_at != FAR else ""
 
-    def store_at_once(self) -> bool:
+    def store(self) -> bool:
         """Stores what `drive` has queued without a turn of the event loop, if the disk is quick and
-        nobody is at it: to be called when the messages are out. A leader with much in flight waits
-        for that turn: more proposals share the sync. True: `drive` may have more to do.
+        nobody is at it; else leaves it to the disk. A leader with much in flight waits for that
+        turn: more proposals share the sync. True: `drive` may have more to do.
         """
-        service = self.service
-        if self._unstored is None or service is None:
+        service, disk, commits = self.service, self._local.disk, self._local.commits
+        if not self.queued or service is None:
             return False
-        if service.leads and len(service.pending) > FEW:
-            return False
-        return self._local.disk.flush_if_quick(self._local.commits) and self._unstored is None
-
-    def retry_at(self) -> int:
-        """When to call `drive` because a write has failed."""
-        return self._store_again_at if self._unstored is not None else FAR
+        self.queued = False
+        if len(service.pending) <= FEW or not service.leads:
+            self._storing = True
+            try:
+                if disk.flush_if_quick(commits):
+                    return self._unstored is None
+            finally:
+                self._storing = False
+        disk.queued(commits)
+        return False
 
     def _store(self, changes: Changes) -> None:
         self._unstored = changes
@@ -244,10 +246,11 @@ class LogOrder:
         if not self.stores:
             self._stored(stored=True)
             return
-        ticket = self._local.enqueue(changes, [])
+        ticket = self._local.enqueue(changes, [], unnoticed=True)
+        self.queued = True
         if self._long_until:
             self._local.commits.large = ticket
-        self._store_again_at = FAR
+        self.retry_at = FAR
         self._local.commits.on_durable(ticket, self._stored)
 
     def _stored(self, stored: bool) -> None:
@@ -259,11 +262,12 @@ class LogOrder:
         if self._long_until:  # to be applied, or to be seen by those who wait
             self._long_until, service.stores_until = 0, now + APPLY_MS
         if not stored:
-            self._store_again_at = now + RETRY_STORE_MS
+            self.retry_at = now + RETRY_STORE_MS
             return
         self._unstored = None
         service.written(now)
-        self._shell.wake()
+        if not self._storing:  # who calls `store` drives again by itself
+            self._shell.wake()
 
 
 def _kind(log: bool) -> str:

@@ -11,14 +11,12 @@ from ..errors import NO_QUORUM, UNKNOWN, SomaError, too_large, too_many_bytes
 from ..memory.table import Key, Table
 from ..transaction import Transaction
 from .base import DURABLE, Busy
-from .remote import Waiter
 
 
 @dataclass(slots=True)
 class Operation:
     """What a negative ticket stands for."""
 
-    event: Waiter
     follow: int = DURABLE
     """A commit of this node's own that must be durable, too."""
     again: bool = False
@@ -28,14 +26,10 @@ class Operation:
     error: SomaError | None = None
     done: bool = False
     abandoned: bool = False
-    tell: list[Callable[[], None]] = field(default_factory=list)
+    tell: list[Callable[[], object]] = field(default_factory=list)
+    """Those who wait until it is over."""
     local: Transaction | None = None
     keys: list[tuple[Table, Key]] = field(default_factory=list)
-
-    @property
-    def over(self) -> bool:
-        """Whether there is nothing to wait for any more."""
-        return self.done if self.blocker is None else self.blocker.done
 
 
 def too_many_rows(count: str) -> SomaError:

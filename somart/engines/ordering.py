@@ -55,11 +55,9 @@ class Order(Protocol):
     def refusal(self) -> str:
         """Why no write is taken now; empty if they are."""
 
-    def accept(self, make: Make) -> Make:
-        """What is to be proposed for a transaction. Raises SomaError for one that can never be."""
-
     def propose(self, make: Make, done: Done) -> None:
-        """Proposes what `make` gives; `done` gets what became of it. Raises Failure."""
+        """Proposes what `make` gives; `done` gets what became of it, later. Raises Failure, or
+        SomaError for what can never be proposed."""
 
     def read(self, ready: Ready) -> None:
         """Calls `ready` when all that was acknowledged before now is applied here."""

@@ -100,8 +100,8 @@ class StrongTables:
         found = self.tables.get(table) or self._unknown(table, isinstance(key, int))
         if found is None:
             return
-        found.ready()
         keeper = self._storing()
+        found.ready()
         if row is None:
             found.drop(key)
             if keeper is not None:

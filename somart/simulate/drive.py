@@ -22,6 +22,7 @@ class Drive:
 
     has_files = False
     eager = True
+    busy = False
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine

@@ -121,7 +121,7 @@ class Member(Application):
         self.commits = self.engine.local.commits
         return (spec.app_class or App)(spec, self.engine)
 
-    # --- what the parts tell (`assembly.Host`) ---------------------------------------------------
+    # --- what the parts tell (`hosts.Host`) ------------------------------------------------------
 
     def wake(self) -> None:
         if not self._waking:
@@ -186,7 +186,9 @@ class Member(Application):
         return lambda: not departure.waiting_for() and not (voting and voting.counts)
 
     def take(self) -> Iterable[Output]:
-        return self.driver.take()
+        outputs = self.driver.take()
+        self.driver.store()  # never at once here: it only begins
+        return outputs
 
     # --- what the checks see ---------------------------------------------------------------------
 

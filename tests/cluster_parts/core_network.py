@@ -92,8 +92,7 @@ class Host:
             stored_members(self.engine.shared),
             stored_cluster(self.engine.shared),
         )
-        self.core = ClusterCore(net.config, self.clock, rng, self.engine.shared, membership)
-        self.core.context.wake = self.soon
+        self.core = ClusterCore(net.config, self.clock, rng, self.engine.shared, membership, self)
         self.core.start()
         self.drain()
 
@@ -103,7 +102,13 @@ class Host:
         for peer in list(self.links):
             self.net.unlink(self.id, peer)
 
-    def soon(self) -> None:
+    def changed(self, change) -> None:
+        return
+
+    def is_called_on(self) -> bool:
+        return False
+
+    def wake(self) -> None:
         life = self.life
         self.net.at(0, lambda: self.do(lambda core: None) if self.life == life else None)
 

@@ -20,7 +20,9 @@ class Group:
         self.reads: list[Callable[[Failure | None], None]] = []
         self.raft = SimpleNamespace(configuration=Configuration(voters), leader=voters[-1:])
         service: Any = SimpleNamespace(raft=self.raft, read=lambda done, _: self.reads.append(done))
-        self.agreement = Agreement(service, lambda voter: voter in self.heard, lambda: (4, 3))
+        self.agreement = Agreement(
+            service, lambda voters: len(self.heard & set(voters)), lambda: (4, 3)
+        )
 
     def look(self) -> str:
         self.now += LOOK_MS
@@ -34,14 +36,14 @@ class Group:
 def test_a_node_takes_writes_once_it_knows_what_was_acknowledged_without_it() -> None:
     group = Group("a", "b", "c")
     assert group.look() == "recovering"
-    assert "yet to learn" in group.agreement.refusal()
+    assert "yet to learn" in group.agreement.refusal
     group.look()
     assert len(group.reads) == 1, "it asks once at a time"
     group.answer(Failure("no quorum", definite=True))
     assert group.look() == "recovering"
     group.answer()
     assert group.look() == "distributed"
-    assert group.agreement.refusal() == ""
+    assert group.agreement.refusal == ""
 
 
 def test_a_minority_is_no_reason_to_stop_and_a_majority_is() -> None:
@@ -52,7 +54,7 @@ def test_a_minority_is_no_reason_to_stop_and_a_majority_is() -> None:
     assert group.look() == "distributed"
     group.heard.discard("c")
     assert group.look() == "partitioned"
-    assert group.agreement.refusal() == "1 of 3 that vote can be reached"
+    assert group.agreement.refusal == "1 of 3 that vote can be reached"
     group.heard |= {"b"}
     assert group.look() == "recovering"
 

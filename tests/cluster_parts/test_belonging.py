@@ -103,9 +103,7 @@ def test_only_a_fresh_founder_is_missed_and_only_under_its_id() -> None:
     missed: list[str] = []
 
     def founder(id: str, **more: object) -> Membership:
-        found = node(id, **more)
-        found.belonging.on_claim = lambda peer: missed.append(peer.id) or "it comes"
-        return found
+        return node(id, missed=lambda peer: missed.append(peer.id) or "it comes", **more)
 
     assert shake(member, founder("n1")) == "it comes"
     assert missed == ["n2"]

@@ -81,7 +81,7 @@ class Stopped:
 
 def test_what_a_slow_watcher_misses_is_counted() -> None:
     watchers = Watchers(Stopped(), nothing_concealed)
-    assert not watchers
+    assert not watchers.sinks
     seen: list[Traffic] = []
     room = [True, False, False, True]
 
@@ -99,7 +99,7 @@ def test_what_a_slow_watcher_misses_is_counted() -> None:
         ("count=3 failed=0", 2),
     ]
     watchers.remove(sink)
-    assert not watchers
+    assert not watchers.sinks
 
 
 def test_a_watcher_sees_both_directions_and_changes_nothing() -> None:

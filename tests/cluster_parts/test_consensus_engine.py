@@ -14,6 +14,8 @@ from cluster_cells import ManualClock, Shop
 from shells import Bystander, InGoodStanding
 
 from somart import App, Cell, ProgramSpec, SomaError, handler, limits
+from somart.cluster.assembly import Addresses, Assembled, Setting
+from somart.cluster.config import ClusterConfig
 from somart.consensus.core import HardState, Raft, RaftConfig
 from somart.consensus.log import Log
 from somart.consensus.messages import Configuration
@@ -80,11 +82,11 @@ class Solo:
 
     async def carry(self) -> None:
         while True:
-            self.engine.log.drive()
+            self.engine.log.drive(self.clock.monotonic())
             if self.engine.local.last_ticket:
                 with suppress(SomaError):  # of a full disk: whoever waits for the commit hears it
                     await self.engine.wait_durable(self.engine.local.last_ticket)
-            self.engine.log.drive()
+            self.engine.log.drive(self.clock.monotonic())
             await self.shell.woken.wait()
             self.shell.woken = trio.Event()
 
@@ -303,3 +305,30 @@ def test_a_node_outside_of_any_group_refuses_for_certain() -> None:
             assert refused.value.kind == NO_QUORUM
 
     solo(body)
+
+
+def test_a_founder_begins_its_log_when_the_disk_is_free(tmp_path: Path) -> None:
+    """Its first entry is stored at once, which cannot be while a group of commits is under way."""
+
+    async def main() -> None:
+        spec, clock, host = ProgramSpec("bank", (Bank,)), ManualClock(), Bystander()
+        engine = ClusterEngine(spec, "a", tmp_path, shell=host, clock=clock)
+        with App(spec, engine) as app:
+            setting = Setting(Addresses("", ""), (), ClusterConfig(), clock, Random(1))
+            node = Assembled(spec, engine, app.events, setting, host)
+            node.start()
+            while node.core.beginning.founding:
+                clock.now += 100
+                node.core.tick()
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(engine.wait_durable, engine.shared.record({("t", "k"): "v"}))
+                while not engine.local.disk.busy:
+                    await trio.lowlevel.checkpoint()
+                host.woken = trio.Event()
+                node.driver.take()
+                assert engine.log.service is None
+            assert host.woken.is_set()
+            node.driver.take()
+            assert engine.log.service is not None
+
+    trio.run(main)

@@ -119,7 +119,7 @@ class Etcd:
         """Likewise."""
         return ""
 
-    def accept(self, make: Make) -> Make:
+    def propose(self, make: Make, done: Done) -> None:
         """Raises SomaError for a key that is no text, and for more than etcd takes at once."""
         proposal = make(TransactionId("", 0, 0), 0)
         for table, key, _ in proposal.writes:
@@ -127,11 +127,7 @@ class Etcd:
                 check_key(str(key))
         if why := too_large(self.mirror.plan(proposal, "")):
             raise type_error(why)
-        return lambda given, oldest: proposal
-
-    def propose(self, make: Make, done: Done) -> None:
-        """See `Order.propose`."""
-        self.order.propose(make, done)
+        self.order.propose(lambda given, oldest: proposal, done)
 
     def read(self, ready: Ready) -> None:
         """See `Order.read`."""
