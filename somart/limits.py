@@ -68,6 +68,15 @@ BATCH_TRANSACTIONS = 1024
 JOIN_TURNS = 4
 """Turns of the event loop for which a group that grows waits for more commits to join it."""
 
+SPANS = 64
+SPAN_KEYS = 1_000
+"""How many parts of strong tables, with how many rows in all, a transaction tells the log that it
+has read. Who reads more counts as having read whole tables: proposals stay small."""
+
+SPAN_CHANGES = 2_000
+"""With so many rows that were written while a proposal was under way its spans are compared, by
+each replica. If there are more it runs again. All replicas must have the same number."""
+
 STRONG_ROWS = 25_000
 """Keys of strong memory that one transaction may write: each node applies it at once, and serves
 nobody else meanwhile. This many take about half a second."""

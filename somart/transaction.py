@@ -13,6 +13,7 @@ from operator import itemgetter
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
+from . import limits
 from .causes import CAUSE, Cause
 from .errors import FINAL, SomaError, type_error
 from .events import Event
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from .app import App
     from .memory.eviction import Order, Room
     from .memory.reading import PartRead
+    from .memory.spans import Span
 
 CURRENT: ContextVar[Transaction] = ContextVar("somart_transaction")
 
@@ -102,6 +104,20 @@ class PageRead:
     def valid(self) -> bool:
         """Whether it would be read again."""
         return self._table.version == self._version or self._read() == self._seen
+
+    @property
+    def tables(self) -> tuple[Table, ...]:
+        """Where it was read."""
+        return (self._table,)
+
+    def span(self) -> Span:
+        """The same for other nodes."""
+        from .memory.spans import Span
+
+        after, most, backwards = self._asked
+        seen = tuple(key for key, _ in self._seen) if self._values else tuple(self._seen)
+        last = seen[-1] if 0 < most == len(seen) else None
+        return Span(self._table.name, seen, last, after, backwards, self._values)
 
 
 class Far:
@@ -397,7 +413,8 @@ class Transaction:
     ) -> dict[Key, Entry | None]:
         """Notes that a page is read; gives what this transaction has written in its table."""
         own = self.look(table)
-        if self.far is not None or table.agreed:
+        too_many = not self.tracking or len(self.part_reads) >= limits.SPANS
+        if self.far is not None or (table.agreed and too_many):
             if values:
                 self.see_all(table)
             else:
@@ -418,6 +435,10 @@ class Transaction:
         """Any change of the table will be one of what this transaction has read."""
         self._read_shape(table)
         self.value_reads.setdefault(table, table.version)
+
+    def see_keys(self, table: Table) -> None:
+        """The same for any change of its set of keys."""
+        self._read_shape(table)
 
     def _seen(self, table: Table) -> Table:
         """The table, or what other nodes have said of all of it."""

@@ -52,7 +52,7 @@ class Voting:
     def greet(self, peer: str, last: int = -1, known: int = 0) -> None:
         """Tells a member which identity this node has, and whether it goes on voting; `last` and
         `known` as in the message."""
-        self._tell(Send(peer, Here(self._service.node, self._stays, last, known)))
+        self._tell(Send(peer, Here(self._service.node, self._stays, last, known, spans=True)))
 
     def heard(self, peer: str, message: Here) -> None:
         """A member has told its identity, and whether it goes on voting. What it says of others is
@@ -60,6 +60,7 @@ class Voting:
         if member_of(message.sender) != peer:
             return
         self.identities[peer] = message.sender
+        self._note(self._service.spanning, message.sender, message.spans)
         self._note(self.elders, peer, message.stays is None)
         self._note(self._leavers, peer, message.stays is False)
 

@@ -193,13 +193,14 @@ class Here(Struct, frozen=True, array_like=True, tag="RAFT HERE"):
     `stays` False: it is about to leave, and its vote is to be taken back; None: it has an older
     version of Soma, whose leaders do not understand that. Its log ends at `last` (-1: it does not
     say). The receiver once had all entries up to `known`: if it lacks some of them, its data are an
-    older copy (decision 017).
+    older copy (decision 017). `spans`: it can apply proposals that have spans.
     """
 
     sender: str
     stays: bool | None = None
     last: int = -1
     known: int = 0
+    spans: bool = False
 
 
 ServiceMessage = RaftMessage | Forward | NotLeader

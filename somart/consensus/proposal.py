@@ -8,6 +8,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec import Struct
 
+from ..memory.spans import Span
 from ..ticks import Tick
 
 Key = str | int
@@ -49,6 +50,13 @@ class Proposal(Struct, frozen=True, array_like=True, tag="TX"):
     events: tuple[Emitted, ...] = ()
 
 
+class Spanning(Proposal, frozen=True, array_like=True, tag="TXS"):
+    """A transaction that has also read parts of tables. It has a tag of its own: a version that
+    knows no spans must stop at it, and not apply what the others refuse."""
+
+    spans: tuple[Span, ...] = ()
+
+
 class IdRange(Struct, frozen=True, array_like=True, tag="IDS"):
     """Takes the next `count` ids of a counter for the node that asks."""
 
@@ -58,7 +66,7 @@ class IdRange(Struct, frozen=True, array_like=True, tag="IDS"):
     count: int
 
 
-Command = Proposal | IdRange
+Command = Proposal | Spanning | IdRange
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(tuple[Command, ...])

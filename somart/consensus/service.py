@@ -125,6 +125,8 @@ class Service:
         Not called for entries that were in the log when the node started, nor if `done` is about to
         be called: whoever waits for that passes the events on."""
         self._heard_before = (raft.log.last_term, raft.log.last)
+        self.spanning = {self.node: None}
+        """The members that have said that they can apply proposals with spans."""
         self.session = session
         self.config = config
         self.number = 0

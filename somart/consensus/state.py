@@ -8,14 +8,18 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
+from itertools import takewhile
 from typing import Protocol
 
 import msgspec
 from msgspec import Struct
 
+from .. import limits
+from ..memory.spans import Span
+from ..memory.table import Entry
 from ..merge import moved
 from .breathing import PART, in_parts
-from .proposal import APPENDED, Command, IdRange, Key, Proposal, Row, TransactionId
+from .proposal import APPENDED, Command, IdRange, Key, Proposal, Row, Spanning, TransactionId
 
 WINDOW = 10_000
 """How many revisions are remembered with their changes. A transaction that began before them runs
@@ -33,6 +37,9 @@ class Tables(Protocol):
 
     def has(self, table: str, key: Key) -> bool:
         """Whether a table has this key."""
+
+    def entry(self, table: str, key: Key) -> Entry | None:
+        """The row of a key, expired or not."""
 
     def next_key(self, table: str) -> Key:
         """The number of the next record of a log."""
@@ -158,6 +165,22 @@ class State:
             return f"conflict: keys of {table}"
         if (table := moved(proposal.tables, self.touched, at)) is not None:
             return f"conflict: {table}"
+        return self._disturbed(proposal.spans, at) if isinstance(proposal, Spanning) else ""
+
+    def _disturbed(self, spans: tuple[Span, ...], at: int) -> str:
+        """Holds the rows that were written after `at`, as they are now, against what was read."""
+        read = {name for span in spans for name in (span.table, span.machine)}
+        written: dict[tuple[str, Key], None] = {}
+        for change in takewhile(lambda change: change.revision > at, reversed(self.changes)):
+            written.update((place, None) for place in change.keys if place[0] in read)
+            if len(written) > limits.SPAN_CHANGES:
+                return "conflict: too much has changed"
+        entry = self.tables.entry
+        for span in spans:
+            for key in (key for table, key in written if table in (span.table, span.machine)):
+                state = entry(span.machine, key) if span.machine else None
+                if span.disturbed_by(key, entry(span.table, key), state):
+                    return f"conflict: {span.table}[{key}]"
         return ""
 
     def _carry_out(self, proposal: Proposal) -> None:

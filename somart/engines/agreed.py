@@ -10,14 +10,17 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from itertools import product
 
 from .. import limits
 from ..consensus.breathing import PART, in_parts, with_pauses
-from ..consensus.proposal import APPENDED, Emitted, Key, Proposal, Row, TransactionId
+from ..consensus.proposal import APPENDED, Emitted, Key, Proposal, Row, Spanning, TransactionId
 from ..consensus.service import Failure
 from ..consensus.state import DEPOSED, Outcome
 from ..errors import DEPOSED as TOO_LATE
 from ..errors import NO_QUORUM, SomaError
+from ..memory.places import ROUGH, place
+from ..memory.spans import Span
 from ..memory.table import Table
 from ..ticks import TICK
 from ..transaction import Transaction
@@ -80,10 +83,11 @@ class Agreed:
             return self._shared.commit(transaction)
         if not transaction.valid():
             raise Conflict
-        blocker = self._blocker(transaction)
+        spans = self._spans(transaction) if wrote and transaction.part_reads else ()
+        blocker = self._blocker(transaction, spans)
         if blocker:
             return self._after(blocker)
-        return self._propose(transaction) if wrote else self._confirm_and_commit(transaction)
+        return self._propose(transaction, spans) if wrote else self._confirm_and_commit(transaction)
 
     def confirm(self, transaction: Transaction) -> int:
         """The ticket of a run that failed: what it had read must be true."""
@@ -97,9 +101,29 @@ class Agreed:
             any(table.agreed for table, _ in transaction.key_reads)
             or any(table.agreed for table in transaction.shape_reads)
             or any(table.agreed for table in transaction.value_reads)
+            or any(table.agreed for read in transaction.part_reads for table in read.tables)
         )
 
-    def _blocker(self, transaction: Transaction) -> int:
+    def _spans(self, transaction: Transaction) -> tuple[Span, ...]:
+        """The parts of strong tables that a transaction has read. Where the order cannot be told
+        of a part, the transaction counts as having read all of its tables."""
+        spans: list[Span] = []
+        room = limits.SPAN_KEYS if self._order.takes_spans() else -1
+        for read in transaction.part_reads:
+            strong = [table for table in read.tables if table.agreed]
+            if not strong:
+                continue
+            span = read.span()
+            if len(span.seen) <= room and len(spans) < limits.SPANS and _travels(span, read.tables):
+                spans.append(span)
+                room -= len(span.seen)
+            else:
+                see = transaction.see_all if span.values else transaction.see_keys
+                for table in strong:
+                    see(table)
+        return tuple(spans)
+
+    def _blocker(self, transaction: Transaction, spans: tuple[Span, ...]) -> int:
         """A proposal in flight of this node that writes what the transaction reads or writes."""
         busy = self._busy
         if not busy:
@@ -107,6 +131,10 @@ class Agreed:
         for key in transaction.key_reads:
             if key in busy:
                 return busy[key]
+        for span in spans:
+            for key in product(self._tables_of(span), span.seen if span.values else ()):
+                if key in busy:
+                    return busy[key]
         for table in (*transaction.shape_reads, *transaction.value_reads):
             if numbers := self._busy_tables.get(table):
                 return next(reversed(numbers))
@@ -115,6 +143,9 @@ class Agreed:
                 if (table, key) in busy:
                     return busy[table, key]
         return 0
+
+    def _tables_of(self, span: Span) -> list[Table]:
+        return [self._strong.tables[name] for name in (span.table, span.machine) if name]
 
     def _operation(self, follow: int) -> tuple[int, Operation]:
         self._last_operation += 1
@@ -156,7 +187,7 @@ class Agreed:
 
     # --- proposals -------------------------------------------------------------------------------
 
-    def _propose(self, transaction: Transaction) -> int:
+    def _propose(self, transaction: Transaction, spans: tuple[Span, ...]) -> int:
         if why := self._shell.astray() or self._order.refusal():
             number, operation = self._operation(transaction.wait_for)
             operation.error = SomaError(why, NO_QUORUM)
@@ -165,7 +196,7 @@ class Agreed:
         at = self._order.revision
         if len(transaction.writes) > 1:
             self._mind_all_rows(transaction)
-        make = self._proposal(transaction, at)
+        make = self._proposal(transaction, at, spans)
         number, operation = self._operation(transaction.wait_for)
 
         def done(answer: Outcome | Failure) -> None:
@@ -197,7 +228,7 @@ class Agreed:
         if rows > limits.STRONG_ROWS:
             raise too_many_rows(f"{rows:,} rows")
 
-    def _proposal(self, transaction: Transaction, at: int) -> Make:
+    def _proposal(self, transaction: Transaction, at: int, spans: tuple[Span, ...]) -> Make:
         keys = tuple((t.name, key) for t, key in transaction.key_reads if t.agreed)
         shapes = tuple(t.name for t in transaction.shape_reads if t.agreed)
         tables = tuple(t.name for t in transaction.value_reads if t.agreed)
@@ -215,7 +246,8 @@ class Agreed:
         due, events = TICK.get(), self._emitted(transaction)
 
         def make(given: TransactionId, oldest: int) -> Proposal:
-            return Proposal(given, oldest, at, keys, shapes, tables, tuple(writes), due, events)
+            parts = given, oldest, at, keys, shapes, tables, tuple(writes), due, events
+            return Spanning(*parts, spans) if spans else Proposal(*parts)
 
         return make
 
@@ -324,6 +356,15 @@ class Agreed:
             raise Conflict
         if operation.follow > DURABLE:
             await self._local.wait_durable(operation.follow)
+
+
+def _travels(span: Span, tables: tuple[Table, ...]) -> bool:
+    """Whether all replicas can judge a span: they have its tables, no clock hides rows of them, and
+    what the caller has given as its beginning fits into a message."""
+    after = span.after
+    if after is not None and (type(after) not in (str, int) or place(after)[1] & ROUGH):
+        return False
+    return all(table.agreed and table.rules.ttl is None for table in tables)
 
 
 def _forget_outcome(_outcome: Outcome | Failure) -> None:

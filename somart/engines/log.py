@@ -103,6 +103,13 @@ class LogOrder:
         why = self.stalled() or self._standing.refusal
         return f"no quorum: {why}" if why else ""
 
+    def takes_spans(self) -> bool:
+        """Only if all members can apply them: during an upgrade some cannot."""
+        if (service := self.service) is None:
+            return False
+        members = service.raft.configuration.members()
+        return bool(members) and all(member in service.spanning for member in members)
+
     def propose(self, make: Make, done: Done) -> None:
         """See `Order.propose`."""
         assert self.service is not None

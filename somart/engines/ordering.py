@@ -55,6 +55,9 @@ class Order(Protocol):
     def refusal(self) -> str:
         """Why no write is taken now; empty if they are."""
 
+    def takes_spans(self) -> bool:
+        """Whether a proposal may name the parts of tables that it has read."""
+
     def propose(self, make: Make, done: Done) -> None:
         """Proposes what `make` gives; `done` gets what became of it, later. Raises Failure, or
         SomaError for what can never be proposed."""

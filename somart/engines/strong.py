@@ -81,6 +81,14 @@ class StrongTables:
         found.ready()
         return found.has(key)
 
+    def entry(self, table: str, key: Key) -> Entry | None:
+        """The row of a key, likewise."""
+        found = self.tables.get(table)
+        if found is None:
+            return None
+        found.ready()
+        return found.entry(key)
+
     def next_key(self, table: str) -> Key:
         """The number of the next record of a log."""
         found = self.tables.get(table) or self._unknown(table, True)

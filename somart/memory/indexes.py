@@ -19,9 +19,19 @@ from typing import TYPE_CHECKING, Any
 from .. import limits
 from ..errors import SomaError
 from ..questions import STATE, STATE_OF, Columns, Condition, is_state, nearest, serving
-from ..values import Value, text
+from ..values import Value
 from .indexfile import IndexFile, Step
-from .places import ABSENT, NUMERAL, OTHER, ROUGH, TEXT, UNIT, Place, comparable, place, sortable
+from .places import (
+    ABSENT,
+    NUMERAL,
+    ROUGH,
+    TEXT,
+    Place,
+    comparable,
+    place,
+    place_in,
+    sortable,
+)
 from .table import Entry, Key, Table, hidden
 
 if TYPE_CHECKING:
@@ -74,9 +84,13 @@ class Tree:
 class Range:
     """A part of an index, as SQL with its values: the rows that may answer a question."""
 
-    __slots__ = ("by_key", "sql", "values")
+    __slots__ = ("by_key", "order", "sql", "values")
 
-    def __init__(self, sql: str, values: tuple[Place, ...], by_key: bool) -> None:
+    def __init__(
+        self, sql: str, values: tuple[Place, ...], by_key: bool, order: tuple[str, bool]
+    ) -> None:
+        self.order = order
+        """The column by which they come, and whether descending; without one by their keys."""
         self.sql = sql
         self.values = values
         self.by_key = by_key
@@ -95,7 +109,7 @@ class Indexes:
     ) -> None:
         self.table = table
         self.machine = machine
-        self._initial = initial
+        self.initial = initial
         self._trees = {c: Tree(i, c) for i, c in enumerate(dict.fromkeys(asked))}
         self._numbered = tuple(self._trees.values())
         self._columns = tuple(dict.fromkeys(c for columns in self._trees for c in columns))
@@ -232,7 +246,7 @@ class Indexes:
         return "" if self.machine is None else self._state_in(self.machine.entry(key))
 
     def _state_in(self, entry: Entry | None) -> str:
-        return self._initial if entry is None else str(entry.value)
+        return self.initial if entry is None else str(entry.value)
 
     def _steps_of_row(self, key: Key, old: Entry | None, new: Entry | None) -> list[Step]:
         steps: list[Step] = []
@@ -268,7 +282,7 @@ class Indexes:
 
     def _add(self, rows: list[tuple[Key, Entry]]) -> None:
         assert self._memory is not None
-        initial, states = self._initial, {}
+        initial, states = self.initial, {}
         if self.machine is not None:
             moved = self.machine.entries([key for key, _ in rows])
             states = {key: str(entry.value) for key, entry in moved}
@@ -295,7 +309,7 @@ class Indexes:
     def _new_file(self) -> IndexFile:
         journal = self.table.journal
         assert journal is not None, "only then may they lie on disk"
-        states = None if self.machine is None else (self.machine.name, self._initial)
+        states = None if self.machine is None else (self.machine.name, self.initial)
         return IndexFile(journal, self.table.name, (list(self._trees), states), self._apply)
 
     def moved(self) -> None:
@@ -428,7 +442,12 @@ class Indexes:
         if found is None:
             return None
         sql, taken, by_key = found
-        return Range(sql, tuple([ABSENT if n is None else values[n] for n in taken]), by_key)
+        return Range(
+            sql,
+            tuple([ABSENT if n is None else values[n] for n in taken]),
+            by_key,
+            (order, descending),
+        )
 
     def _form(self, given: Sequence[Condition], order: str, descending: bool) -> Form | None:
         if not self.regular(given):
@@ -492,15 +511,3 @@ def _in_memory() -> apsw.Connection:
     found = apsw.Connection(":memory:", statementcachesize=limits.INDEX_STATEMENTS)
     found.execute("PRAGMA journal_mode = OFF").fetchall()
     return found
-
-
-def place_in(column: str, key: Key, row: Value, state: str) -> tuple[Place, int]:
-    """The place of a row in a column, and its sorts."""
-    if column == STATE:
-        return state, TEXT
-    if type(row) is not dict:
-        return ABSENT, OTHER
-    if not is_state(column):
-        return place(row[column]) if column in row else (ABSENT, UNIT)
-    entity = row.get(column.removeprefix(STATE_OF))
-    return (state, TEXT) if entity == key or text(entity) == key else (ABSENT, OTHER)

@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import re
 
-from ..values import Value
+from ..questions import STATE, STATE_OF, is_state
+from ..values import Value, text
 from ..values.numbers import I64_MAX, I64_MIN, int_to_float, parse_float
 
 UNIT, NUMBER, TEXT, BOOL = 1, 2, 4, 8
@@ -20,6 +21,8 @@ ROUGH = 32
 """The order of places is not that of the values: long texts, large Ints, NaN."""
 OTHER = 64
 """What has no place: Lists, Maps, rows without fields."""
+
+SORTS = (UNIT, NUMBER, TEXT, BOOL, NUMERAL, ROUGH, OTHER)
 
 Place = int | float | str
 
@@ -90,3 +93,15 @@ def comparable(sorts: int, op: str, value: Value) -> bool:
 def sortable(sorts: int) -> bool:
     """Whether `sort_by` orders any rows of a column with these sorts as their places are."""
     return not sorts & ~NUMBER or not sorts & ~(TEXT | UNIT)
+
+
+def place_in(column: str, key: str | int, row: Value, state: str) -> tuple[Place, int]:
+    """The place of a row in a column, and its sorts."""
+    if column == STATE:
+        return state, TEXT
+    if type(row) is not dict:
+        return ABSENT, OTHER
+    if not is_state(column):
+        return place(row[column]) if column in row else (ABSENT, UNIT)
+    entity = row.get(column.removeprefix(STATE_OF))
+    return (state, TEXT) if entity == key or text(entity) == key else (ABSENT, OTHER)

@@ -19,9 +19,10 @@ from ..errors import FAILURES
 from ..ops import truthy
 from ..questions import Asked, Condition
 from ..values import Value
-from .indexes import Indexes, Range, place_in
-from .places import comparable, sortable
-from .table import Entry, Key, hidden
+from .indexes import Indexes, Range
+from .places import ABSENT, SORTS, comparable, place, place_in, sortable
+from .spans import Bound, Span
+from .table import Entry, Key, Table, hidden
 
 if TYPE_CHECKING:
     from ..transaction import Transaction
@@ -71,6 +72,42 @@ class PartRead:
             return False
         revision, keys = indexes.table.revision, indexes.keys(self._found, self.most)
         return keys is not None and [(key, revision(key)) for key in keys] == self.keys
+
+    @property
+    def tables(self) -> tuple[Table, ...]:
+        """Where it was read."""
+        table, machine = self._indexes.table, self._indexes.machine
+        return (table,) if machine is None else (table, machine)
+
+    def span(self) -> Span:
+        """The same for other nodes. To be asked while it is valid."""
+        indexes, seen = self._indexes, tuple(key for key, _ in self.keys)
+        last = seen[-1] if 0 < self.most == len(seen) else None
+        return Span(
+            indexes.table.name,
+            seen,
+            last,
+            bounds=tuple(map(_bound, self._conditions)),
+            order=self._order(last),
+            machine="" if indexes.machine is None else indexes.machine.name,
+            initial=indexes.initial,
+        )
+
+    def _order(self, last: Key | None) -> Bound | None:
+        column, descending = self._found.order
+        if not column:
+            return None
+        row = None if last is None else self._indexes.table.entry(last)
+        at = ABSENT if last is None or row is None else place_in(column, last, row.value, "")[0]
+        known = self._indexes.sorts(column)
+        sorts = sum(sort for sort in SORTS if sortable(known | sort))
+        return Bound(column, ">" if descending else "<", at, sorts)
+
+
+def _bound(condition: Condition) -> Bound:
+    column, op, value = condition
+    sorts = sum(sort for sort in SORTS if comparable(sort, op, value))
+    return Bound(column, op, place(value)[0], sorts)
 
 
 class Reader:
@@ -271,12 +308,12 @@ class Reader:
             fresh = keys if last is None else keys[bisect_right(keys, last) :]
             over = len(keys) < asked
             for key in fresh:
+                if read is not None:  # who stops at an own row relies on the gap before this one
+                    read.most += 1
+                    read.see((key,))
                 while waiting and waiting[0] <= key:
                     if (entry := own[waiting.pop(0)]) is not None:
                         yield entry.value
-                if read is not None:
-                    read.most += 1
-                    read.see((key,))
                 if key not in own and (entry := self.table.entry(key)) is not None:
                     yield entry.value
             if over:
@@ -310,11 +347,6 @@ class Reader:
     ) -> PartRead | None:
         """What the transaction has seen must still be so at its commit."""
         if not transaction.tracking:
-            return None
-        if self.table.agreed:  # other nodes decide, and they know of whole tables
-            for table in (self.table, self.indexes.machine):
-                if table is not None:
-                    transaction.see_all(table)
             return None
         read = PartRead(self.indexes, found, conditions)
         read.see(keys)

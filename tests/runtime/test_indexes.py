@@ -23,6 +23,7 @@ from somart.engines.database import Database
 from somart.memory import indexfile
 from somart.memory.indexes import Indexes
 from somart.memory.reading import Reader
+from somart.memory.spans import Span
 from somart.tape import Tape
 from somart.timers import sweep
 from somart.transaction import CURRENT, Transaction
@@ -582,8 +583,19 @@ def test_only_what_was_read_is_in_the_way(
             app.call("Shop", "put", (f"k{number}", {"id": f"k{number}", **row}))
         transaction = read_alone(app, name, args)
         assert transaction.valid()
+        spans = [read.span() for read in transaction.part_reads]
         what, key, *more = change
         if what == "put":
             more = [{"id": key, **more[0]}]
         app.call("Shop", what, (key, *more))
         assert transaction.valid() is valid
+        assert disturbed(app, spans, key) is not valid, "other replicas judge as this node does"
+
+
+def disturbed(app: App, spans: list[Span], key: str) -> bool:
+    """Whether the log would refuse what has read these spans, now that a key was written."""
+
+    def entry(name: str) -> Any:
+        return app.engine.known(name).entry(key) if name else None
+
+    return any(span.disturbed_by(key, entry(span.table), entry(span.machine)) for span in spans)

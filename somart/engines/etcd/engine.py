@@ -119,6 +119,10 @@ class Etcd:
         """Likewise."""
         return ""
 
+    def takes_spans(self) -> bool:
+        """Never: etcd compares revisions, and cannot look into rows."""
+        return False
+
     def propose(self, make: Make, done: Done) -> None:
         """Raises SomaError for a key that is no text, and for more than etcd takes at once."""
         proposal = make(TransactionId("", 0, 0), 0)
