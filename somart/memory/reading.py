@@ -233,7 +233,7 @@ class Reader:
         machine = self.indexes.machine
         if machine is not None:
             for key in transaction.look(machine):
-                own.setdefault(key, self.table.entry(key))
+                own[key] = transaction.read(self.table, key)  # no index knows it by its new state
         return {key: entry for key, entry in own.items() if not hidden(key)} if own else own
 
     def _fits(self, own: Own, conditions: Sequence[Condition], field: str) -> bool:

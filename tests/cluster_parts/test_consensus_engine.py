@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -10,6 +11,7 @@ from typing import Any
 
 import pytest
 import trio
+import trio.testing
 from cluster_cells import ManualClock, Shop
 from shells import Bystander, InGoodStanding
 
@@ -307,7 +309,7 @@ def test_a_node_outside_of_any_group_refuses_for_certain() -> None:
     solo(body)
 
 
-def test_a_founder_begins_its_log_when_the_disk_is_free(tmp_path: Path) -> None:
+def test_a_founder_begins_its_log_when_the_disk_is_free(tmp_path: Path, monkeypatch) -> None:
     """Its first entry is stored at once, which cannot be while a group of commits is under way."""
 
     async def main() -> None:
@@ -320,13 +322,16 @@ def test_a_founder_begins_its_log_when_the_disk_is_free(tmp_path: Path) -> None:
             while node.core.beginning.founding:
                 clock.now += 100
                 node.core.tick()
+            free, write = threading.Event(), engine.local.write
+            monkeypatch.setattr(limits, "INLINE_COMMIT_SECONDS", -1.0)  # in a thread
+            monkeypatch.setattr(engine.local, "write", lambda rows: free.wait(60) and write(rows))
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(engine.wait_durable, engine.shared.record({("t", "k"): "v"}))
-                while not engine.local.disk.busy:
-                    await trio.lowlevel.checkpoint()
+                await trio.testing.wait_all_tasks_blocked()
                 host.woken = trio.Event()
                 node.driver.take()
                 assert engine.log.service is None
+                free.set()
             assert host.woken.is_set()
             node.driver.take()
             assert engine.log.service is not None

@@ -11,6 +11,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from lives import compiled
+from test_indexes import disturbed
 
 from somart import App, SomaError, StandaloneEngine, limits
 from somart.transaction import CURRENT, Transaction
@@ -113,11 +114,14 @@ def take_turn(
         with under_way(app, own) as transaction:
             answer = outcome(getattr(shop, f"ask{number}"), *args)
         assert answer == plainly(number)
-        asked.append((transaction, answer))
+        asked.append((transaction, answer, [read.span() for read in transaction.part_reads]))
     with suppress(SomaError):
         app.call("Shop", other[0], other[1:])
-    for number, (transaction, answer) in enumerate(asked):
+    for number, (transaction, answer, spans) in enumerate(asked):
         assert not transaction.valid() or answer == plainly(number)
+        transaction.part_reads.clear()  # other replicas know of these by their spans alone
+        if transaction.valid() and not disturbed(app, spans, other[1]):
+            assert answer == plainly(number)
 
 
 SOME = {f"k{number}": {"a": number, "b": 1, "c": "x"} for number in range(4)}
@@ -136,6 +140,18 @@ SOME = {f"k{number}": {"a": number, "b": 1, "c": "x"} for number in range(4)}
     [((1, "x"), [], ("put", "k7", {"a": "-5", "b": 1}))],
     0,
 ).via("a numeral among numbers is sorted as one, but not in an index")
+@example(
+    ["find(r => r.b == n)"],
+    {key: row for key, row in SOME.items() if key > "k1"},
+    [((1, "x"), [("put", "k1", {"a": 1, "b": 1})], ("put", "k0", {"a": 0, "b": 1}))],
+    0,
+).via("a search that ends at an own row has relied on the gap before it")
+@example(
+    ['filter(r => get_status(r.id) == "old")'],
+    SOME,
+    [((1, "x"), [("move", "k7", "old")], ("put", "k7", {"a": 0}))],
+    0,
+).via("an entity that the transaction has moved gets its row from another one")
 def test_random_pipelines_answer_as_without_indexes(
     asked: list[str], rows: dict[str, Any], played: list[Any], cache: int
 ) -> None:
