@@ -19,6 +19,7 @@ from .process import with_deep_stack
 from .terminal import progress, remark, report, say
 
 if TYPE_CHECKING:
+    from somart.cluster.config import ClusterConfig
     from somart.simulate.clients import Entry
     from somart.simulate.lifecycle import AllRules, LifecycleRules
     from somart.simulate.simulation import Outcome, Settings
@@ -68,6 +69,11 @@ def _simulate(wanted: Wanted) -> int:
     if unit is None:
         return 1
     spec = compile_in_memory(unit)
+    try:
+        settings = replace(settings, config=_config(spec, settings))
+    except ValueError as error:
+        report(f"[cluster] in soma.toml: {error}")
+        return 2
     entries = entry_points(unit.program, spec)
     if not entries:
         report("the program has no handler that clients could call")
@@ -88,11 +94,21 @@ def _simulate(wanted: Wanted) -> int:
     return int(failed > 0)
 
 
-def _settings(wanted: Wanted) -> Settings:
-    from dataclasses import replace
-
+def _config(spec: ProgramSpec, settings: Settings) -> ClusterConfig:
+    """The times of `[cluster]`, as `serve` has them; but a node that is to be taken out of the ring
+    is so within the run. Raises ValueError for times that do not fit together."""
     from somart.cluster.config import ClusterConfig
-    from somart.simulate.faults import FORGET_MS, KINDS
+    from somart.simulate.faults import FORGET_MS
+
+    intervals = dict(spec.manifest.intervals)
+    if "expel" in settings.faults:
+        intervals["forget_ms"] = FORGET_MS
+    return ClusterConfig().adjusted(intervals)
+
+
+def _settings(wanted: Wanted) -> Settings:
+
+    from somart.simulate.faults import KINDS
     from somart.simulate.minimise import with_only
     from somart.simulate.simulation import Settings
 
@@ -103,8 +119,6 @@ def _settings(wanted: Wanted) -> Settings:
         raise BadRequest(f"unknown fault '{unknown[0]}'; there are {', '.join(KINDS)}")
     _check(wanted)
     settings = Settings(wanted.nodes, wanted.seed, wanted.minutes, names, wanted.calls)
-    if "expel" in names:
-        settings = replace(settings, config=ClusterConfig(forget_ms=FORGET_MS))
     try:
         settings = with_only(settings, wanted.only)
     except ValueError as error:

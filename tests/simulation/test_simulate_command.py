@@ -40,6 +40,26 @@ def test_a_passing_run(capsys: pytest.CaptureFixture[str]) -> None:
     assert printed[2] == "2 seeds: 2 passed, 0 failed"
 
 
+def test_nodes_have_the_times_of_the_manifest(tmp_path: Path, capsys) -> None:
+    program = tmp_path / "doors.cell"
+    program.write_text(BROKEN)
+
+    def simulated(cluster: str) -> tuple[int, str]:
+        (tmp_path / "soma.toml").write_text(f'[package]\nname = "doors"\n[cluster]\n{cluster}')
+        words = ["--nodes", "2", "--minutes", "0.5", "--calls", "0", "--faults", "none"]
+        code = run_command(["simulate", str(program), *words])
+        return code, "".join(capsys.readouterr())
+
+    usual, quick = (
+        int(re.search(r"(\d+) messages", simulated(cluster)[1])[1])
+        for cluster in ("", "heartbeat_ms = 200")
+    )
+    assert quick > 2 * usual
+    code, said = simulated("heartbeat_ms = 2000\ndead_ms = 1000")
+    assert code != 0
+    assert "dead_ms" in said
+
+
 def test_an_id_of_a_run_that_others_were_quicker_than_may_come_again(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
