@@ -65,6 +65,7 @@ soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, fau
 	$(BIN)/python tests/soak/simulate_campaign.py mutants
 	$(BIN)/python tests/soak/raft_campaign.py 1000
 	$(BIN)/python tests/soak/many_keys.py $(KEYS)
+	$(BIN)/python tests/soak/many_versions.py $(KEYS)
 	$(BIN)/python tests/soak/simulate_campaign.py fifty
 	$(BIN)/python tests/soak/process_campaign.py $(MINUTES)
 	$(BIN)/python tests/soak/members_at_scale.py

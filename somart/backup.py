@@ -19,7 +19,8 @@ import json
 import shutil
 from base64 import b64decode, b64encode
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -27,7 +28,8 @@ from .cluster.idblocks import LAST_ID
 from .cluster.identity import digests_of
 from .cluster.ids import TABLE as ID_TABLE
 from .cluster.replica import entry_of_write, from_wire
-from .cluster.versions import Version, packed, unpacked
+from .cluster.versions import packed, unpacked
+from .cluster.versiontable import Held, Moment
 from .engines.database import DATABASE, RESTORING, Changes, Database
 from .engines.shared import STAMPS, SYSTEM, Shared
 from .engines.stamped import GONE, check_of, stamps_row
@@ -84,25 +86,44 @@ class Part:
 
     table: Table
     entries: dict[Key, Entry]
-    """Empty where `rows` gives them."""
-    versions: dict[str, tuple[Version, int]]
-    """Version and time of its end, by key; with the keys that were deleted."""
+    """Where there are `rows`, only those of other nodes."""
+    versions: Moment | None
+    """With the keys that were deleted; None if there are none."""
     rows: Iterator[tuple[Key, Entry]] | None = None
     """Of a table that lies on disk: its entries, read page by page."""
+    fetched: dict[str, Held] = field(default_factory=dict)
+    """The versions that have come from other nodes, in the place of those here."""
+
+    def _held(self, key: str) -> Held | None:
+        return self.fetched.get(key) or (None if self.versions is None else self.versions.get(key))
 
     def take(self, writes: Iterable[Write]) -> None:
         """Adds what other nodes hold, where it is newer. Raises SomaError for unreadable values."""
         for write in writes:
             version = from_wire(write.version)
-            known = self.versions.get(write.key)
-            if known is not None and known[0].stamp >= version.stamp:
+            known = self._held(write.key)
+            if known is not None and known.version.stamp >= version.stamp:
                 continue
-            self.versions[write.key] = (version, write.expires)
             entry = entry_of_write(write)
+            self.fetched[write.key] = Held(version, write.expires, entry is not None)
             if entry is not None:
                 self.entries[write.key] = entry
             else:
                 self.entries.pop(write.key, None)
+
+    def present(self) -> Iterator[tuple[Key, Entry, Held | None]]:
+        """Each entry once, with its version if it has one."""
+        own = (row for row in self.rows or () if row[0] not in self.fetched)
+        for key, entry in chain(own, self.entries.items()):
+            yield key, entry, self._held(key)
+
+    def absent(self) -> Iterator[tuple[str, Held]]:
+        """The keys that have a version and no entry."""
+        for key, held in () if self.versions is None else self.versions.items():
+            has_entry = key in self.entries if self.rows is None else held.present
+            if not has_entry and key not in self.fetched:
+                yield key, held
+        yield from ((key, held) for key, held in self.fetched.items() if not held.present)
 
 
 class Copy:
@@ -157,19 +178,18 @@ class Copy:
 
     def _lines(self) -> Iterator[bytes]:
         tables = [
-            [c.table.name, c.table.log, c.table.textual, bool(c.versions)] for c in self.parts
+            [c.table.name, c.table.log, c.table.textual, bool(c.versions is not None or c.fetched)]
+            for c in self.parts
         ]
         yield _line({**self._header, "tables": tables, "ids": self.ids})
         for number, copy in enumerate(self.parts):
-            for key, entry in copy.rows or copy.entries.items():
+            for key, entry, known in copy.present():
                 row = self._engine.row(copy.table, key, entry)
                 assert row is not None
-                known = copy.versions.get(key)
-                version = "" if known is None else packed(known[0])
+                version = "" if known is None else packed(known.version)
                 yield _line([number, key, _plain(row[1]), *row[2:], version])
-            for key, (deleted, expires) in copy.versions.items():
-                if key not in copy.entries:
-                    yield _line([number, key, None, "", GONE, expires, packed(deleted)])
+            for key, (deleted, expires, _) in copy.absent():
+                yield _line([number, key, None, "", GONE, expires, packed(deleted)])
 
 
 def _by_name(engine: StandaloneEngine) -> list[Table]:
@@ -179,9 +199,7 @@ def _by_name(engine: StandaloneEngine) -> list[Table]:
 def _copy_of(table: Table, shared: Shared | None) -> Part:
     table.ready()
     versions = None if shared is None else shared.versions_of(table)
-    found: dict[str, tuple[Version, int]] = {}
-    if versions is not None:
-        found = {key: (one, versions.expires(key)) for key, one in versions.items()}
+    found = versions.moment() if versions is not None and len(versions) else None
     if table.resident:
         return Part(table, dict(table.scan()), found)
     return Part(table, {}, found, table.moment())

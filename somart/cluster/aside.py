@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from .digests import GROUP
 from .messages import VectorWire, VersionWire, Write
 from .replica import Replica, from_wire
-from .versiontable import VersionTable
+from .versiontable import VersionsInMemory
 
 
 class Aside:
@@ -23,7 +23,7 @@ class Aside:
 
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
-        self._versions: dict[str, VersionTable] = {}
+        self._versions: dict[str, VersionsInMemory] = {}
         self._writes: dict[tuple[str, str], Write] = {}
         self.taken = 0
         """How many entries have been taken back since `told` was last called."""
@@ -53,7 +53,7 @@ class Aside:
         for write in writes:
             versions = self._versions.get(write.table)
             if versions is None:
-                versions = self._versions[write.table] = VersionTable(write.table)
+                versions = self._versions[write.table] = VersionsInMemory(write.table)
             versions.put(write.key, from_wire(write.version))
             self._writes[write.table, write.key] = write
 
@@ -97,7 +97,7 @@ class Aside:
             found[segment] = found.get(segment, 0) ^ digest
         return found
 
-    def _prune(self, versions: VersionTable, table: str, segment: int) -> None:
+    def _prune(self, versions: VersionsInMemory, table: str, segment: int) -> None:
         for key in versions.keys_of(segment):
             if self._replica.version(table, key) is not None:
                 self._pop(versions, table, key)
@@ -133,7 +133,7 @@ class Aside:
         self.taken += 1
         return self._pop(self._versions[table], table, key)
 
-    def _pop(self, versions: VersionTable, table: str, key: str) -> Write:
+    def _pop(self, versions: VersionsInMemory, table: str, key: str) -> Write:
         versions.drop(key)
         return self._writes.pop((table, key))
 

@@ -119,7 +119,7 @@ class Handover:
             gone = [key for key, held in taken.items() if self._is_done(table, key, held)]
             self.drop(table, gone)
             for segment in {segment_of(key): True for key in gone}:
-                if not self._context.replica.keys_of(table, segment):
+                if not self._context.replica.size(table, segment):
                     self.foreign.pop((table, segment), None)
         return DROPPED_AT_ONCE - room
 

@@ -18,7 +18,7 @@ from .clocks import Clock
 from .messages import VersionWire, Write
 from .placement import Placement
 from .versions import ABSENT, NEVER, State, Version, carried, merge, packed
-from .versiontable import VersionTable
+from .versiontable import VersionsInMemory, VersionTable
 
 DRIFT_MS = 3_600_000
 """Stamps further ahead of this node's clock are refused: one wrong clock must not decide for years
@@ -132,6 +132,10 @@ class Replica:
         """The segments of which this node holds any key, ascending."""
         return self._versions(table).segments()
 
+    def size(self, table: str, segment: int) -> int:
+        """How many keys of a segment this node holds, deleted ones too."""
+        return self._versions(table).size(segment)
+
     def keys_of(self, table: str, segment: int) -> list[str]:
         """The keys of a segment, deleted ones too, ascending."""
         return self._versions(table).keys_of(segment)
@@ -184,7 +188,7 @@ class Replica:
 
     def _versions(self, name: str) -> VersionTable:
         found = self._store.replicated(name)
-        return VersionTable(name) if found is None else found[1]
+        return VersionsInMemory(name) if found is None else found[1]
 
     # --- stamps ----------------------------------------------------------------------------------
 
@@ -411,9 +415,9 @@ def write_from(
 
 
 def _write_of(table: Table, versions: VersionTable, key: str) -> Write | None:
-    version = versions.get(key)
-    if version is None:
+    held = versions.held(key)
+    if held is None:
         return None
     entry = table.entry(key)
     past = None if table.beside is None else table.beside.entry(key)
-    return write_from(table.name, key, version, entry, versions.expires(key), past)
+    return write_from(table.name, key, held.version, entry, held.expires, past)

@@ -123,9 +123,9 @@ def _foreign(core: ClusterCore) -> dict[str, int]:
     keys = weighed = size = 0
     places = {*core.handover.foreign, *core.keeping.places()}
     for table, segment in places:
-        held = replica.keys_of(table, segment)
-        keys += len(held)
+        keys += replica.size(table, segment)
         if weighed < WEIGHED:
+            held = replica.keys_of(table, segment)
             weighed += len(held)
             size += sum(map(size_of, replica.writes_of(table, held)))
     if keys > weighed:

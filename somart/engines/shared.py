@@ -8,7 +8,6 @@ journal of batches, what has been seen) are stored together or not at all. The c
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from .. import limits
@@ -32,7 +31,7 @@ from ..cluster.versions import (
     stamp_of_record,
     unpacked,
 )
-from ..cluster.versiontable import VersionTable
+from ..cluster.versiontable import Held, Step, VersionTable
 from ..errors import SomaError, too_many_bytes
 from ..memory.codec import check_key
 from ..memory.table import Added, Entry, Key, Moved, Table
@@ -42,9 +41,10 @@ from ..transaction import Pending, Transaction
 from .base import DURABLE, Conflict
 from .commits import Told
 from .remote import Elsewhere, Remote
-from .stamped import GONE, Inventory, Kept, adopt, check_of, give_text_keys, stamps_row
+from .stamped import Inventory, Kept, adopt, check_of, give_text_keys, stamps_row
 from .standalone import StandaloneEngine
 from .undoing import Undo, put_along
+from .versioning import Steps, Versioning
 
 if TYPE_CHECKING:
     from .database import Changes, Row
@@ -55,7 +55,6 @@ SYSTEM = "#cluster."
 """Begins the names of the cluster's own tables."""
 BOOTS_SINCE = 1_577_836_800
 """Starts are numbered by the seconds since then (2020), or one by one where that is more."""
-_VersionUndo = list[tuple[Table, VersionTable, str, Version | None, int]]
 _SUM_MOST = (1 << 63) - 1
 """The largest sum of additions that a message can carry; beyond, an addition is a plain write."""
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
@@ -118,7 +117,8 @@ class Shared:
         copy has forgotten."""
         self._identity = ""
         self._own = OwnAdditions()
-        self._versions: dict[Table, VersionTable] = {}
+        self._versioning = Versioning(local)
+        self._versions = self._versioning.tables
         self.system_table(NODE)
         self.system_table(OWN_TABLE)
 
@@ -149,7 +149,7 @@ class Shared:
             self._counters[table] = True
         if placement is not None:
             table.textual = placement.stamped
-            self._versions[table] = VersionTable(table.name)
+            self._versioning.add(table)
             if table.durable:
                 self._local.own_table(_stamps(table.name))
 
@@ -239,13 +239,12 @@ class Shared:
         if alone:
             stamp_for = self._new_stamp if known else self._old_stamp
             changes = adopt(database, kept, stamp_for, self.clock())
+        changes |= self._versioning.renew(kept, None if alone else known.get("boot"), self.boot)
         rows = {"origin": self.replica.origin, "boot": str(self.boot), "opens": str(database.opens)}
         ticket = self._finish(changes, [], {(NODE, key): row for key, row in rows.items()}, [])
         self._local.flush()
         self._local.check(ticket)
-        for table, versions in self._versions.items():
-            if table.durable:
-                self._load_versions_later(table, versions)
+        self._versioning.open(kept)
         self._restore_ids({key: str(value) for key, value in self.stored_rows(ID_TABLE)}, alone)
 
     def _restore_ids(self, rows: Mapping[str, str], alone: bool) -> None:
@@ -283,26 +282,6 @@ class Shared:
 
     def _new_stamp(self, _written: int) -> Stamp:
         return self.replica.tick()
-
-    def _load_versions_later(self, table: Table, versions: VersionTable) -> None:
-        stamps = self._stamps_of(table)
-        stamped = self.placements[table.name].stamped
-
-        def load() -> Iterator[tuple[str, str, int, bool]]:
-            database = self._local.database
-            assert database is not None
-            known = set()
-            for key, entry in database.load(stamps):
-                known.add(key)
-                yield key, entry.value, entry.expires, entry.written != GONE
-            if stamped:
-                table.ready()
-                for key, entry in table.scan():
-                    if key not in known:
-                        version = packed(Version(stamp_of_record(key)))
-                        yield key, version, entry.expires, True
-
-        versions.load_later(load)
 
     # --- commits ---------------------------------------------------------------------------------
 
@@ -415,6 +394,8 @@ class Shared:
         writes of other nodes: no handler runs, no invariant, and nothing is sent on."""
         stored: Changes = {}
         for change in changes:
+            change.versions.get(change.key)  # if the disk fails, it does before anything changes
+        for change in changes:
             self._stage(change, stored)
         revision = self._local.revision = self._local.revision + 1
         undo: Undo = []
@@ -451,19 +432,20 @@ class Shared:
     ) -> int:
         """Takes over the versions, and queues all that is to be stored."""
         durable = self._local.database is not None
-        undone: _VersionUndo = []
+        steps: Steps = {}
         for number, (table, versions, key, entry, version, expires) in enumerate(changes):
-            before = versions.get(key)
-            undone.append((table, versions, key, before, versions.expires(key)))
+            held = versions.held(key)
+            after = None if version is None else Held(version, expires, entry is not None)
+            step = Step(key, held, after)
+            versions.step(step)
+            steps.setdefault(versions, []).append(step)
             if version is None:
-                versions.drop(key)
+                before = None if held is None else held.version
                 gone = undo[number][2]
                 value = ABSENT if gone is None else gone.value
                 own = self._own.forgotten(table.name, key, before, self._adder(table), value)
                 if own is not None and table.durable:
                     stored[_system(OWN_TABLE), own[0]] = _system_row(*own)
-            else:
-                versions.put(key, version, expires, entry is not None)
             if durable and table.durable:
                 place = (_stamps(table.name), key)
                 if version is None or (table.textual and packs_itself(key, version, entry)):
@@ -479,7 +461,7 @@ class Shared:
         if not stored:
             return DURABLE
         stored[_system(NODE), "clock"] = _system_row("clock", packed(Version(self.replica.last)))
-        return self._local.enqueue(stored, undo, partial(_undo_versions, undone))
+        return self._versioning.enqueue(stored, undo, steps)
 
     def on_durable(self, ticket: int, told: Told) -> None:
         """Calls back when a ticket is stored or lost, at once if it is; in the order of tickets."""
@@ -499,14 +481,6 @@ def describe_local_data(shared: Shared) -> Inventory:
 def packs_itself(key: str, version: Version, entry: Entry | None) -> bool:
     """Whether the key of a log record says what its version is."""
     return entry is not None and version == Version(stamp_of_record(key))
-
-
-def _undo_versions(undone: _VersionUndo) -> None:
-    for table, versions, key, before, expires in reversed(undone):
-        if before is None:
-            versions.drop(key)
-        else:
-            versions.put(key, before, expires, table.has(key))
 
 
 def _mind_bytes(writes: Sequence[Write]) -> None:

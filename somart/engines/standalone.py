@@ -67,7 +67,7 @@ class StandaloneEngine:
         alone: bool = True,
     ) -> None:
         self.clock = clock
-        self._cache = Cache(cache)
+        self.cache = Cache(cache)
         self.tracks = False
         self.fences = False
         self.disk = LocalDisk(database_factory) if disk is None else disk
@@ -126,7 +126,7 @@ class StandaloneEngine:
             if self.data_dir is None and rules.persistent:
                 rules = _in_memory(rules)
             # Also those that never lie on disk are of this class: one for all is quicker to call.
-            found = self._tables[name] = StoredTable(name, rules, log, self._cache)
+            found = self._tables[name] = StoredTable(name, rules, log, self.cache)
             found.journal = self._journal
             if ahead is not None:
                 self._ahead[found] = ahead
@@ -333,12 +333,12 @@ class StandaloneEngine:
             if table.durable:
                 table.ticket = ticket
         commits.waiting.append(Commit(ticket, changes, undo, take_back))
-        if self._cache.large:
+        if self.cache.large:
             on_disk = {table.name: table for table in self._on_disk()}
             for name, key in changes:
                 if name in on_disk:
                     on_disk[name].queued(key, ticket)
-        self._cache.wrote(len(changes), self._move_to_disk)
+        self.cache.wrote(len(changes), self._move_to_disk)
         if self.disk.eager and not unnoticed:
             self.disk.queued(commits)
         return ticket
@@ -419,7 +419,7 @@ class StandaloneEngine:
 
     def written(self, group: list[Commit]) -> None:
         """See `Holder.written`."""
-        if self._cache.large:
+        if self.cache.large:
             self._tell_stored(group)
         if self._journal is not None:
             self._journal.stored(self.commits.settled)
@@ -428,7 +428,7 @@ class StandaloneEngine:
         """See `Holder.lost`."""
         for commit in reversed(commits):
             put_back(commit.undo)
-        if self._cache.large:
+        if self.cache.large:
             self.revision += 1
             for table in self._on_disk():
                 table.take_back(self.revision)

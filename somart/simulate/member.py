@@ -34,7 +34,7 @@ from .history import RUNNING, Written
 from .machine import Birth
 
 NO_CACHE = 1
-"""Every other node has its strong tables on disk: all must behave alike."""
+"""Every other node has its tables and their versions on disk: all must behave alike."""
 
 
 class Notary:

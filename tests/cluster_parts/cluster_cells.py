@@ -12,6 +12,7 @@ from somart import App, Cell, MachineDecl, ProgramSpec, SlotDecl, handler, limit
 from somart.cluster.messages import Write
 from somart.cluster.replica import SystemRows
 from somart.engines.cluster import ClusterEngine
+from somart.engines.disk import Disk
 from somart.spec import Arrow, Prop, ScaleSpec
 from somart.values import Value
 
@@ -123,10 +124,11 @@ class Node:
         folder: Path | None = None,
         clock: ManualClock | None = None,
         cache: int = limits.CACHE_BYTES,
+        disk: Disk | None = None,
     ) -> None:
         self.clock = clock or ManualClock()
         self.engine = ClusterEngine(
-            SHOP, name, folder, clock=self.clock, cache=cache, shell=Bystander()
+            SHOP, name, folder, clock=self.clock, cache=cache, disk=disk, shell=Bystander()
         )
         self.batches: list[list[Write]] = []
         self.reads = None

@@ -14,7 +14,16 @@ from planted_older import OLDER
 from planting import MUTANTS, RING, Patch, mutant
 from workloads import CAMPAIGNS
 
-from somart.cluster import antientropy, collecting, departing, leadership, replica, versions
+from somart.cluster import (
+    antientropy,
+    collecting,
+    departing,
+    leadership,
+    replica,
+    storedversions,
+    versions,
+    versiontable,
+)
 from somart.cluster.context import Context
 from somart.cluster.core import ClusterCore
 from somart.cluster.departing import Departure
@@ -29,7 +38,7 @@ from somart.cluster.outputs import Send
 from somart.cluster.reads import Reads
 from somart.cluster.schedules import Schedules
 from somart.cluster.streams import Outbox
-from somart.cluster.versiontable import VersionTable
+from somart.cluster.versiontable import Held, Step
 from somart.consensus.proposal import TransactionId
 from somart.consensus.service import Service
 from somart.consensus.state import Outcome, State
@@ -205,15 +214,12 @@ def plain_sets_instead_of_additions(patch: Patch) -> None:
 @mutant("registers sharded")
 def deletes_without_a_tombstone(patch: Patch) -> None:
     """A deletion leaves no version: the value comes back from others."""
-    plain = VersionTable.put
 
-    def put(self: Any, key: str, version: Any, expires: int = 0, present: bool = True) -> None:
-        if present or expires:
-            plain(self, key, version, expires, present)
-        else:
-            self.drop(key)
+    def step(key: str, before: Held | None, after: Held | None) -> Step:
+        kept = after is not None and (after.present or after.expires)
+        return Step(key, before, after if kept else None)
 
-    patch.setattr(VersionTable, "put", put)
+    patch.setattr("somart.engines.shared.Step", step)
 
 
 @mutant("registers sharded", quick=False)
@@ -257,10 +263,9 @@ def forgets_the_clock(patch: Patch) -> None:
 @mutant("registers logs sharded")
 def digests_ignore_versions(patch: Patch) -> None:
     """Two replicas look equal when they have the same keys; batches are lost now and then."""
-    patch.setattr(
-        "somart.cluster.versiontable.fingerprint", lambda table, key, version: hash_of(key)
-    )
-    patch.setattr("somart.cluster.versiontable._fingerprint", lambda table, key, text: hash_of(key))
+    for module in (versiontable, storedversions):
+        patch.setattr(module, "fingerprint", lambda table, key, version: hash_of(key))
+    patch.setattr(versiontable, "_fingerprint", lambda table, key, text: hash_of(key))
     _lose_batches(patch)
 
 

@@ -1,0 +1,73 @@
+"""A node with many keys in an eventual cell starts again: how long that takes, and how much memory.
+
+    python tests/soak/many_versions.py [keys]
+
+Prints the figures; ends with 1 when the node has forgotten a key.
+"""
+
+from __future__ import annotations
+
+import random
+import statistics
+import sys
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+from many_keys import CELL, MILLION, WAIT_SECONDS, Node, fill
+
+SAMPLE = 2_000
+
+
+def started(folder: Path) -> Node:
+    """The node when it is ready and has taken a write, which needs the versions."""
+    begin, pause = time.monotonic(), threading.Event()
+    node = Node(folder, "n1", None)
+    try:
+        while not node.ready():
+            if time.monotonic() - begin > WAIT_SECONDS:
+                raise SystemExit("the node does not become ready")
+            pause.wait(0.02)
+        ready = time.monotonic() - begin
+        node.line.ask("/put", {"key": "first", "value": "write"})
+    except BaseException:
+        node.stop()
+        raise
+    print(f"ready after {ready:.1f} s, first write after {time.monotonic() - begin:.1f} s")
+    return node
+
+
+def use(node: Node, keys: int) -> int:
+    """Reads and writes keys at random; gives how many were not as they had been written."""
+    wrong, reads, writes = 0, [], []
+    for number in random.Random(1).sample(range(keys), min(keys, SAMPLE)):
+        begin = time.monotonic()
+        wrong += node.line.ask(f"/look/key{number}")[1] != {"result": f"value{number}"}
+        between = time.monotonic()
+        node.line.ask("/put", {"key": f"key{number}", "value": f"value{number}"})
+        reads.append(between - begin)
+        writes.append(time.monotonic() - between)
+    read, write = (statistics.median(times) * 1_000 for times in (reads, writes))
+    print(f"p50 of a read {read:.2f} ms, of a write {write:.2f} ms; {wrong} wrong; {node.sizes()}")
+    return wrong
+
+
+def main(keys: int) -> int:
+    with tempfile.TemporaryDirectory(prefix="soma-versions-") as name:
+        folder = Path(name)
+        (folder / "big.cell").write_text(CELL, "utf-8")
+        node = started(folder)
+        try:
+            print(f"{keys:,} keys written in {fill([node], keys):.0f} s; {node.sizes()}")
+        finally:
+            node.stop()
+        node = started(folder)
+        try:
+            return 1 if use(node, keys) else 0
+        finally:
+            node.stop()
+
+
+if __name__ == "__main__":
+    sys.exit(main(int(sys.argv[1]) if len(sys.argv) > 1 else MILLION))
