@@ -132,6 +132,10 @@ ROWS_PER_TURN = 2_000
 ROWS_PER_PAGE = 1_000
 """Rows that are read at once of a table that lies on disk."""
 
+PAGE_BYTES = 256 * 1024
+"""About so much is read at once by who goes through all rows of such a table: fewer rows where
+they are large."""
+
 KEYS_AT_ONCE = 32
 """Keys whose rows one statement reads. Each number of them is a statement to be kept prepared."""
 

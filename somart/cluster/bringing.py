@@ -27,9 +27,10 @@ _RING = MemberState.__struct_fields__.index("ring")
 
 
 class Brought:
-    """The contents of a closed data directory. Raises OSError when they cannot be read."""
+    """The contents of a closed data directory. Raises OSError when they cannot be read.
+    Entries are counted only with `counted`, and not those of a member: that reads all of them."""
 
-    def __init__(self, spec: ProgramSpec, folder: Path) -> None:
+    def __init__(self, spec: ProgramSpec, folder: Path, counted: bool = True) -> None:
         self._file = folder / DATABASE
         self.member = False
         """The directory is that of a member of a cluster with others in it. Its data belong there,
@@ -41,7 +42,7 @@ class Brought:
         self.strong = False
         """Some of the entries are strong memory, which cannot be merged into that of a cluster."""
         if self._file.exists():
-            self._look(spec)
+            self._look(spec, counted)
 
     @property
     def total(self) -> int:
@@ -51,13 +52,15 @@ class Brought:
         listed = ", ".join(f"{name}: {count}" for name, count in sorted(self.entries.items()))
         return f"{self.total} entries ({listed})"
 
-    def _look(self, spec: ProgramSpec) -> None:
+    def _look(self, spec: ProgramSpec, counted: bool) -> None:
         strong = strong_tables_of(spec)
         connection = self._open()
         try:
             tables = _tables(connection)
             self.member = _others(connection, tables) > 0
             self.in_vain = not self.member and _joins(connection, tables)
+            if self.member or not counted:
+                return
             shared = {name for name in placements_of(spec) if not name.endswith(DUE)}
             for name in sorted((shared | strong) & tables.keys()):
                 count = _count(connection, tables[name])

@@ -38,7 +38,7 @@ def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]
         _judge_program(spec, options)
         _judge_data(spec, options, log)
         return
-    brought = Brought(spec, options.data)
+    brought = Brought(spec, options.data, counted=False)
     if brought.in_vain:  # nobody let it in, and now it shall be a cluster of its own
         brought.forget_cluster()
 

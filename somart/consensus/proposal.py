@@ -51,8 +51,9 @@ class Proposal(Struct, frozen=True, array_like=True, tag="TX"):
 
 
 class Spanning(Proposal, frozen=True, array_like=True, tag="TXS"):
-    """A transaction that has also read parts of tables. It has a tag of its own: a version that
-    knows no spans must stop at it, and not apply what the others refuse."""
+    """A transaction that has also read parts of tables, or writes so much that the window of
+    changes may have to be shortened. It has a tag of its own: a version that knows neither must
+    stop at it, and not apply what the others refuse."""
 
     spans: tuple[Span, ...] = ()
 

@@ -430,6 +430,8 @@ class Service:
             changes.update(self.tables.take_rows())
             for change in self._changed:
                 write_change(changes, change, change.revision - WINDOW)
+            while self.state.dropped:
+                changes[CHANGES, self.state.dropped.pop()] = None
             self._changed = []
             write_applied(changes, self.state, self.raft.applied)
             self._dirty = False
@@ -555,6 +557,8 @@ class Service:
         old, before = self.state.changes, self.raft.log
         forgotten: Changes = {(CHANGES, change.revision): None for change in old}
         forgotten.update({(LOG, i): None for i in range(before.first, self._last_stored + 1)})
+        forgotten.update({(CHANGES, revision): None for revision in self.state.dropped})
+        self.state.dropped.clear()
         self._loading.forget()
         self.state.restore(whole.state, whole.changes)
         self._extra.update(self.tables.install(self.state.revision))

@@ -25,6 +25,10 @@ WINDOW = 10_000
 """How many revisions are remembered with their changes. A transaction that began before them runs
 again."""
 
+WINDOW_KEYS = 50_000
+"""The window is shorter where its changes have more keys than this. Older versions know no such
+bound, so only a `Spanning` proposal, which they never apply, shortens it."""
+
 FORGOTTEN = 100 * WINDOW
 """A session without a command for so many revisions is over: its node has restarted since."""
 
@@ -107,6 +111,9 @@ class State:
     sessions: dict[str, Session] = field(default_factory=dict)
     counters: dict[str, int] = field(default_factory=dict)
     ticks: dict[str, tuple[int, int]] = field(default_factory=dict)
+    dropped: list[int] = field(default_factory=list)
+    """Revisions that have left the window early, until their rows are deleted."""
+    _window_keys: int = 0
     breathe: Callable[[], None] = _nothing
     """Called from time to time while many rows are written."""
     on_many: Callable[[set[str]], None] = _nothing
@@ -152,7 +159,8 @@ class State:
 
     def _conflict(self, proposal: Proposal) -> str:
         at = proposal.at
-        if at < self.revision - WINDOW:
+        oldest = self.changes[0].revision - 1 if self.changes else self.revision - WINDOW
+        if at < oldest:
             return "conflict: read too long ago"
         if proposal.due is not None:
             schedule, due, term, since = proposal.due
@@ -201,6 +209,9 @@ class State:
                 shapes[table] = None
             self.tables.write(table, key, row, revision)
         self._note(Change(revision, tuple(keys), tuple(shapes)))
+        if isinstance(proposal, Spanning):
+            while self._window_keys > WINDOW_KEYS and len(self.changes) > 1:
+                self.dropped.append(self._forget_oldest())
 
     def _next_record(self, log: str) -> Key:
         """The number of the next record of a log. The rows alone do not tell it: if the last ones
@@ -212,6 +223,7 @@ class State:
     def _note(self, change: Change) -> None:
         revision = change.revision
         self.changes.append(change)
+        self._window_keys += len(change.keys)
         for key in change.keys:
             self.keys[key] = revision
             self.touched[key[0]] = revision
@@ -221,9 +233,15 @@ class State:
             kept = {n: s for n, s in self.sessions.items() if s.used > revision - FORGOTTEN}
             self.sessions = kept
         while self.changes[0].revision <= revision - WINDOW:
-            for key in self.changes.popleft().keys:
-                if self.keys.get(key, 0) <= revision - WINDOW:
-                    self.keys.pop(key, None)
+            self._forget_oldest()
+
+    def _forget_oldest(self) -> int:
+        change = self.changes.popleft()
+        self._window_keys -= len(change.keys)
+        for key in change.keys:
+            if self.keys.get(key, 0) <= change.revision:
+                self.keys.pop(key, None)
+        return change.revision
 
     def _reserve(self, command: IdRange) -> Outcome:
         first = self.counters.get(command.counter, 0) + 1
@@ -242,6 +260,7 @@ class State:
         msgspec.DecodeError."""
         saved = _decoder.decode(data)
         self.changes.clear()
+        self._window_keys = 0
         self.keys, self.shapes, self.touched = {}, {}, {}
         self.revision = saved.revision
         self.sessions, self.counters, self.ticks = saved.sessions, saved.counters, saved.ticks

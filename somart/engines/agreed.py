@@ -16,7 +16,7 @@ from .. import limits
 from ..consensus.breathing import PART, in_parts, with_pauses
 from ..consensus.proposal import APPENDED, Emitted, Key, Proposal, Row, Spanning, TransactionId
 from ..consensus.service import Failure
-from ..consensus.state import DEPOSED, Outcome
+from ..consensus.state import DEPOSED, WINDOW, WINDOW_KEYS, Outcome
 from ..errors import DEPOSED as TOO_LATE
 from ..errors import NO_QUORUM, SomaError
 from ..memory.places import ROUGH, place
@@ -35,6 +35,9 @@ from .strong import row_of
 
 NEW_RECORDS = 1 << 62
 """Keys of log records from here on are a transaction's own, until the proposal is applied."""
+
+FEW_WRITES = WINDOW_KEYS // WINDOW
+"""Transactions that write no more keys never fill the window of changes."""
 
 
 class Agreed:
@@ -244,10 +247,11 @@ class Agreed:
                         writes.append((table.name, APPENDED, row))
 
         due, events = TICK.get(), self._emitted(transaction)
+        spanning = bool(spans) or (len(writes) > FEW_WRITES and self._order.takes_spans())
 
         def make(given: TransactionId, oldest: int) -> Proposal:
             parts = given, oldest, at, keys, shapes, tables, tuple(writes), due, events
-            return Spanning(*parts, spans) if spans else Proposal(*parts)
+            return Spanning(*parts, spans) if spanning else Proposal(*parts)
 
         return make
 

@@ -20,6 +20,7 @@ from zlib import crc32
 from .. import limits
 from ..errors import STORAGE, SomaError
 from .cache import Cache, Unstored, size_of
+from .codec import encode
 from .table import Entry, Key, hidden
 
 Items = list[tuple[Key, Any]]
@@ -29,6 +30,9 @@ Fetch = Callable[[Key | None, int, bool, int], Items]
 
 _BUCKETS = 4_096
 _UNKNOWN: Any = object()
+_FIRST_PAGE = 8
+"""Rows that are read before anybody knows how large they are."""
+
 _END: Any = object()
 _ALL = 1 << 62
 
@@ -241,18 +245,20 @@ class OnDisk:
 
     def scan(self) -> Iterator[tuple[Key, Entry]]:
         """See `Table.scan`."""
-        for page, _ in self._pages(self._rows.page, None, limits.ROWS_PER_PAGE, False):
+        for page, _ in self._pages(self._rows.page, None, None, False):
             yield from page
 
     def _pages(
-        self, fetch: Fetch, after: Key | None, size: int, backwards: bool
+        self, fetch: Fetch, after: Key | None, rows: int | None, backwards: bool
     ) -> Iterator[tuple[Items, Key]]:
         """Rows in order, with what is not stored yet in its place; and up to which key they are
-        all, `_END` after the last page."""
-        last = after
+        all, `_END` after the last page. Without a number of `rows` a page has as many as fit."""
+        last, size = after, min(_FIRST_PAGE, limits.ROWS_PER_PAGE) if rows is None else rows
         while last is not _END:
             page = fetch(last, size, backwards, self.now)
             end = page[-1][0] if len(page) == size else _END
+            if rows is None and page:
+                size = _fitting(page)
             if self._unstored:
                 page = _replaced(page, self._unstored, last, end, backwards)
                 if self.now:
@@ -267,7 +273,7 @@ class OnDisk:
         return self._at(moment)
 
     def _at(self, moment: Moment) -> Iterator[tuple[Key, Entry]]:
-        for page, end in self._pages(self._rows.page, None, limits.ROWS_PER_PAGE, False):
+        for page, end in self._pages(self._rows.page, None, None, False):
             if self._closed:
                 raise SomaError("all rows were replaced while they were read", STORAGE)
             found = _replaced(page, moment.before, moment.passed, end, False)
@@ -434,3 +440,10 @@ def _between(key: Key, after: Key | None, end: Key, backwards: bool) -> bool:
     if backwards:
         return (after is None or key < after) and (end is _END or key >= end)
     return (after is None or key > after) and (end is _END or key <= end)
+
+
+def _fitting(page: Items) -> int:
+    """How many rows the next page may have, judged by some of this one."""
+    some = page[:: 1 + len(page) // _FIRST_PAGE]
+    usual = sum(size_of(*encode(entry.value)) for _, entry in some) // len(some)
+    return max(1, min(limits.ROWS_PER_PAGE, 8 * len(page), limits.PAGE_BYTES // usual))

@@ -476,8 +476,8 @@ MUTANTS: dict[str, Mutant] = {
     "the window is off by one": Mutant(
         state,
         "State._conflict",
-        "at < self.revision - WINDOW",
-        "at < self.revision - WINDOW - 1",
+        "at < oldest",
+        "at < oldest - 1",
         (S,),
     ),
     "changes are forgotten too early": Mutant(

@@ -248,6 +248,16 @@ def test_pages_and_copies_hold_what_is_committed(
         assert revision(table, key) != revisions[key], "who has read it must notice"
 
 
+@pytest.mark.parametrize(("size", "most"), [(10, 1_000), (4_000, 64), (300_000, 8)])
+def test_who_reads_all_rows_holds_few_of_them_if_they_are_large(size: int, most: int) -> None:
+    stored = {f"k{n:04}": (f"k{n:04}", "x" * size, "string", 0, 0) for n in range(3 * most)}
+    rows, asked = SimulatedRows(stored), []
+    page = rows.page
+    rows.page = lambda last, number, *more: asked.append(number) or page(last, number, *more)
+    assert [key for key, _ in OnDisk(rows, Cache(), {}).moment()] == sorted(stored)
+    assert most * 0.8 <= max(asked) <= most
+
+
 def revision(table: OnDisk, key: str) -> int:
     """What `Table.revision` gives."""
     entry = table.entry(key)

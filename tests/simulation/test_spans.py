@@ -8,6 +8,7 @@ from programs import program
 from scripted import Stage
 
 from somart import limits
+from somart.consensus import state
 from somart.engines.agreed import Agreed
 from somart.memory.spans import Span
 from somart.simulate.history import OK
@@ -113,3 +114,24 @@ def test_the_crowd_would_find_a_phantom(monkeypatch):
     with pytest.raises(ExceptionGroup) as raised:
         directed(0, crowd)
     assert "a phantom" in str(raised.value.exceptions[0])
+
+
+def test_the_window_of_changes_is_short_after_large_transactions(monkeypatch):
+    """Also for a node that has read it from its disk, or it would decide otherwise."""
+    monkeypatch.setattr(state, "WINDOW_KEYS", 50)
+
+    def windows(stage):
+        states = [stage.member(machine).engine.log.service.state for machine in stage.machines]
+        return [([change.revision for change in s.changes], len(s.keys)) for s in states]
+
+    async def script(stage):
+        for number in range(6):
+            assert (await stage.ask(stage.machines[0], "fill", f"f{number}", 20)).status == OK
+        await stage.wait(1_000)
+        before = windows(stage)
+        assert [(len(revisions), keys) for revisions, keys in before] == [(2, 40)] * 3
+        stage.machines[1].crash()
+        stage.machines[1].start()
+        assert windows(stage) == before
+
+    directed(2, script)
