@@ -248,8 +248,9 @@ def test_pages_and_copies_hold_what_is_committed(
         assert revision(table, key) != revisions[key], "who has read it must notice"
 
 
-@pytest.mark.parametrize(("size", "most"), [(10, 1_000), (4_000, 64), (300_000, 8)])
-def test_who_reads_all_rows_holds_few_of_them_if_they_are_large(size: int, most: int) -> None:
+@pytest.mark.parametrize(("size", "most"), [(10, 800), (4_000, 64), (300_000, 8)])
+def test_who_reads_all_rows_holds_few_of_them_if_they_are_large(size, most, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "ROWS_PER_PAGE", 1_000)
     stored = {f"k{n:04}": (f"k{n:04}", "x" * size, "string", 0, 0) for n in range(3 * most)}
     rows, asked = SimulatedRows(stored), []
     page = rows.page
