@@ -99,3 +99,17 @@ def with_exploration(
             diagnostics=(*report.diagnostics, *found.diagnostics),
         )
     return report
+
+
+def with_untried(report: Report, programs: Sequence[Program], manifest: Manifest) -> Report:
+    """The report with a doubt for each of some programs that demands something of its data and does
+    not compile: silence would read as consent."""
+    from ..verify.demanded import has_demands
+    from ..verify.findings import Finding
+
+    doubts = (
+        Finding("warning", f"what is demanded of the data of {one.source.path} was not tried")
+        for one in programs
+        if has_demands(one, manifest)
+    )
+    return replace(report, findings=(*report.findings, *doubts))

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from .cache import keep, kept, models
-from .exploring import Night, with_exploration
+from .exploring import Night, with_exploration, with_untried
 from .process import INTERRUPTED, with_deep_stack
 from .terminal import coloured, progress, remark, report_diagnostics
 from .terminal import report as report_error
@@ -168,20 +168,21 @@ class _Run:
         manifest, about_manifest = load_manifest(self.paths[0])
         if self.wrong([_strictly(found) for found in about_manifest]):
             return None
-        runnable = []  # others have been told of, and cannot be tried
+        runnable: list[Program] = []
+        broken: list[Program] = []  # these have been told of, and cannot be tried
         for path, program in zip(self.paths, programs, strict=True):
             errors = [d for d in check(program, manifest) if d.severity is Severity.ERROR]
             if errors:  # verifying a program does not compile it (§5.1)
                 text = f"`soma check` finds {len(errors)} error{'s' if len(errors) > 1 else ''}"
                 self.say(f"{text} in {path}")
                 self.mistakes.append(f"{text} in {path}: {errors[0].message}")
-            else:
-                runnable.append(program)
+            (broken if errors else runnable).append(program)
         with models() as memory:
             report = verify(programs, manifest, _delivers, memory)
         if not any(d.severity is Severity.ERROR for d in report.diagnostics):
             curious = wanted.strict or self.quiet  # a page has the same numbers wherever it goes
             report = with_exploration(report, runnable, manifest, curious, self.night)
+            report = with_untried(report, broken, manifest)
         if self.wrong(report.diagnostics):
             return None
         self.sources = _sources(programs)

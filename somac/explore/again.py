@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from pathlib import Path
 
 from ..frontend.load import load
 from ..manifest import load_manifest
-from .deeds import Deeds
 from .demands import with_rules
 from .exploring import Explored
 from .going import why_broken
+from .mishaps import Mishaps
 from .outside import nothing_outside
 from .replicas import NODES
-from .values import IDS, Values, hints_of
+from .values import IDS, Values
 
-_ON_NODES = tuple(f" on {node}" for node in NODES)
+_ON_NODES = re.compile(rf" on ({'|'.join(NODES)})(, [^()]*)?$")
 
 
 def broken_after(source: Path, demand: str, steps: Sequence[str]) -> str:
@@ -33,12 +34,14 @@ def broken_after(source: Path, demand: str, steps: Sequence[str]) -> str:
     wanted = next((one for one in place.demands.all if one.name == demand), None)
     if wanted is None:
         raise ValueError(f"{source} does not demand: {demand}")
-    if any(step.endswith(_ON_NODES) for step in steps):
+    if any(map(_ON_NODES.search, steps)):
         place.world.close()
         with place.nodes(2, {demand}) as nodes:
+            nodes.deeds.allow(steps)
             return nodes.broken_after(steps)
     world = place.world
-    deeds = Deeds(world, program, Values(hints_of(program), count=len(IDS)))
+    deeds = Mishaps(world, program, Values(place.hints, count=len(IDS)))
+    deeds.allow(steps)
     try:
         with nothing_outside(world.luck):
             return why_broken(wanted, steps, world, deeds)

@@ -1,75 +1,70 @@
-"""What can happen to a program: calls of clients, timers, stored calls, and time that passes."""
+"""What can happen to a program: calls of clients, and what `times` brings about."""
 
 from __future__ import annotations
 
 import itertools
 import math
 import re
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
-from functools import partial
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from somart.door.requests import request_value
-from somart.door.types import records_of, type_of
-from somart.memory.table import Entry, Key, Table
-from somart.outbox import ANSWER, CALL, StoredCall, error_of, stored_call
-from somart.retries import FAILED
-from somart.spec import HandlerInfo, TimerInfo
-from somart.stays import Stay
-from somart.transaction import CURRENT
+from somart.door.types import StringType, records_of, type_of
+from somart.spec import HandlerInfo
 
 from ..frontend import nodes as n
-from ..frontend.frozen import Frozen
-from ..frontend.program import Program
+from ..frontend.program import Program, handlers_of, slots_of
 from ..frontend.walk import walk
-from .happening import Happening
+from .happening import Happening, call_in
+from .times import Times
 from .values import Values
-from .world import BEGINNING, Memory, Outcome, State, World
+from .world import Deed, Look, Memory, Outcome, State, World
 
 if TYPE_CHECKING:
     from somart.cell import Cell
 
-Look = Callable[[State], Any]
-CALLS_MAX = 120
-"""Of one handler: combinations of its values."""
 VIA = "http"
 IDS_MAX = 3
-"""Of those that the program has given itself."""
-WAITS_MAX = 3
+"""Of those that the program has given itself, and that clients call it with."""
 _WORDS = re.compile(r"\w+")
 
 
-class Deed(Frozen):
-    """One thing that can happen. `do` runs it in the state that lies in the world's tables, with
-    good luck or bad."""
-
-    happening: Happening
-    do: Callable[[bool, Look], Outcome]
-    memory: Memory | None = None
-
-
-@dataclass
 class Entrance:
-    """A handler that clients call, with the values of its parameters; None for an id."""
+    """A handler that clients call, with the values of its parameters; None for an id. Of their
+    combinations the `most` ordinary ones are tried."""
 
-    cell: Cell
-    info: HandlerInfo
-    body: Callable[..., Any]
-    values: list[list[object] | None]
-    known: dict[tuple[str, ...], list[Deed]] = field(default_factory=dict)
-    cut: bool = False
-    """Whether there were more calls than are tried."""
+    def __init__(
+        self,
+        cell: Cell,
+        info: HandlerInfo,
+        body: Callable[..., Any],
+        values: list[list[object] | None],
+        most: int,
+    ) -> None:
+        self.cell, self.info, self.body = cell, info, body
+        self.values = values
+        self._most = most
+        self._known: dict[tuple[str, ...], list[Deed]] = {}
+        self.cut = False
+        """Whether there were more calls than are tried."""
 
     def deeds(self, world: World, ids: tuple[str, ...]) -> list[Deed]:
         """All calls of it, when these ids are there."""
-        found = self.known.get(ids)
+        found = self._known.get(ids)
         if found is None:
             domains = [ids if values is None else values for values in self.values]
-            self.cut |= math.prod(map(len, domains)) > CALLS_MAX
-            calls = itertools.islice(itertools.product(*domains), CALLS_MAX)
-            found = self.known[ids] = [self._deed(world, args) for args in calls]
+            calls: Iterable[tuple[object, ...]] = itertools.product(*domains)
+            if math.prod(map(len, domains)) > self._most:
+                self.cut = True
+                calls = itertools.islice(_ordinary_first(domains), self._most)
+            found = self._known[ids] = [self._deed(world, args) for args in calls]
         return found
+
+    def called(self, world: World, given: Sequence[object], user: str) -> Deed:
+        """The call with the arguments that a client gives."""
+        info, others = self.info, iter(given)
+        args = [_request(info, user) if p in info.requests else next(others) for p in info.params]
+        return self._deed(world, tuple(args))
 
     def _deed(self, world: World, args: tuple[object, ...]) -> Deed:
         memory: Memory | None = None if self.cell.soma_stores else {}
@@ -86,50 +81,70 @@ class Entrance:
         return Deed(Happening("", self.cell.soma_path, info.name, given, user=user), do, memory)
 
 
+def _ordinary_first(domains: Sequence[Sequence[object]]) -> Iterator[tuple[object, ...]]:
+    """All combinations: that of the first values, then those that differ from it in one place, in
+    two, and so on. So each value of each parameter is among the first ones."""
+    places = range(len(domains))
+    for count in range(len(domains) + 1):
+        for others in itertools.combinations(places, count):
+            yield from itertools.product(
+                *(domains[at][1:] if at in others else domains[at][:1] for at in places)
+            )
+
+
+def _request(info: HandlerInfo, user: str) -> object:
+    """A request of somebody who may call a handler."""
+    roles = list(info.access.roles) if info.access else []
+    return request_value(VIA, {"method": "POST", "user": user, "roles": roles})
+
+
 class Deeds:
     """All that can happen in a state."""
 
     def __init__(self, world: World, program: Program, values: Values) -> None:
-        self._world = world
+        self.world = world
         self.usual = values.ids
         self.left_out: list[str] = []
         """Handlers whose parameters there are no values for."""
         self._more_ids = False
-        self.entrances = list(self._entrances(program, values))
-        self._times = Times(world, program)
+        self._records = records_of(world.app.spec.records)
+        entrances = list(self._entrances(program, values))
+        self.entrances = [one for one in entrances if one.info.changes]
+        self._asked = [one for one in entrances if not one.info.changes]
+        self._named: dict[str, Deed] = {}
+        self.times = Times(world, program)
 
     def _entrances(self, program: Program, values: Values) -> Iterator[Entrance]:
-        app = self._world.app
-        records, live = records_of(app.spec.records), set(app.spec.live)
+        app = self.world.app
+        live, readers = set(app.spec.live), set(_readers(program))
         for cell in app.top_level:
             if type(cell) not in live:
                 continue
             for info in cell.soma_handlers.values():
-                if info.private or not info.changes:
+                if info.private or not (info.changes or (cell.soma_name, info.name) in readers):
                     continue
-                found = cell.soma_find(info.name)
-                types = info.types or ("",) * len(info.params)
-                domains: list[list[object] | None] = []
-                for name, declared in zip(info.params, types, strict=True):
-                    if name in info.requests:
-                        domains.append(list(self._requests(info)))
-                        continue
-                    kind = type_of(declared, records)
-                    domains.append(None if values.is_id(name, kind) else values.of(name, kind))
-                if found is None or any(domain == [] for domain in domains):
+                found, domains = cell.soma_find(info.name), list(self._domains(info, values))
+                if found is not None and all(domain != [] for domain in domains):
+                    yield Entrance(cell, info, found[1], domains, values.calls_max)
+                elif info.changes:
                     self.left_out.append(info.name)
-                    continue
-                yield Entrance(cell, info, found[1], domains)
 
-    def _requests(self, info: HandlerInfo) -> Iterator[object]:
-        """Requests of those who may call a handler."""
-        roles = list(info.access.roles) if info.access else []
-        for user in self.usual[:2]:
-            yield request_value(VIA, {"method": "POST", "user": user, "roles": roles})
+    def _domains(self, info: HandlerInfo, values: Values) -> Iterator[list[object] | None]:
+        types = info.types or ("",) * len(info.params)
+        for name, declared in zip(info.params, types, strict=True):
+            if name in info.requests:
+                yield [_request(info, user) for user in self.usual[:2]]
+            else:
+                kind = type_of(declared, self._records)
+                yield None if values.is_id(name, kind) else values.of(name, kind)
 
     def ids(self, state: State) -> tuple[str, ...]:
-        """Those of entities: the usual ones, and some that the program has given itself."""
-        own = [key for key in self._world.keys(state) if key not in self.usual]
+        """Those that demands are about: the usual ones, and all other keys that there are."""
+        return (*self.usual, *(key for key in self.world.keys(state) if key not in self.usual))
+
+    def _callable(self, state: State) -> tuple[str, ...]:
+        """Those that clients send. Keys that are made of ids (`a/b`) are nobody's name."""
+        own = [one for one in self.ids(state)[len(self.usual) :] if not self._is_made_of(one)]
         self._more_ids |= len(own) > IDS_MAX
         return (*self.usual, *own[:IDS_MAX])
 
@@ -143,273 +158,71 @@ class Deeds:
         cut = any(entrance.cut for entrance in self.entrances)
         return not (self.left_out or self._more_ids or cut)
 
+    @property
+    def sampled(self) -> bool:
+        """Whether a parameter takes more values than can be tried."""
+        domains = (values for entrance in self.entrances for values in entrance.values)
+        return any(values not in (None, [True, False]) for values in domains)
+
     def calls(self, state: State) -> Iterator[Deed]:
-        """What clients can call. Keys that are made of ids (`a/b`) are nobody's name."""
-        ids = tuple(one for one in self.ids(state) if not self._is_made_of(one))
+        """What clients can call to change something."""
+        ids = self._callable(state)
         for entrance in self.entrances:
-            yield from entrance.deeds(self._world, ids)
+            yield from entrance.deeds(self.world, ids)
+        yield from self._named.values()
+
+    def questions(self, state: State) -> Iterator[Deed]:
+        """What clients can ask of memory. It leads nowhere, but may fail."""
+        ids = self._callable(state)
+        for entrance in self._asked:
+            yield from entrance.deeds(self.world, ids)
 
     def all(self, state: State) -> Iterator[Deed]:
         """What can happen next; calls of clients first."""
         yield from self.calls(state)
-        yield from self._times.all()
+        yield from self.times.all()
 
+    # --- calls beyond the small data -------------------------------------------------------------
 
-@dataclass
-class _Block:
-    """An `every` or an `after`."""
+    def _entrance_of(self, call: Happening) -> Entrance | None:
+        for entrance in self.entrances:
+            fits = len(entrance.info.given.params) == len(call.args)
+            if fits and (entrance.cell.soma_path, entrance.info.name) == (call.cell, call.handler):
+                return entrance
+        return None
 
-    cell: Cell
-    info: TimerInfo
-    key: str
+    def allow(self, titles: Iterable[str]) -> None:
+        """Lets the calls among some steps happen, whatever values they have."""
+        for call in filter(None, map(call_in, titles)):
+            if (entrance := self._entrance_of(call)) is not None:
+                self._named[call.title] = entrance.called(self.world, call.args, call.user)
 
-    def due(self, now: int) -> int:
-        """When it was due for the last time; 0: not yet."""
-        if self.info.kind == "every":
-            latest = self.info.latest_due(now)
-            return latest if latest > BEGINNING else 0
-        time = BEGINNING + self.info.milliseconds
-        return time if time <= now else 0
-
-    def next_due(self, now: int) -> int | None:
-        """When it is due after now."""
-        if self.info.kind == "every":
-            return self.info.due_after(now)
-        time = BEGINNING + self.info.milliseconds
-        return time if time > now else None
-
-
-class Times:
-    """Timers, stored calls, and the passing of time."""
-
-    def __init__(self, world: World, program: Program) -> None:
-        self._world = world
-        app, live = world.app, set(world.app.spec.live)
-        timers = [(c, i) for c in app.top_level if type(c) in live for i in c.soma_timers]
-        self._blocks = [
-            _Block(c, i, f"ran {at}") for at, (c, i) in enumerate(timers) if not i.state
-        ]
-        stays = [(f"{at}", c, i) for at, (c, i) in enumerate(timers) if i.state]
-        self._stays = [(Stay(app, c, i, key), c, i) for key, c, i in stays]
-        self._spans = spans_of(program)
-        self.counts = _looks_at_time(program) or bool(self._stays)
-        """Whether it matters to the program what time it is."""
-
-    def all(self) -> Iterator[Deed]:
-        """What happens by itself."""
-        stored = list(self._stored())
-        yield from stored
-        if not self.counts:
-            yield from (self._tick(block, 1) for block in self._blocks if self._ready(block))
+    def series(self, deed: Deed) -> Iterator[Iterator[Deed]]:
+        """A call for ever: as it is, and with another name each time for one of its texts."""
+        yield itertools.repeat(deed)
+        call = deed.happening
+        entrance = self._entrance_of(call)
+        if entrance is None:
             return
-        now = self._world.now
-        due = [self._tick(block, time) for block in self._blocks if (time := self._due(block, now))]
-        for stay, cell, info in self._stays:
-            due += [
-                self._stay(stay, cell, info, one.instance)
-                for one in sorted(stay.waiting())
-                if one.at <= now
-            ]
-        yield from due
-        if not due and not stored:
-            yield from map(self._wait, self._moments(now))
+        for at, declared in enumerate(entrance.info.given.types):
+            plain = isinstance(type_of(declared, self._records), StringType)
+            if plain and call.args[at] in (self.usual[0], "x"):
+                yield self._renamed(entrance, call, at)
 
-    # --- timers ----------------------------------------------------------------------------------
-
-    def _ran(self, block: _Block) -> int:
-        entry = self._world.clock.entry(block.key)
-        return 0 if entry is None else int(entry.value)
-
-    def _ready(self, block: _Block) -> bool:
-        return block.info.kind == "every" or not self._ran(block)
-
-    def _due(self, block: _Block, now: int) -> int:
-        time = block.due(now)
-        return time if time > self._ran(block) else 0
-
-    def _tick(self, block: _Block, time: int) -> Deed:
-        world = self._world
-        body = getattr(block.cell, block.info.method)
-        notes = self.counts or block.info.kind != "every"
-
-        def note() -> None:
-            if notes:
-                CURRENT.get().write(world.clock, block.key, Entry(time))
-
-        def run() -> Any:
-            note()
-            return body()
-
-        def do(bad: bool, look: Look) -> Outcome:
-            found = world.run(run, (), bad, look)
-            if found.error is None:
-                return found
-            return world.run(note, (), bad, look)._replace(error=found.error)
-
-        rhythm = block.info.calendar or duration(block.info.milliseconds)
-        told = f"`{block.info.kind} {rhythm}` of {block.cell.soma_name} runs"
-        return Deed(Happening(told), do)
-
-    def _stay(self, stay: Stay, cell: Cell, info: TimerInfo, instance: str) -> Deed:
-        world = self._world
-        body = getattr(cell, info.method)
-
-        def run() -> Any:
-            return body(instance) if stay.begin(instance) else None
-
-        def do(bad: bool, look: Look) -> Outcome:
-            return world.run(run, (), bad, look)
-
-        told = f"`after {duration(info.milliseconds)} in {info.state}` runs for {instance}"
-        return Deed(Happening(told), do)
-
-    # --- time ------------------------------------------------------------------------------------
-
-    def _moments(self, now: int) -> list[int]:
-        """To when time may pass: what comes next of each kind, and the spans that the program
-        speaks of, but never over something that waits for its time."""
-        world = self._world
-        waits = [one.at for stay, _, _ in self._stays for one in stay.waiting()]
-        once = [block.next_due(now) for block in self._blocks if block.info.kind != "every"]
-        waits += [time for time in once if time is not None]
-        waits += [call.due for _, _, _, call in self._calls() if call.due > now]
-        waits += [world.facts[number].entry.expires for number in world.state]
-        first = min((time for time in waits if time > now), default=None)
-        ticks = [block.next_due(now) for block in self._blocks if block.info.kind == "every"]
-        found = [first, *ticks, *(now + span + 1000 for span in self._spans)]
-        times = {min(time, first or time) for time in found if time is not None}
-        return sorted(times)[:WAITS_MAX]
-
-    def _wait(self, until: int) -> Deed:
-        world = self._world
-        span = until - world.now
-
-        def do(bad: bool, look: Look) -> Outcome:
-            start = world.state
-            try:
-                self._catch_up(until, bad)
-                world.go_to(world.at(until))
-                return world.run(_nothing, (), bad, look)
-            finally:
-                world.go_to(start)
-
-        return Deed(Happening(f"{duration(span)} pass", wait=span), do)
-
-    def _catch_up(self, until: int, bad: bool) -> None:
-        """Every `every` that is due before `until` has run by then, once."""
-        world = self._world
-        for block in self._blocks:
-            due = block.due(until - 1)
-            if block.info.kind == "every" and due > self._ran(block) and due > world.now:
-                world.go_to(world.at(due))
-                world.go_to(self._tick(block, due).do(bad, _nothing).state)
-
-    # --- stored calls ----------------------------------------------------------------------------
-
-    def _calls(self) -> Iterator[tuple[Table, Key, Entry, StoredCall]]:
-        for table in self._world.app.outboxes.values():
-            for key, entry in table.items():
-                call = stored_call(entry.value)
-                if not call.stopped:
-                    yield table, key, entry, call
-
-    def _stored(self) -> Iterator[Deed]:
-        now = self._world.now
-        for table, key, _, call in self._calls():
-            if call.due <= now or not self.counts:
-                yield self._carry_out(table, key, call)
-
-    def _carry_out(self, table: Table, key: Key, call: StoredCall) -> Deed:
-        world = self._world
-        cell = world.app.cells[call.cell]
-
-        def put(row: StoredCall | None) -> None:
-            CURRENT.get().write(table, key, None if row is None else Entry(row.row()))
-
-        def run() -> Any:
-            found = cell.soma_find(call.runs)
-            if found is None or (call.cancelled and call.stage == CALL):
-                return put(None)
-            args = [*call.args] if call.stage == CALL else [*call.args, call.told]
-            put(None)
-            return found[1](*args)
-
-        def ask() -> Any:
-            found = cell.soma_find(call.runs)
-            return None if found is None else found[1](*call.args)
-
-        def failed(why: str) -> Callable[[], None]:
-            heard = cell.soma_find(call.handler + FAILED) is not None
-            last = replace(call, tried=max(call.policy.tries - 1, 0))
-            return lambda: put(last.failed({"error": why}, world.now, 0.0, heard))
-
-        def do(bad: bool, look: Look) -> Outcome:
-            info = (cell.soma_find(call.runs) or (None,))[0]
-            if call.stage == CALL and info is not None and info.outside and not call.cancelled:
-                answers: list[Any] = []
-                asked = world.run(lambda: _kept(ask(), answers), (), bad)
-                why = asked.error or (answers and error_of(answers[0]))
-                after: Callable[[], None] = failed(str(why or "no answer"))
-                if not bad and not why:
-                    answered = replace(call, stage=ANSWER, tried=0, error="", told=answers[0])
-                    after = partial(put, answered)
-                outcome = world.run(after, (), bad, look)
-                world.luck.asked = True  # it could as well have gone the other way
-                return outcome
-            outcome = world.run(run, (), bad, look)
-            if outcome.error is None or not call.policy.tries:
-                return outcome
-            return world.run(failed(str(outcome.error)), (), bad, look)._replace(error=None)
-
-        told = ", ".join(map(str, call.args))
-        return Deed(Happening(f"the stored call of {call.runs}({told}) runs"), do)
+    def _renamed(self, entrance: Entrance, call: Happening, at: int) -> Iterator[Deed]:
+        for number in itertools.count(1):
+            args = (*call.args[:at], f"{call.args[at]}{number}", *call.args[at + 1 :])
+            yield entrance.called(self.world, args, call.user)
 
 
-def _kept(result: Any, answers: list[Any]) -> Any:
-    """Keeps what an outside handler yields."""
-    from inspect import isawaitable
-
-    async def wait() -> None:
-        answers.append(await result)
-
-    if isawaitable(result):
-        return wait()
-    answers.append(result)
-    return None
-
-
-def _nothing(*_: object) -> None:
-    return
-
-
-def _looks_at_time(program: Program) -> bool:
-    """Whether what a program does may depend on the time."""
-    for cell in program.all_cells:
-        for node in walk(cell):
-            match node:
-                case n.Call(name, _) if name in ("now", "now_ms", "today"):
-                    return True
-                case n.Property(name, _) if name in ("ttl", "retain"):
-                    return True
-                case n.Option(word, _) if word in ("in", "at"):
-                    return True
-    return False
-
-
-def spans_of(program: Program) -> Sequence[int]:
-    """The spans of time that a program speaks of, in ms, where it looks at the clock."""
-    found = {
-        node.milliseconds
-        for cell in program.all_cells
-        for node in walk(cell)
-        if isinstance(node, n.Duration)
-    }
-    return sorted(found)
-
-
-def duration(milliseconds: int) -> str:
-    """A span of time in a few words."""
-    for size, unit in ((86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")):
-        if milliseconds >= size and milliseconds % size == 0:
-            return f"{milliseconds // size} {unit}"
-    return f"{milliseconds / 1000:g} s"
+def _readers(program: Program) -> Iterator[tuple[str, str]]:
+    """Cells with those of their handlers that look at memory, themselves or by a private one."""
+    for cell in program.live:
+        slots = slots_of(cell)
+        for name, handler in handlers_of(cell).items():
+            for node in walk(handler.body) if slots else ():
+                if (type(node) is n.Name and node.name in slots) or (
+                    type(node) is n.Call and node.name.startswith("_")
+                ):
+                    yield cell.name, name
+                    break

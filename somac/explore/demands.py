@@ -14,10 +14,14 @@ from typing import TYPE_CHECKING, Any
 
 from somart.errors import FAILURES, as_soma_error
 from somart.memory.slot import drive
+from somart.memory.table import Entry, Table
+from somart.transaction import CURRENT
+from somart.values import text
 
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.frozen import Frozen
+from ..frontend.names import nearest
 from ..frontend.parser import parse
 from ..frontend.program import Program, sections, slots_of
 from ..frontend.source import Source, Span
@@ -31,18 +35,26 @@ if TYPE_CHECKING:
 
 HIDDEN = "_soma_rule_"
 """Begins the names of the handlers that rules become."""
+STATES = "#states"
+"""Stands for all lifecycles among the names of slots."""
+_OF_STATES = frozenset({"get_status", "valid_transitions"})
 _ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
+Test = Callable[[Sequence[str]], str]
 
 
 class Demand(Frozen):
     """One thing demanded. `broken` is called within a transaction, with the ids that there are, and
-    says why the demand does not hold; empty if it does. A `wish` is to come true at some time."""
+    says why the demand does not hold; empty if it does. A `wish` is to come true at some time.
+    `reads` are the slots that it depends on, None if that is not known. `mistake` says why it is
+    about nothing."""
 
     kind: str
     name: str
-    broken: Callable[[Sequence[str]], str]
+    broken: Test
     place: Span | None = None
     wish: bool = False
+    reads: frozenset[str] | None = frozenset({STATES})
+    mistake: str = ""
 
 
 # --- rules as handlers ---------------------------------------------------------------------------
@@ -53,10 +65,10 @@ def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diag
     wrong: list[Diagnostic] = []
     added: dict[int, list[n.DataRule]] = {}
     rules = manifest.verify.get("rules")
-    for name, text in (rules if isinstance(rules, Mapping) else {}).items():
-        if not isinstance(text, str):
+    for name, written in (rules if isinstance(rules, Mapping) else {}).items():
+        if not isinstance(written, str):
             continue  # the section of a machine of this name
-        rule = _parsed(name, text, manifest.source)
+        rule = _parsed(name, written, manifest.source)
         if isinstance(rule, Diagnostic):
             wrong.append(rule)
             continue
@@ -71,21 +83,23 @@ def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diag
     return Program(program.source, program.sources, cells, program.protocols), wrong
 
 
-def _parsed(name: str, text: str, manifest: Source | None) -> n.DataRule | Diagnostic:
-    source = Source(f"soma.toml: {name}", f'cell Rules {{ rule "rule" {text}\n}}')
+def _parsed(name: str, written: str, manifest: Source | None) -> n.DataRule | Diagnostic:
+    source = Source(f"soma.toml: {name}", f'cell Rules {{ rule "rule" {written}\n}}')
     parsed = parse(source)
     found = parsed.module.cells[0].sections if parsed.module is not None else ()
     if len(found) == 1 and isinstance(found[0], n.DataRule):
-        return replace(found[0], name=name, span=_line(name, manifest) or found[0].span)
+        return replace(
+            found[0], name=name, span=_line("verify.rules", name, manifest) or found[0].span
+        )
     why = parsed.diagnostics[0].message if parsed.diagnostics else "it is no expression"
     return Diagnostic("E280", Severity.ERROR, f"soma.toml: the rule `{name}`: {why}")
 
 
-def _line(name: str, manifest: Source | None) -> Span | None:
-    """Where a rule stands in soma.toml."""
+def _line(section: str, name: str, manifest: Source | None) -> Span | None:
+    """Where a key stands in soma.toml."""
     if manifest is None:
         return None
-    key = place_of(manifest, "verify.rules", name)
+    key = place_of(manifest, section, name)
     end = manifest.text.find("\n", key.start)
     return Span(manifest, key.start, len(manifest.text) if end < 0 else end)
 
@@ -137,8 +151,7 @@ class Demands:
         self._world = world
         self._machines = [machine for c in world.app.cells.values() for machine in c.soma_bound]
         self._wanted = manifest.verify
-        self.unknown: list[str] = []
-        """States that no machine has."""
+        self._source = manifest.source
         self.all: list[Demand] = [*self._rules(rules), *self._of_states()]
 
     def _rules(self, rules: Mapping[str, n.DataRule]) -> Iterator[Demand]:
@@ -151,7 +164,17 @@ class Demands:
                     of_entity = any(
                         isinstance(node, n.Name) and node.name == "_id" for node in walk(rule.value)
                     )
-                    yield Demand("rule", rule.name, _test(found[1], of_entity), rule.span)
+                    test, reads = _test(found[1], of_entity), self._reads(rule)
+                    yield Demand("rule", rule.name, test, rule.span, reads=reads)
+
+    def _reads(self, rule: n.DataRule) -> frozenset[str] | None:
+        nodes = list(walk(rule.value))
+        called = {node.name for node in nodes if isinstance(node, n.Call)}
+        names = {node.name for node in nodes if isinstance(node, n.Name | n.Field)}
+        handlers = {name for cell in self._world.app.cells.values() for name in cell.soma_handlers}
+        if "delegate" in called or called & handlers:
+            return None
+        return frozenset(names | ({STATES} if called & _OF_STATES else set()))
 
     def _of_states(self) -> Iterator[Demand]:
         names = {machine.decl.name for machine in self._machines}
@@ -160,26 +183,34 @@ class Demands:
         for state, others in together.items() if isinstance(together, Mapping) else ():
             also = [others] if isinstance(others, str) else list(others)
             title = f"{state} together with {' or '.join(also)}"
-            yield Demand("together", title, self._together(state, also))
+            test = self._together(state, also)
+            yield self._demand("together", title, test, self._unknown(state, *also))
         for state in wanted.get("at_most_one") or ():
-            yield Demand("at_most_one", f"at most one {state}", self._alone(state))
+            title = f"at most one {state}"
+            yield self._demand("at_most_one", title, self._alone(state), self._unknown(state))
         for arrow in wanted.get("once") or ():
-            found = _ARROW.fullmatch(arrow)
-            if found is None:
-                self.unknown.append(arrow)
-                continue
-            source, target = found.groups()
-            yield Demand("once", f"{source} -> {target} once", self._once(source, target))
+            yield self._once(arrow)
         for state in wanted.get("possible") or ():
-            yield Demand("possible", f"{state} is possible", self._reached(state), wish=True)
+            title = f"{state} is possible"
+            yield self._demand("possible", title, self._reached(state), self._unknown(state))
+
+    def _demand(self, kind: str, title: str, test: Test, mistake: str) -> Demand:
+        place = _line("verify", kind, self._source)
+        return Demand(kind, title, test, place, kind == "possible", mistake=mistake)
 
     def _with(self, state: str) -> list[Machine]:
-        found = [machine for machine in self._machines if state in machine.decl.states]
-        if not found and state != "*":
-            self.unknown.append(state)
-        return found
+        return [machine for machine in self._machines if state in machine.decl.states]
 
-    def _together(self, state: str, others: list[str]) -> Callable[[Sequence[str]], str]:
+    def _unknown(self, *states: str) -> str:
+        """What to say of the first of some states that no machine has."""
+        for state in states:
+            if not self._with(state):
+                near = nearest(state, [s for m in self._machines for s in m.decl.states])
+                hint = f" (did you mean '{near}'?)" if near else ""
+                return f"no machine has the state '{state}'{hint}"
+        return ""
+
+    def _together(self, state: str, others: list[str]) -> Test:
         machines = self._with(state)
         partners = list(dict.fromkeys(m for other in others for m in self._with(other)))
 
@@ -194,36 +225,45 @@ class Demands:
 
         return broken
 
-    def _alone(self, state: str) -> Callable[[Sequence[str]], str]:
+    def _alone(self, state: str) -> Test:
         machines = self._with(state)
 
         def broken(ids: Sequence[str]) -> str:
             for machine in machines:
+                if state == machine.decl.initial:
+                    return f"every {machine.decl.name} is '{state}'"
                 there = [one for one in ids if machine.status(one) == state]
-                if len(there) > 1 and state != machine.decl.initial:
+                if len(there) > 1:
                     return f"{there[0]} and {there[1]} are '{state}'"
             return ""
 
         return broken
 
-    def _once(self, source: str, target: str) -> Callable[[Sequence[str]], str]:
-        world = self._world
-        for machine in self._with(target):
-            world.once.setdefault(machine.table, (machine.decl.initial, []))[1].append(
-                (source, target)
-            )
-        self._with(source)
-        start = f"{source} -> {target} "
+    def _once(self, arrow: str) -> Demand:
+        found = _ARROW.fullmatch(arrow)
+        source, target = found.groups() if found else ("*", arrow)
+        title, taken = f"{source} -> {target} once" if found else f"{arrow} once", self._world.taken
+        machines = [
+            machine
+            for machine in self._machines
+            for one in machine.decl.arrows
+            if one.target == target and (one.source in (source, "*") or source == "*")
+        ]
+        for machine in dict.fromkeys(machines):
+            _count(machine, source, target, taken)
 
         def broken(_: Sequence[str]) -> str:
-            for place in world.twice:
-                if place.startswith(start):
-                    return f"{place.removeprefix(start)} takes it twice"
-            return ""
+            twice = CURRENT.get().read(taken, f"{source} -> {target}")
+            return "" if twice is None else f"{twice.value} goes to '{target}' twice"
 
-        return broken
+        mistake = self._unknown(*(state for state in (source, target) if state != "*"))
+        if found is None:
+            mistake = f"'{arrow}' is no arrow: write it as \"from -> to\""
+        elif not (mistake or machines):
+            mistake = f"no machine has the arrow {source} -> {target}"
+        return self._demand("once", title, broken, mistake)
 
-    def _reached(self, state: str) -> Callable[[Sequence[str]], str]:
+    def _reached(self, state: str) -> Test:
         machines = self._with(state)
 
         def broken(ids: Sequence[str]) -> str:
@@ -233,7 +273,30 @@ class Demands:
         return broken
 
 
-def _test(rule: Callable[[str], Any], of_entity: bool) -> Callable[[Sequence[str]], str]:
+def _count(machine: Machine, source: str, target: str, taken: Table) -> None:
+    """Has a machine note in `taken` who takes an arrow, and under the arrow alone who does so
+    again. Each transition counts, also one of several in a call; `try` takes it back with them."""
+    at_once, waiting = machine.transition, machine.transition_async
+    arrow = f"{source} -> {target}"
+
+    def noted(moved: dict[str, Any]) -> dict[str, Any]:
+        if moved["to"] == target and source in (moved["from"], "*"):
+            transaction, key = CURRENT.get(), f"{machine.table.name} {arrow} {moved['id']}"
+            if transaction.read(taken, key) is not None:
+                transaction.write(taken, arrow, Entry(moved["id"]))
+            transaction.write(taken, key, Entry(True))
+        return moved
+
+    def transition(instance: Any, to: Any) -> dict[str, Any]:
+        return noted(at_once(instance, to))
+
+    async def transition_async(instance: Any, to: Any) -> dict[str, Any]:
+        return noted(await waiting(instance, to))
+
+    vars(machine).update(transition=transition, transition_async=transition_async)
+
+
+def _test(rule: Callable[[str], Any], of_entity: bool) -> Test:
     def broken(ids: Sequence[str]) -> str:
         for one in ids if of_entity else ("",):
             try:
@@ -241,10 +304,16 @@ def _test(rule: Callable[[str], Any], of_entity: bool) -> Callable[[Sequence[str
                 if isawaitable(holds):
                     holds = drive(holds, "a rule")
             except FAILURES as error:
-                whom = f" for {one}" if one else ""
-                return f"the rule itself fails{whom}: {as_soma_error(error)}"
+                return f"the rule itself fails{_for(one)}: {as_soma_error(error)}"
             if holds is False:
-                return f"the rule is false for {one}" if one else "the rule is false"
+                return f"the rule is false{_for(one)}"
+            if holds is not True:
+                value = "()" if holds is None else text(holds)
+                return f"the rule is neither true nor false but {value}{_for(one)}"
         return ""
 
     return broken
+
+
+def _for(one: str) -> str:
+    return f" for {one}" if one else ""

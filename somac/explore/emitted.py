@@ -27,7 +27,7 @@ def emitted_tests(findings: Iterable[Finding], source: str) -> dict[str, str]:
 
 def _can_go_again(found: Told) -> bool:
     """Whether there is a way that breaks a demand."""
-    return found.status == "fail" and bool(found.way)
+    return found.status != "pass" and bool(found.demand and found.way)
 
 
 def _text(found: Told, name: str, source: str) -> str:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from .deeds import Deed, Deeds
+from .deeds import Deeds
 from .demands import Demand
 from .search import Broken
-from .world import State, World
+from .world import Deed, State, World
 
 
 def why_broken(demand: Demand, steps: Sequence[str], world: World, deeds: Deeds) -> str:
@@ -18,9 +18,9 @@ def why_broken(demand: Demand, steps: Sequence[str], world: World, deeds: Deeds)
 
     def look(state: State) -> None:
         nonlocal why
-        world.note_arrows(state)
         why = demand.broken(deeds.ids(state))
 
+    world.go_to(frozenset())
     world.run(_nothing, look=look)
     for step in steps:
         deed, bad = _find(deeds, world.state, step)
@@ -45,7 +45,6 @@ def shortened(broken: Broken, world: World, deeds: Deeds) -> Broken:
     steps = list(broken.steps)
     for at in reversed(range(len(steps))):
         fewer = steps[:at] + steps[at + 1 :]
-        world.go_to(frozenset())
         try:
             why = why_broken(broken.demand, [step.title for step in fewer], world, deeds)
         except ValueError:

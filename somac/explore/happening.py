@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import json
+import re
 
 from ..frontend.frozen import Frozen
+
+RESTART = "the program is restarted"
+_CALL = re.compile(r"(?P<name>[^(]+)\((?P<args>.*)\)(?: as (?P<user>\w+))?[^()]*", re.DOTALL)
 
 
 class Happening(Frozen):
@@ -13,6 +17,7 @@ class Happening(Frozen):
 
     `wait` is the time that passes, in ms. `node` is the replica that it happens on, if there are
     several, `user` who is signed in. `bad`: what the program asks outside of itself fails.
+    `stopped` is the number of transactions that were run of a handler with an `each`; 0: all.
     """
 
     told: str = ""
@@ -23,6 +28,12 @@ class Happening(Frozen):
     node: str = ""
     user: str = ""
     bad: bool = False
+    stopped: int = 0
+
+    @property
+    def mishap(self) -> bool:
+        """Whether it is none of what a program does in its ordinary course."""
+        return bool(self.stopped) or self.told == RESTART
 
     @property
     def short(self) -> str:
@@ -36,5 +47,19 @@ class Happening(Frozen):
         """What tells it from all others that can happen at the same time."""
         cell = f"{self.cell}." if self.cell else ""
         user = f" as {self.user}" if self.user else ""
-        node = f" on {self.node}" if self.node and self.handler else ""
-        return f"{cell}{self.short}{user}{node}{', without answers' if self.bad else ''}"
+        node = f" on {self.node}" if self.node and not self.told.startswith(self.node) else ""
+        stopped = f", up to transaction {self.stopped}" if self.stopped else ""
+        return f"{cell}{self.short}{user}{node}{stopped}{', without answers' if self.bad else ''}"
+
+
+def call_in(title: str) -> Happening | None:
+    """The call of a handler that a title speaks of, if it does."""
+    found = _CALL.fullmatch(title)
+    if found is None:
+        return None
+    cell, _, handler = found["name"].rpartition(".")
+    try:
+        args = json.loads(f"[{found['args']}]")
+    except ValueError:
+        return None
+    return Happening("", cell, handler, tuple(args), user=found["user"] or "")

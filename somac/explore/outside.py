@@ -19,6 +19,8 @@ from somart.std.clock import ClockTape
 from somart.values import Value, text
 
 LOST = "no answer (the explorer lets it fail)"
+PASSED = "\0passed"
+"""What explored handlers print before the number of a part of theirs (`parts`)."""
 
 
 class Luck(ClockTape):
@@ -26,27 +28,30 @@ class Luck(ClockTape):
 
     `bad` turns what has two outcomes: servers do not answer, and random numbers are the largest
     ones. `asked` says whether the last call took anything of that kind, so that there is another
-    outcome to try.
+    outcome to try. `passed` are the parts of handlers that it has run.
     """
 
-    def __init__(self, wall: Callable[[], int]) -> None:
+    def __init__(self, wall: Callable[[], int], new_name: Callable[[], str]) -> None:
         super().__init__(wall)
         self.bad = False
         self.asked = False
         self.timed = False
-        self.names = 0
+        self.passed: list[int] = []
+        self.answer: dict[str, Value] = {}
+        """What servers answer, besides what they were sent."""
+        self._new_name = new_name
 
     def begin(self, bad: bool) -> None:
         """Before each call."""
-        self.bad, self.asked, self.names = bad, False, 0
+        self.bad, self.asked = bad, False
+        self.passed.clear()
 
     def take(self, name: str, draw: Callable[[], Any]) -> Any:
         if name in ("now", "now_ms", "today"):
             self.timed = True
             return super().take(name, draw)
         if name == "uuid":
-            self.names += 1
-            return f"new-{self.names}"
+            return self._new_name()
         if name == "hash_password":
             return "salt"  # the same password has the same hash, or no state would be known
         if name != "random":
@@ -99,7 +104,7 @@ def nothing_outside(luck: Luck) -> Iterator[None]:
         luck.asked = True
         if luck.bad:
             return {"error": f"{text(url)}: {LOST}"}
-        return body if type(body) is dict else {"body": body}
+        return {**luck.answer, **(body if type(body) is dict else {"body": body})}
 
     async def any_request(_method: Value, url: Value = "", options: Value = None) -> Value:
         luck.asked = True
@@ -107,16 +112,23 @@ def nothing_outside(luck: Luck) -> Iterator[None]:
             return {"status": 0, "error": f"{text(url)}: {LOST}"}
         given = options if type(options) is dict else {}
         body = next((given[name] for name in ("json", "form", "body") if name in given), None)
+        if luck.answer and (body is None or type(body) is dict):
+            body = {**luck.answer, **(body or {})}
         return {"status": 200, "headers": {}, "url": text(url), "body": body}
 
     async def sleep(*_: Value) -> None:
         return
 
-    names = ("http_get", "http_post", "http_request", "sleep")
-    before = {name: getattr(std, name) for name in names}
+    def print_(*values: Value) -> None:
+        if len(values) == 2 and values[0] == PASSED:
+            luck.passed.append(values[1])
+
+    others = {"http_get": request, "http_post": request, "http_request": any_request}
+    instead: dict[str, object] = {**others, "sleep": sleep, "print": print_}
+    before = {name: getattr(std, name) for name in instead}
     asking, out, errors = calling.asking, sys.stdout, sys.stderr
-    for name, instead in zip(names, (request, request, any_request, sleep), strict=True):
-        setattr(std, name, instead)
+    for name, other in instead.items():
+        setattr(std, name, other)
     calling.asking = _in_place
     quick = passwords.QUICK.set(True)
     sys.stdout = sys.stderr = cast("TextIO", _Nowhere())

@@ -14,14 +14,15 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from somart.cluster.versions import ABSENT, NEVER, Version, increment, merge
 from somart.cluster.versions import State as Kept
+from somart.machine import SINCE
 from somart.memory.table import Added, Entry
 from somart.merge import Stamp, tick
 
-from .deeds import Deed, Deeds
+from .deeds import Deeds
 from .demands import Demand
 from .happening import Happening
 from .search import Broken, Budget, Findings
-from .world import Place, State, World
+from .world import Deed, Place, State, World
 
 if TYPE_CHECKING:
     from somart.cell import Cell
@@ -70,6 +71,14 @@ def merged_tables(spec: ProgramSpec) -> frozenset[str]:
     return frozenset(found)
 
 
+def nodes_differ(spec: ProgramSpec) -> bool:
+    """Whether two nodes may know different things: they merge what they share, or a cell with
+    `scale` has memory on each of them."""
+    scaled = (cell for cell in spec.all_cells if cell.soma_scale is not None)
+    own = any(not slot.shared for cell in scaled for slot in cell.soma_slots.values())
+    return own or bool(merged_tables(spec))
+
+
 def _shared(cell: type[Cell]) -> Iterator[str]:
     for slot in cell.soma_slots.values():
         if slot.shared:
@@ -77,6 +86,7 @@ def _shared(cell: type[Cell]) -> Iterator[str]:
     for machine in cell.soma_machines.values():
         if machine.shared:
             yield f"{cell.soma_path}.#machine.{machine.name}"
+            yield f"{cell.soma_path}.#machine.{machine.name}{SINCE}"
 
 
 class Replicas:
@@ -84,7 +94,7 @@ class Replicas:
 
     def __init__(self, world: World, deeds: Deeds, demands: Sequence[Demand]) -> None:
         self._world = world
-        self._deeds = deeds
+        self.deeds = deeds
         self._open = [demand for demand in demands if not demand.wish]
         spec = world.app.spec
         self._merged = merged_tables(spec)
@@ -94,9 +104,12 @@ class Replicas:
             c for c in spec.all_cells if c.soma_scale and c.soma_scale.consistency == "strong"
         )
         self._everywhere = {name for cell in strong for name in _shared(cell)}
+        # Counters of names stand for what nodes do to give no name twice.
+        self._everywhere |= {f"{c.soma_path}.#next_id" for c in spec.all_cells if c.soma_scale}
+        self._everywhere |= {world.taken.name, world.names.name}
         self._versions: dict[str, Version] = {}
         self._ways: dict[Joint, Way | None] = {}
-        self.found = Findings(ids=deeds.usual)
+        self.found = Findings(ids=deeds.usual, sampled=deeds.sampled)
 
     def run(self, budget: Budget) -> Findings:
         """Walks as far as the budget lets it, the nearest first."""
@@ -115,13 +128,14 @@ class Replicas:
                     after.append(reached)
                     self._judge(reached, why)
                 goes_on = budget.pace.goes_on(len(self._ways), found.depth)
+                goes_on &= len(self._ways) <= budget.states
                 if time.thread_time() > end or not self._open or not goes_on:
                     found.late = bool(self._open)
                     return found
             found.depth += 1
             level = after
             found.states = len(self._ways)
-        found.whole = not level and self._deeds.complete
+        found.whole = not level and self.deeds.complete
         return found
 
     def broken_after(self, steps: Sequence[str]) -> str:
@@ -146,9 +160,11 @@ class Replicas:
         for at, name in enumerate(NODES):
             if step == _hears(at).title:
                 return True
-            calls = self._deeds.calls(joint.nodes[at].facts)
-            if any(replace(deed.happening, node=name).title == step for deed in calls):
-                return True
+            self._world.go_to(joint.nodes[at].facts)
+            for deed in self._deeds_of(at, joint.nodes[at]):
+                there = replace(deed.happening, node="" if deed.happening.wait else name)
+                if step in (there.title, replace(there, bad=True).title):
+                    return True
         return False
 
     def _judge(self, joint: Joint, why: list[tuple[Demand, str]]) -> None:
@@ -170,32 +186,50 @@ class Replicas:
         for at, name in enumerate(NODES):
             node = joint.nodes[at]
             self._world.go_to(node.facts)
-            for deed in self._deeds.calls(node.facts):
-                self.found.calls += 1
-                called = self._call(joint, at, deed)
-                if called is not None:
-                    yield called[0], replace(deed.happening, node=name), called[1]
+            for deed in self._deeds_of(at, node):
+                if deed.happening.wait:
+                    reached = self._wait(joint, deed.happening.wait)
+                    yield reached, deed.happening, self._seen(reached.nodes[at].facts, at)
+                    break  # the shortest one passes over no timer
+                for bad in (False, True):
+                    self.found.calls += 1
+                    called, asked = self._call(joint, at, deed, bad), self._world.luck.asked
+                    if called is not None:
+                        yield called[0], replace(deed.happening, node=name, bad=bad), called[1]
+                    if not asked:
+                        break
             coming = joint.coming[at]
             for number in range(min(1, len(coming)) if self._in_order else len(coming)):
                 reached, why = self._hear(joint, at, number)
                 yield reached, _hears(at), why
 
+    def _deeds_of(self, at: int, node: Node) -> list[Deed]:
+        """What can happen on the node whose facts lie in the tables. The first one runs the timers,
+        as the leader of a cluster does; each carries out the calls that it has stored."""
+        if at == 0:
+            return list(self.deeds.all(node.facts))
+        return [*self.deeds.calls(node.facts), *self.deeds.times.stored()]
+
+    def _seen(self, facts: State, at: int) -> list[tuple[Demand, str]]:
+        """The demands that do not hold by what a node knows."""
+        self._world.go_to(facts)
+        return self._world.run(_nothing, look=self._look(NODES[at])).found or []
+
     def _look(self, where: str) -> Callable[[State], list[tuple[Demand, str]]]:
         def look(state: State) -> list[tuple[Demand, str]]:
-            self._world.note_arrows(state)
-            ids = self._deeds.ids(state)
+            ids = self.deeds.ids(state)
             found = [(demand, demand.broken(ids)) for demand in self._open]
             return [(demand, f"{why} on {where}") for demand, why in found if why]
 
         return look
 
     def _call(
-        self, joint: Joint, at: int, deed: Deed
+        self, joint: Joint, at: int, deed: Deed, bad: bool
     ) -> tuple[Joint, list[tuple[Demand, str]]] | None:
         """Runs a handler on a node; None when it changes nothing there."""
         world, node = self._world, joint.nodes[at]
-        outcome = deed.do(False, self._look(NODES[at]))
-        if outcome.error is not None or outcome.state == node.facts:
+        outcome = deed.do(bad, self._look(NODES[at]))
+        if outcome.state == node.facts:
             return None
         stamp = tick(Stamp(0, node.clock, ""), 0, NODES[at])
         versions, batch = dict(node.versions), []
@@ -209,10 +243,6 @@ class Replicas:
             elif place[0].name in self._everywhere:
                 new = None if entry is None else world.number(*place, entry)
                 everywhere.append((place, new))
-        for fact in facts - node.facts:
-            table, key, _ = world.facts[fact]
-            if table is world.taken:
-                everywhere.append(((table, key), fact))
         mine = Node(facts, frozenset(versions.items()), stamp.logical)
         other = joint.nodes[1 - at]
         if everywhere:
@@ -221,6 +251,15 @@ class Replicas:
         if batch:
             coming[1 - at] = (*coming[1 - at], tuple(batch))
         return self._joint(at, mine, other, coming), outcome.found or []
+
+    def _wait(self, joint: Joint, span: int) -> Joint:
+        """The same time passes on both nodes. What they write then is later than all before."""
+        world, nodes = self._world, []
+        clock = max(node.clock for node in joint.nodes)
+        for node in joint.nodes:
+            world.go_to(node.facts)
+            nodes.append(node._replace(facts=world.at(world.now + span), clock=clock))
+        return joint._replace(nodes=(nodes[0], nodes[1]))
 
     def _written(
         self, place: Place, entry: Entry | None, versions: dict[Place, str], stamp: Stamp, node: str
@@ -257,8 +296,7 @@ class Replicas:
             gone = merged.value is ABSENT
             changes.append((place, None if gone else world.number(*place, Entry(merged.value))))
         facts = self._put(node.facts, changes)
-        world.go_to(facts)
-        why = world.run(_nothing, look=self._look(NODES[at])).found or []
+        why = self._seen(facts, at)
         coming = list(joint.coming)
         coming[at] = coming[at][:number] + coming[at][number + 1 :]
         mine_after = Node(facts, frozenset(versions.items()), clock)

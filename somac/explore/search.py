@@ -7,27 +7,31 @@ is found by the shortest way.
 
 from __future__ import annotations
 
+import itertools
 import random
 import re
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from somart.errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError
 
 from ..frontend.frozen import Frozen
-from .deeds import Deed, Deeds
+from .deeds import Deeds
 from .demands import Demand
 from .happening import Happening
+from .looks import Looks
 from .pace import Pace
 from .symmetry import twins
-from .world import ENDLESS, State, World
+from .world import ENDLESS, Deed, State, World
 
 STATES_MAX = 1_000_000
 """Each takes about 2 KB."""
 WALK = 20
 """Steps of a random walk."""
+ASKED_MAX = 200
+"""In so many states of a search, the first ones, clients ask what changes nothing."""
 _KINDS = re.compile(r"\"[^\"]*\"|'[^']*'|-?[0-9.]+")
 """What differs in messages about the same."""
 _REFUSED = "memory invariant violated"
@@ -63,6 +67,11 @@ class Broken(Frozen):
     why: str
     steps: tuple[Happening, ...]
 
+    @property
+    def by_mishap(self) -> bool:
+        """Whether it takes a restart, or a handler that has not come to its end."""
+        return any(step.mishap for step in self.steps)
+
 
 class Failing(Frozen):
     """A call that an invariant refuses, or that fails with an error of the program."""
@@ -94,6 +103,12 @@ class Findings:
     late: bool = False
     """Whether it had to stop before it had seen what it wanted to."""
     ids: tuple[str, ...] = ()
+    sampled: bool = False
+    """Whether clients could send other values than those that were tried."""
+    guessed: bool = False
+    """Whether handlers took values from servers or by chance."""
+    passed: set[int] = field(default_factory=set)
+    """The parts of handlers that have run."""
 
 
 class Search:
@@ -105,18 +120,19 @@ class Search:
         deeds: Deeds,
         demands: list[Demand],
         budget: Budget,
-        alike: bool,
+        alike: frozenset[str] | None,
         far: bool = False,
     ) -> None:
-        """With `far` it goes on from states that look new only: many steps, and not all states."""
+        """With `far` it goes on from states that look new only: many steps, and not all states.
+        `alike` are the words of a program that treats all ids alike (`symmetry`)."""
         self._world = world
         self._deeds = deeds
         self._open = list(demands)
         self._budget = budget
-        self._twins = twins(world, deeds.usual) if alike else ()
+        self._twins = twins(world, deeds.usual, alike) if alike is not None else ()
         self._ways: dict[State, Way | None] = {}
         quick = far or not (demands or budget.thorough)
-        self._shapes: set[object] | None = set() if quick else None
+        self._looks = Looks(world, in_order=not far) if quick else None
         self._unseen = False
         """Whether a call was stopped before it could show what it does."""
         self._endless: set[str] = set()
@@ -124,12 +140,13 @@ class Search:
         self._failed: set[tuple[str, str, str, bool]] = set()
         self._told = 0
         """How many calls had run when the last failure was found."""
-        self.found = Findings(ids=deeds.usual)
+        self.found = Findings(ids=deeds.usual, sampled=deeds.sampled)
+        self._asked = 0
 
     def run(self) -> Findings:
         """Walks until all is seen, or the budget is used up. Where nothing is open any more it goes
         on for a moment, for calls that fail."""
-        found, begin = self.found, time.thread_time()
+        found, looks, begin = self.found, self._looks, time.thread_time()
         self._told = self._world.patience.begun
         start: State = frozenset()
         self._ways[start] = None
@@ -138,31 +155,19 @@ class Search:
         while level and found.depth < self._budget.depth:
             after: list[State] = []
             for state in level:
-                for reached in self._from(state):
-                    if not self._is_alike(reached):
-                        after.append(reached)
+                reached = self._from(state)
+                after += reached if looks is None else filter(looks.is_next, reached)
                 if self._has_seen_enough(begin):
                     if self._budget.pace.full:
                         self._wander(after or level, begin + self._budget.seconds)
                     found.late = bool(self._open)
                     return found
             found.depth += 1
-            level = after
+            level = after or (looks.put_off() if looks is not None else [])
             found.states = len(self._ways)
-        found.whole = not (level or self._shapes or self._unseen) and self._deeds.complete
+        found.whole = not (level or (looks and looks.any) or self._unseen) and self._deeds.complete
         found.depth -= not level  # the last round has found nothing new
         return found
-
-    def _is_alike(self, state: State) -> bool:
-        """Whether one that looks the same from afar was there before. Most of what is wrong shows
-        in few states, some of them many steps away."""
-        if self._shapes is None:
-            return False
-        shape = self._world.shape(state)
-        if shape in self._shapes:
-            return True
-        self._shapes.add(shape)
-        return False
 
     def _has_seen_enough(self, begin: float) -> bool:
         """Whether it has to stop, or need not go on."""
@@ -187,6 +192,20 @@ class Search:
                     yield reached
                 if not world.luck.asked:
                     break
+                self.found.guessed = True
+        self._ask(state)
+
+    def _ask(self, state: State) -> None:
+        """Tries the handlers that only read. They do not use up the patience for other calls."""
+        self._asked += 1
+        before = self._world.patience.begun
+        for deed in self._deeds.questions(state) if self._asked <= ASKED_MAX else ():
+            if deed.happening.handler not in self._endless:
+                told = self._told
+                self._try(state, deed, False)
+                if self._told != told:
+                    before = self._told
+        self._told += self._world.patience.begun - before
 
     def _try(self, state: State, deed: Deed, bad: bool) -> State | None:
         self.found.calls += 1
@@ -230,6 +249,31 @@ class Search:
                     self._judge(outcome.found, steps)
                     break
 
+    def repeat(self, times: int, end: float) -> None:
+        """Makes one call so many times, from each state that was reached, until a time of this
+        thread. A limit of ten seats is further away than any search of all states gets."""
+        for state in list(self._ways):
+            self._world.go_to(state)
+            for deed in list(self._deeds.calls(state)):
+                for series in self._deeds.series(deed):
+                    if not self._open or time.thread_time() > end or self._budget.pace.stopped:
+                        return
+                    if deed.happening.handler not in self._endless:
+                        self._follow(state, itertools.islice(series, times))
+
+    def _follow(self, state: State, series: Iterable[Deed]) -> None:
+        """Goes on from a state for as long as each step changes something."""
+        steps = list(self.steps_to(state))
+        for deed in series:
+            self._world.go_to(state)
+            outcome = deed.do(False, self._look_at_first)
+            self.found.calls += 1
+            if outcome.state == state:
+                return
+            state = outcome.state
+            steps.append(deed.happening)
+            self._judge(outcome.found, tuple(steps))
+
     # --- demands ---------------------------------------------------------------------------------
 
     def _look(self, state: State) -> list[tuple[Demand, str]] | None:
@@ -244,7 +288,6 @@ class Search:
     def _look_at_first(self, state: State) -> list[tuple[Demand, str]]:
         if not self._open:
             return []
-        self._world.note_arrows(state)
         ids = self._deeds.ids(state)
         found = []
         for demand in self._open:

@@ -6,11 +6,13 @@ program neither names an id nor puts ids in an order; where it may, nothing is l
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Collection, Sequence
 from itertools import combinations
 from typing import Any
 
 from somart.memory.table import Entry
+from somart.values import Variant
 
 from ..frontend import nodes as n
 from ..frontend.program import Program
@@ -38,10 +40,16 @@ _RANK = frozenset({"min", "max", "min_by", "max_by", "random"})
 _LETTERS = frozenset({"len", "substring", "char_at", "join", "to_json", "hmac", "md5", "sha1"})
 _ORDERING = _ORDER | _PLACE | _RANK | _LETTERS | {"sha256", "sha512", "uuid"}
 """What tells ids apart by their order or their letters, or may do so."""
+_WORD = re.compile(r"[^\W_]+")
+_OF_THE_RUNTIME = frozenset(
+    {"machine", "ran", "state", "args", "call", "handler", "answer", "stage", "pause", "cancelled"}
+)
+"""Words in the rows of timers and stored calls."""
+NO_FACT = -1
 
 
-def interchangeable(program: Program) -> bool:
-    """Whether a program treats all ids alike."""
+def interchangeable(program: Program, ids: Collection[str]) -> bool:
+    """Whether a program treats all ids alike. `ids` are the names that they go under."""
     for cell in program.all_cells:
         if cell.kind == "test":
             continue
@@ -55,44 +63,73 @@ def interchangeable(program: Program) -> bool:
                     return False
                 case n.Binary(op, n.Name(), n.Name()) if op in ("<", "<=", ">", ">="):
                     return False
+                case n.Binary("<" | "<=" | ">" | ">=", left, right) if any(
+                    isinstance(side, n.Name | n.Field) and side.name in ids
+                    for side in (left, right)
+                ):
+                    return False
                 case n.Property("evict" | "capacity", _):
                     return False
     return True
 
 
-def twins(world: World, ids: Sequence[str]) -> tuple[Twins, ...]:
+def words_of(program: Program) -> frozenset[str]:
+    """All words that stand in a program: none of them is made of an id."""
+    return frozenset(word for source in program.sources for word in _WORD.findall(source.text))
+
+
+def twins(world: World, ids: Sequence[str], words: frozenset[str]) -> tuple[Twins, ...]:
     """One for each pair of ids."""
-    return tuple(Twins(world, one, other) for one, other in combinations(ids, 2))
+    return tuple(Twins(world, one, other, words) for one, other in combinations(ids, 2))
+
+
+class _Entangled(Exception):
+    """A value may have an id in it that cannot be taken out: `"user" + id`."""
 
 
 class Twins:
     """Finds the state in which two ids have changed places."""
 
-    def __init__(self, world: World, one: str, other: str) -> None:
+    def __init__(self, world: World, one: str, other: str, words: frozenset[str]) -> None:
         self._world = world
         self._swapped = {one: other, other: one}
+        self._letters = frozenset(one + other + (one + other).upper())
+        self._words = words | _OF_THE_RUNTIME
         self._known: dict[int, int] = {}
 
     def of(self, state: State) -> State:
-        """The same state with the ids exchanged."""
+        """The same state with the ids exchanged; where that cannot be done, one that is none."""
         known = self._known
         return frozenset([known[one] if one in known else self._twin(one) for one in state])
 
     def _twin(self, number: int) -> int:
         table, key, entry = self._world.facts[number]
-        other = Entry(self._swap(entry.value), entry.written, entry.expires)
-        name = key
-        if key.__class__ is str:  # the arrows that are counted end with an id
-            name = " ".join(self._swapped.get(word, word) for word in key.split(" "))
-        found = self._known[number] = self._world.number(table, name, other)
-        self._known[found] = number
+        try:
+            other = Entry(self._swap(entry.value), entry.written, entry.expires)
+            found = self._world.number(table, self._swap(key), other)
+        except _Entangled:
+            found = NO_FACT
+        self._known[number] = found
         return found
 
     def _swap(self, value: Any) -> Any:
         if value.__class__ is str:
-            return self._swapped.get(value, value)
+            return _WORD.sub(self._word, value)
         if value.__class__ is list:
             return [self._swap(item) for item in value]
         if value.__class__ is dict:
             return {self._swap(key): self._swap(item) for key, item in value.items()}
-        return value
+        if value.__class__ is Variant:
+            items = None if value.items is None else tuple(map(self._swap, value.items))
+            return Variant(value.type_name, value.name, items, self._swap(value.fields))
+        if value is None or isinstance(value, int | float):
+            return value
+        raise _Entangled
+
+    def _word(self, found: re.Match[str]) -> str:
+        word = found[0]
+        if word in self._swapped:
+            return self._swapped[word]
+        if word in self._words or self._letters.isdisjoint(word):
+            return word
+        raise _Entangled

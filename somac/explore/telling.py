@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from somart.spec import SourceMap
 from somart.tracing import locate
@@ -15,8 +14,11 @@ from ..verify.findings import Finding
 from .demands import Demand
 from .happening import Happening
 from .search import Broken, Failing, Findings
+from .seen import Seen
+from .world import NEW
 
 _NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
+_STOPPED = ("", "up to its `each`", "up to the end of the first step of its `each`")
 
 
 class Told(Finding):
@@ -26,29 +28,23 @@ class Told(Finding):
 
 
 class Teller:
-    """Puts findings into words. `path` is the program's, as the user wrote it."""
+    """Puts findings into words. `path` is the program's, as the user wrote it.
+    `forgotten` names the memory that a way needs and that no process leaves to the next."""
 
-    def __init__(self, program: Program, sources: SourceMap) -> None:
+    def __init__(
+        self, program: Program, sources: SourceMap, forgotten: Callable[[Broken], list[str]]
+    ) -> None:
+        self._forgotten = forgotten
         self._path = program.source.path
         self._sources = sources
         self._owners: Mapping[str, str] = {
             name: cell.name for cell in reversed(program.live) for name in handlers_of(cell)
         }
 
-    def all(
-        self, found: Findings, demands: Sequence[Demand], nodes: Findings | None = None
-    ) -> Iterator[Told]:
-        """What was demanded, in its order, then the calls that fail. `nodes` is what was found on
-        two of them."""
-        broken = {id(one.demand): one for one in found.broken}
-        apart = {one.demand.name: one for one in (nodes.broken if nodes else ())}
-        for demand in demands:
-            why = broken.get(id(demand)) or apart.get(demand.name)
-            told = self._demand(demand, why, found)
-            if nodes is not None and why is None and not demand.wish:
-                also = f"; on two nodes {extent(nodes)}"
-                told = replace(told, sentence=told.sentence + also, extent=told.extent + also)
-            yield told
+    def all(self, seen: Seen, demands: Sequence[Demand]) -> Iterator[Told]:
+        """What was demanded, in its order, then the calls that fail."""
+        yield from (self._demand(demand, seen) for demand in demands)
+        found = seen.alone
         unknown = [one for one in found.failing if one.unknown]
         known = {one.key[:3] for one in found.failing if not one.unknown}
         yield from (self._failing(one) for one in found.failing if not one.unknown)
@@ -68,27 +64,48 @@ class Teller:
         calls = tuple(self.lines(first.steps))
         return Told("warning", sentence, calls=calls, counted=False, way=first.steps)
 
-    def _demand(self, demand: Demand, broken: Broken | None, found: Findings) -> Told:
-        if broken is None and demand.wish:
-            status = "fail" if found.whole else "warning"
-            sentence = f"nothing leads there {extent(found)}"
-            return Told(status, sentence, demand.name, demand.place)
-        if broken is None:
-            looked = extent(found)
-            return Told("pass", f"holds {looked}", demand.name, demand.place, extent=looked)
+    def _demand(self, demand: Demand, seen: Seen) -> Told:
+        if demand.mistake:
+            return Told("warning", f"not tried: {demand.mistake}", demand.name, demand.place)
+        broken = seen.broken.get(demand.name)
+        if broken is not None:
+            return self._way(demand, broken)
+        looked = extent(seen.alone)
+        if demand.wish:
+            sure = seen.alone.whole or (seen.closed and not seen.alone.guessed)
+            status = "fail" if sure else "warning"
+            return Told(status, f"nothing leads there {looked}", demand.name, demand.place)
+        for part in seen.missed:
+            if demand.reads is None or demand.reads & part.written:
+                line = f"{part.place.source.path}:{part.place.line}"
+                sentence = f"no call that was tried gets through {line}, which may break it"
+                steps = (f"Without that line it holds {looked}.",)
+                return Told("warning", sentence, demand.name, part.place, steps, counted=False)
+        if seen.nodes is not None:
+            looked += f"; on two nodes {extent(seen.nodes)}"
+        return Told("pass", f"holds {looked}", demand.name, demand.place, extent=looked)
+
+    def _way(self, demand: Demand, broken: Broken) -> Told:
         steps = broken.steps
         calls = tuple(self.lines(steps))
+        if len(steps) > 1 and (names := self._forgotten(broken)):
+            calls += (f"# in one process (`soma serve`): each `run` forgets {', '.join(names)}",)
         if demand.wish:
             sentence = f"{count(len(steps), 'step')} lead{'s' if len(steps) == 1 else ''} there"
             return Told("pass", sentence, demand.name, demand.place, calls=calls, way=steps)
         after = f"after {count(len(steps), 'step')}" if steps else "from the start"
         sentence = f"{broken.why} {after}"
-        return Told("fail", sentence, demand.name, demand.place, calls=calls, way=steps)
+        if any(step.stopped for step in steps):
+            sentence += ": an `each` lets others see, and change, what is half done"
+        elif broken.by_mishap:
+            sentence += ": a restart forgets what is not [persistent]"
+        status = "warning" if broken.by_mishap else "fail"
+        return Told(status, sentence, demand.name, demand.place, calls=calls, way=steps)
 
     def _failing(self, one: Failing) -> Told:
         """Nobody has asked whether these can happen, so they are no reason to refuse a program."""
         last = one.steps[-1]
-        call = f"`{last.short}`" if last.handler else last.told
+        call = f"`{last.short}`" if last.handler else last.told.replace(" runs", "")
         if one.refused:
             why = one.error.message.removeprefix("require failed: ")
             sentence = f"{call} can be refused: {why}"
@@ -104,8 +121,16 @@ class Teller:
     def lines(self, steps: Iterable[Happening]) -> Iterator[str]:
         """One for each step; what no command does is a comment."""
         for step in steps:
-            line = self._line(step)
-            yield f"{line}  # and what it asks outside fails" if step.bad else line
+            made = [arg for arg in step.args if isinstance(arg, str) and arg.startswith(NEW)]
+            remarks = [
+                f"as {step.user}" * bool(step.user),
+                f"on {step.node}" * bool(step.node and not step.told.startswith(step.node)),
+                *(f"for {name}, write what `uuid` has given" for name in made),
+                _STOPPED[step.stopped],
+                "and what it asks outside fails" * step.bad,
+            ]
+            remark = " ".join(filter(None, remarks))
+            yield f"{self._line(step)}  # {remark}" if remark else self._line(step)
 
     def _line(self, step: Happening) -> str:
         if not step.handler:
@@ -114,18 +139,18 @@ class Teller:
             return f"# {step.short} of {step.cell}"  # `run` finds the other one
         words = [step.handler, *map(_word, step.args)]
         dashes = ["--"] if any(word.startswith("-") for word in words) else []
-        line = shlex.join(["soma", "run", self._path, *dashes, *words])
-        user = f"as {step.user}" if step.user else ""
-        node = f"on {step.node}" if step.node else ""
-        return f"{line}  # {' '.join(filter(None, (user, node)))}" if user or node else line
+        return shlex.join(["soma", "run", self._path, *dashes, *words])
 
 
 def extent(found: Findings) -> str:
     """How far a search has looked."""
+    states = "the one state" if found.states == 1 else f"all {found.states:,} states"
     if found.whole:
-        ids = f"{', '.join(found.ids[:-1])} and {found.ids[-1]}"
-        return f"in all {found.states:,} states that there are with ids {ids}: proved for these"
-    return f"in all {found.states:,} states that {count(found.depth, 'step')} reach"
+        ids = f"ids {', '.join(found.ids[:-1])} and {found.ids[-1]}"
+        tried = f"the values tried and {ids}" if found.sampled or found.guessed else ids
+        are = "is" if found.states == 1 else "are"
+        return f"in {states} that there {are} with {tried}: proved for these"
+    return f"in {states} that {count(found.depth, 'step')} reach{'es' * (found.depth == 1)}"
 
 
 def count(number: int, noun: str) -> str:

@@ -7,7 +7,8 @@ of each type. Parameters whose values become keys of slots or instances of machi
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterable, Iterator
+import json
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -26,9 +27,16 @@ VALUES_MAX = 7
 MAPS_MAX = 24
 """Of one that is a map: most handlers for HTTP have no other."""
 
+CALLS_MAX = 120
+"""Of one handler: combinations of its values."""
+WIDER = 6
+"""So many times as many values and calls are tried in a wide search."""
+ROUND = (10, 100, 1_000, 1_000_000)
+
 _KEYED = frozenset({"get", "set", "has", "delete", "add", "subtract", "put", "remove"})
 _INSTANCES = frozenset({"transition", "get_status", "valid_transitions"})
 _COMPARISONS = frozenset({"<", "<=", ">", ">=", "==", "!="})
+_AFFIXES = frozenset({"starts_with", "ends_with", "contains"})
 _NAMED = n.Name | n.Field
 _LISTS = frozenset({"contains", "distinct", "index_of", "push"})
 
@@ -46,10 +54,26 @@ class Hints:
     """Numbers of the program that are compared with nothing."""
     read: dict[str, set[str]] = field(default_factory=dict)
     """The fields that are read of a Map."""
+    factors: list[int] = field(default_factory=list)
+    """Those that something is multiplied with, or divided by."""
+    parsed: dict[str, str] = field(default_factory=dict)
+    """Texts that are read as JSON, with the name that the result gets."""
+
+    @property
+    def answer(self) -> dict[str, object]:
+        """The fields that the program compares with a literal, as a server might give them."""
+        fields = {name for names in self.read.values() for name in names} - {"error", "body"}
+        known: dict[str, Sequence[object]] = {**self.numbers, **self.texts}
+        return {name: known[name][0] for name in sorted(fields) if known.get(name)}
+
+    @property
+    def limit(self) -> int:
+        """A count that is beyond those which the program allows, as far as that can be reached."""
+        return max([10, *(v for v in self.common if isinstance(v, int) and v <= 100)]) + 2
 
 
-def hints_of(program: Program) -> Hints:
-    """Reads a program."""
+def hints_of(program: Program, inside: bool = False) -> Hints:
+    """Reads a program; with `inside` also for what it looks for within texts: paths and JSON."""
     found = Hints()
     for cell in program.all_cells:
         if cell.kind == "test":
@@ -58,6 +82,8 @@ def hints_of(program: Program) -> Hints:
         states += [t.target for m in sections(cell, n.Machine) for t in m.transitions]
         for node in walk(cell):
             _read(node, found, states)
+            if inside:
+                _read_inside(node, found)
     return found
 
 
@@ -78,13 +104,36 @@ def _read(node: n.Node, found: Hints, states: list[str]) -> None:
         case n.Binary(op, left, right) if op in _COMPARISONS:
             _compare(left, right, found)
             _compare(right, left, found)
+        case n.Binary("*" | "/" | "%", left, right):
+            found.factors += [side.value for side in (left, right) if isinstance(side, n.Int)]
         case n.Match(subject, arms):
             for arm in arms:
                 for pattern in arm.patterns:
                     if isinstance(pattern, n.LiteralPattern):
                         _compare(subject, pattern.value, found)
+                    elif isinstance(pattern, n.RangePattern):
+                        _compare(subject, n.Int(pattern.low), found)
+                        _compare(subject, n.Int(pattern.high), found)
         case n.Int(value) | n.Float(value):
             found.common.append(value)
+
+
+def _read_inside(node: n.Node, found: Hints) -> None:
+    match node:
+        case n.Call(name, (text, n.Str(part))) | n.Method(text, name, (n.Str(part),)):
+            if name in _AFFIXES and (subject := _subject(text)) is not None:
+                around = [part + one if name == "starts_with" else one + part for one in IDS[:2]]
+                found.texts.setdefault(subject, []).extend(around)
+        case n.Let(name, n.Call("from_json", (n.Name(text),))):
+            found.parsed[text] = name
+        case n.Match(subject, arms):
+            for pattern in (pattern for arm in arms for pattern in arm.patterns):
+                named = pattern.fields if isinstance(pattern, n.MapPattern) else ()
+                for name, inner in named or [(_subject(subject) or "", pattern)]:
+                    if isinstance(inner, n.PrefixPattern):
+                        found.texts.setdefault(name, []).extend(inner.prefix + i for i in IDS[:2])
+                    elif named and isinstance(inner, n.LiteralPattern):
+                        _compare(n.Name(name), inner.value, found)
 
 
 def _names(node: n.Node) -> Iterator[n.Name]:
@@ -98,7 +147,7 @@ def _compare(one: n.Node, literal: n.Node, found: Hints) -> None:
         found.texts.setdefault(name, []).append(literal.value)
     elif name is not None and isinstance(literal, n.Int | n.Float):
         found.numbers.setdefault(name, []).append(literal.value)
-    elif name is not None and _subject(literal) is not None:
+    elif name is not None and not isinstance(literal, n.Unit | n.Bool):
         found.told_apart.add(name)
 
 
@@ -117,12 +166,17 @@ def _subject(node: n.Node) -> str | None:
 class Values:
     """Gives the values for parameters by their names and declared types. Those at the `edges` are
     none that an ordinary caller would send: zero, less than that, nothing at all. `count` is how
-    many entities there are."""
+    many entities there are. `wide` adds what the program compares under other names."""
 
-    def __init__(self, hints: Hints, edges: bool = True, count: int = 2) -> None:
+    def __init__(
+        self, hints: Hints, edges: bool = True, count: int = 2, wide: bool = False
+    ) -> None:
         self._hints = hints
         self.ids = IDS[:count]
         self._edges = edges
+        self._wide = wide
+        self._room = WIDER if wide else 1
+        self.calls_max = CALLS_MAX * self._room
 
     def is_id(self, name: str, kind: Type) -> bool:
         """Whether a parameter takes the ids of entities."""
@@ -146,7 +200,8 @@ class Values:
             except Mismatch:
                 continue
             found.setdefault(repr(accepted), accepted)
-        return list(found.values())[: MAPS_MAX if isinstance(kind, MapType) else VALUES_MAX]
+        many = isinstance(kind, MapType) or name in self._hints.parsed
+        return list(found.values())[: (MAPS_MAX if many else VALUES_MAX) * self._room]
 
     def _raw(self, name: str, kind: Type, depth: int) -> Iterable[object]:
         from somart.door import types as t
@@ -155,14 +210,12 @@ class Values:
             case t.OptionalType():
                 return [*self._raw(name, kind.inner, depth), None]
             case t.StringType():
-                if self.is_id(name, kind):
-                    return self.ids
-                others = ("x", "y") if name in self._hints.told_apart else ("x",)
-                return [*dict.fromkeys((*self._hints.texts.get(name, ()), *others))][:VALUES_MAX]
+                return self.ids if self.is_id(name, kind) else self._texts(name)
             case t.IntType():
                 return self._whole(name)
             case t.FloatType():
-                return [*FRACTIONS, *map(float, self._near(name))]
+                wider = self._beyond() if self._wide else ()
+                return [*FRACTIONS, *map(float, (*self._near(name), *wider))]
             case t.BoolType():
                 return (True, False)
             case t.ListType():
@@ -173,6 +226,18 @@ class Values:
             case t.MapType():
                 return self._maps(sorted(self._hints.read.get(name, ())))
         return [self._small(name)]
+
+    def _texts(self, name: str) -> list[str]:
+        """Those that it is compared with, and at least one that is none of them."""
+        hints = self._hints
+        if name in hints.parsed:
+            return list(map(json.dumps, self._maps(sorted(hints.read.get(hints.parsed[name], ())))))
+        own = list(dict.fromkeys(hints.texts.get(name, ())))
+        others = ["x", "y"] if name in hints.told_apart else ["x"]
+        if not self._wide:
+            return [*own[: VALUES_MAX - 1], *others]
+        elsewhere = (text for texts in hints.texts.values() for text in texts)
+        return [*dict.fromkeys((*own, "x", "y", self.ids[0], "", *(() if own else elsewhere)))]
 
     def _maps(self, fields: list[str]) -> list[object]:
         """One for each choice of ids, with the simplest values; others that differ from these in
@@ -196,16 +261,28 @@ class Values:
         """What a field may be besides its simplest value; its type is not declared."""
         hints = self._hints
         found: list[object] = [*hints.texts.get(name, ())[1:]]
-        if name in hints.numbers or (name in hints.told_apart and name not in hints.texts):
+        unsure = name in hints.told_apart or self._wide
+        if name in hints.numbers or (unsure and name not in hints.texts):
             found += self._whole(name)[1:]
-        return [value for value in found if self._edges or not _is_edge(value)][:2]
+        return [value for value in found if self._edges or not _is_edge(value)][: 2 * self._room]
 
     def _whole(self, name: str) -> list[int]:
         """Small numbers, the boundaries of comparisons, and a number larger than all of the
         program's: what a balance does not cover."""
         near = [int(value) for value in self._near(name)]
         common = [v for v in self._hints.common if isinstance(v, int) and 2 < v < 1_000_000]
-        return [*NUMBERS, *near[:2], *([max(common)] if common else []), *near[2:]]
+        found = [*NUMBERS, *near[:2], *([max(common)] if common else []), *near[2:]]
+        return list(dict.fromkeys([*found, *self._beyond()])) if self._wide else found
+
+    def _beyond(self) -> Iterator[int]:
+        """What is beside any number of the program, also before it is multiplied."""
+        hints = self._hints
+        compared = [value for values in hints.numbers.values() for value in values]
+        numbers = [int(value) for value in dict.fromkeys([*compared, *hints.common])]
+        shares = [one // by for one in map(int, compared) for by in hints.factors if by > 1]
+        for number in (*shares, *numbers):
+            yield from (number, number + 1, number - 1) if number > 1 else ()
+        yield from ROUND
 
     def _near(self, name: str) -> list[int | float]:
         compared = dict.fromkeys(self._hints.numbers.get(name, ()))

@@ -30,9 +30,11 @@ from somart.engines.standalone import StandaloneEngine
 from somart.errors import INTERNAL, SomaError, as_soma_error
 from somart.memory.slot import drive
 from somart.memory.table import Entry, Key, Table, hidden
-from somart.steps import Steps, within, within_async
+from somart.steps import Steps, within_async
 from somart.transaction import CURRENT, Transaction
 
+from ..frontend.frozen import Frozen
+from .happening import Happening
 from .outside import Luck
 from .patience import SECONDS, Endless, Patience
 
@@ -43,10 +45,13 @@ State = frozenset[int]
 BEGINNING = 1_767_225_600_000
 """The time at which every exploration begins: midnight, 1 January 2026."""
 
+NEW = "new-"
+"""Begins the names that `uuid` gives."""
 ENDLESS = f"it does not end within {SECONDS:g} s"
 """What is said of a call that goes on and on."""
 
 Body = Callable[..., Any]
+_NO_ID = ("", True)
 
 
 class Fact(NamedTuple):
@@ -73,6 +78,18 @@ class Outcome(NamedTuple):
     """What `look` has seen of the next state."""
 
 
+Look = Callable[[State], Any]
+
+
+class Deed(Frozen):
+    """One thing that can happen. `do` runs it in the state that lies in the world's tables, with
+    good luck or bad."""
+
+    happening: Happening
+    do: Callable[[bool, Look], Outcome]
+    memory: Memory | None = None
+
+
 class _Engine(StandaloneEngine):
     """Lets handlers of `merged` tables add as they do on nodes of a cluster."""
 
@@ -89,19 +106,24 @@ class World:
 
     def __init__(self, spec: ProgramSpec, merged: Collection[str] = ()) -> None:
         self.now = BEGINNING
-        self.luck = Luck(lambda: self.now)
+        self.luck = Luck(lambda: self.now, self._new_name)
         self.patience = Patience()
         engine = _Engine(None, clock=lambda: self.now)
         engine.merged = merged
         self.app = (spec.app_class or App)(spec, engine)
-        self.once: dict[Table, tuple[str, list[tuple[str, str]]]] = {}
-        """Tables of machines with their initial states and the arrows to count in `taken`."""
         self.taken = Table("#taken")
-        self.twice: list[str] = []
-        """The arrows with their entities that were taken again, in the state that is looked at."""
+        """How often entities have taken the arrows that are to be taken once."""
+        self.names = Table("#names")
+        """How many names `uuid` has given: none is given twice."""
+        self.passed: set[int] = set()
+        """The parts of handlers that have run in calls that succeeded."""
+        self.stop_after = 0
+        """How many transactions are run of a handler with an `each`; 0: all."""
         self._do_without_waiting()
-        self._logs = [table for table in engine.tables if table.log]
+        self.tables = engine.tables
+        self._logs = [table for table in self.tables if table.log]
         self.facts: list[Fact] = []
+        self._ids: list[tuple[str, bool]] = []
         self._numbers: dict[tuple[str, Key, str, int, int], int] = {}
         self._held: dict[tuple[Table, Key], int] = {}
         self.transaction: Transaction | None = None
@@ -133,6 +155,13 @@ class World:
             if str(self._drawn) not in used:
                 return str(self._drawn)
 
+    def _new_name(self) -> str:
+        transaction = CURRENT.get()
+        last = transaction.read(self.names, "given")
+        number = 1 if last is None else last.value + 1
+        transaction.write(self.names, "given", Entry(number))
+        return f"{NEW}{number}"
+
     # --- states ----------------------------------------------------------------------------------
 
     def number(self, table: Table, key: Key, entry: Entry) -> int:
@@ -142,6 +171,7 @@ class World:
         if found is None:
             found = self._numbers[name] = len(self.facts)
             self.facts.append(Fact(table, key, Entry(entry.value, entry.written, entry.expires)))
+            self._ids.append(_id_in(table, key))
         return found
 
     def go_to(self, state: State) -> None:
@@ -172,7 +202,6 @@ class World:
     def _after(self, changes: Iterable[Change]) -> State:
         """The state that some writes lead to."""
         gone, come, held = [], [], self._held
-        arrows = self.once
         for place, new in changes:
             old = held.get(place)
             if old != new:
@@ -180,8 +209,6 @@ class World:
                     gone.append(old)
                 if new is not None:
                     come.append(new)
-                if place[0] in arrows:
-                    self._note_arrow(*place, old, new, gone, come)
         if not gone and not come:
             return self.state
         return self.state.difference(gone).union(come)
@@ -194,29 +221,6 @@ class World:
             for key, entry in pending.data.items()
         ]
 
-    def _note_arrow(
-        self,
-        table: Table,
-        key: Key,
-        old: int | None,
-        new: int | None,
-        gone: list[int],
-        come: list[int],
-    ) -> None:
-        """Counts how often an entity takes an arrow that is to be taken once."""
-        initial, wanted = self.once[table]
-        before, after = (
-            initial if number is None else self.facts[number].entry.value for number in (old, new)
-        )
-        for source, target in wanted:
-            if target == after and source in (before, "*"):
-                place = f"{source} -> {target} {key}"
-                known = self._held.get((self.taken, place))
-                count = 1 if known is None else 2
-                if known is not None:
-                    gone.append(known)
-                come.append(self.number(self.taken, place, Entry(count)))
-
     @property
     def written(self) -> Iterator[tuple[Place, Entry | None]]:
         """What the last call has written."""
@@ -228,12 +232,6 @@ class World:
         """What lies at a place now."""
         number = self._held.get(place)
         return None if number is None else self.facts[number].entry
-
-    def note_arrows(self, state: State) -> None:
-        """Finds the arrows that were taken again on the way to a state, for who looks at it."""
-        if self.once:
-            facts = (self.facts[number] for number in state)
-            self.twice = [f.key for f in facts if f.table is self.taken and f.entry.value > 1]
 
     def shape(self, state: State) -> frozenset[tuple[Hashable, int]]:
         """What a state looks like from afar: how many entities (none, one, several) have values of
@@ -259,16 +257,8 @@ class World:
     def keys(self, state: State, machines: bool = True) -> list[str]:
         """The keys of all slots and, with `machines`, of these: whatever may be the id of an
         entity."""
-        found = {
-            fact.key
-            for number in state
-            if not (fact := self.facts[number]).table.log
-            and fact.key.__class__ is str
-            and not hidden(fact.key)
-            and not _is_inner(fact.table.name)
-            and (machines or ".#machine." not in fact.table.name)
-        }
-        return sorted(found)
+        found = {self._ids[number] for number in state}
+        return sorted({key for key, of_machine in found - {_NO_ID} if machines or not of_machine})
 
     def at(self, time: int) -> State:
         """The present state when it is later: what its slots keep for a time is gone by then."""
@@ -304,7 +294,8 @@ class World:
             if isawaitable(result):
                 result = drive(result, "what is explored")
             if type(result) is Steps:
-                drive(within_async(result)) if _waits(result) else within(result)
+                self._in_steps(result)
+            self.passed.update(self.luck.passed)
             changes = self._changes(transaction)
             self.transaction = transaction
             if memory is not None:
@@ -325,9 +316,16 @@ class World:
             if self._logs:
                 self._forget_records()
 
+    def _in_steps(self, plan: Steps) -> None:
+        if self.stop_after:
+            items = plan.items[: plan.size * (self.stop_after - 1)]
+            plan = Steps(plan.size, plan.name, items, plan.step)
+        drive(within_async(plan), "what is explored")
+
     def _remember(self, memory: Memory, transaction: Transaction, changes: list[Change]) -> None:
         """Unless it has looked at more than single keys, or asked somebody."""
-        if transaction.shape_reads or transaction.value_reads or self.luck.asked:
+        more = transaction.shape_reads or transaction.value_reads or transaction.part_reads
+        if more or self.luck.asked:
             return
         places = (*transaction.key_reads, (self.clock, "now"))
         held = self._held
@@ -347,13 +345,13 @@ class World:
         self.app.close()
 
 
+def _id_in(table: Table, key: Key) -> tuple[str, bool]:
+    """A key if it may be the id of an entity, and whether it is one of a machine."""
+    if table.log or key.__class__ is not str or hidden(key) or _is_inner(table.name):
+        return _NO_ID
+    return key, ".#machine." in table.name
+
+
 def _is_inner(table: str) -> bool:
     """Whether a table holds no entities: counters, stored calls, times of stays."""
-    return table.endswith((".#next_id", ".#outbox", ".#since", "#clock", "#taken"))
-
-
-def _waits(result: Steps) -> bool:
-    from inspect import iscoroutinefunction
-
-    bodies: Iterable[Any] = (result.step, result.rest)
-    return any(iscoroutinefunction(body) for body in bodies)
+    return table.endswith((".#next_id", ".#outbox", ".#since", "#clock", "#taken", "#names"))

@@ -215,7 +215,7 @@ def _twice(what: str, abouts: Sequence[About]) -> str:
 
 
 def _code(name: str) -> str:
-    return f"`{name}`" if " " not in name else name
+    return f"`{name}`" if " " not in name or name.startswith(("after ", "every ")) else name
 
 
 def _lost(what: str, abouts: Sequence[About]) -> str:

@@ -13,6 +13,7 @@ import sys
 import time
 from contextlib import suppress
 
+from somac.codegen import generate, load_in_memory
 from somac.explore.deeds import Deeds
 from somac.explore.exploring import Explored
 from somac.explore.search import Budget
@@ -161,7 +162,8 @@ def disagreement(seed: int) -> str | None:
     place.world.go_to(frozenset())
     deeds = Deeds(place.world, program, values).all(frozenset())
     calls = [(deed.happening.handler, deed.happening.args) for deed in deeds]
-    runs = Runs(place.world.app.spec, calls, values.ids).all()
+    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    runs = Runs(spec, calls, values.ids).all()
     if runs is None:
         return None
     steps = [len(found.broken[0].steps) if found.broken else None for found in (every, fewer)]

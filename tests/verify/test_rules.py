@@ -55,7 +55,7 @@ SWITCH = """cell Switch {
 
 
 def test_it_says_proved_only_when_there_is_no_other_state(tmp_path: Path) -> None:
-    [line] = told(tmp_path, SWITCH % ("never both", "lit.len() <= 4"))
+    [line] = told(tmp_path, SWITCH % ("never both", "lit.get(_id) != () || !lit.has(_id)"))
     assert line.endswith("states that there are with ids a, b, c and d: proved for these")
 
 
@@ -188,8 +188,8 @@ def test_two_nodes_are_named(tmp_path: Path) -> None:
 
 
 def test_nothing_is_proved_of_a_program_that_was_not_tried_whole(tmp_path: Path) -> None:
-    text = SWITCH % ("never both", "lit.len() <= 4")
-    text = text[:-1] + '    on save(id: String) { write_file("never", id)  lit.set(id, true) }\n}'
+    text = SWITCH % ("never both", "lit.get(_id) != () || !lit.has(_id)")
+    text = text[:-1] + '    on save(id: String) { write_file("never", id) }\n}'
     [line] = told(tmp_path, text)
     assert line.startswith("pass never both: holds in all ")
     assert "proved" not in line

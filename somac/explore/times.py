@@ -1,0 +1,287 @@
+"""What happens to a program by itself: timers, stored calls, and time that passes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from somart.memory.table import Entry, Key, Table
+from somart.outbox import ANSWER, CALL, StoredCall, error_of, stored_call
+from somart.retries import FAILED
+from somart.spec import TimerInfo
+from somart.stays import Stay
+from somart.transaction import CURRENT
+
+from ..frontend import nodes as n
+from ..frontend.frozen import Frozen
+from ..frontend.program import Program
+from ..frontend.walk import walk
+from .happening import Happening
+from .world import BEGINNING, Deed, Look, Outcome, World
+
+if TYPE_CHECKING:
+    from somart.cell import Cell
+
+WAITS_MAX = 3
+
+
+class _Block(Frozen):
+    """An `every` or an `after`."""
+
+    cell: Cell
+    info: TimerInfo
+    key: str
+
+    def due(self, now: int) -> int:
+        """When it was due for the last time; 0: not yet."""
+        if self.info.kind == "every":
+            latest = self.info.latest_due(now)
+            return latest if latest > BEGINNING else 0
+        time = BEGINNING + self.info.milliseconds
+        return time if time <= now else 0
+
+    def next_due(self, now: int) -> int | None:
+        """When it is due after now."""
+        if self.info.kind == "every":
+            return self.info.due_after(now)
+        time = BEGINNING + self.info.milliseconds
+        return time if time > now else None
+
+
+class Times:
+    """Timers, stored calls, and the passing of time."""
+
+    def __init__(self, world: World, program: Program) -> None:
+        self._world = world
+        app, live = world.app, set(world.app.spec.live)
+        timers = [(c, i) for c in app.top_level if type(c) in live for i in c.soma_timers]
+        self._blocks = [
+            _Block(c, i, f"ran {at}") for at, (c, i) in enumerate(timers) if not i.state
+        ]
+        stays = [(f"{at}", c, i) for at, (c, i) in enumerate(timers) if i.state]
+        self._stays = [(Stay(app, c, i, key), c, i) for key, c, i in stays]
+        self._spans = spans_of(program)
+        self.counts = _looks_at_time(program) or bool(self._stays)
+        """Whether it matters to the program what time it is."""
+
+    def all(self) -> Iterator[Deed]:
+        """What happens by itself."""
+        stored = list(self.stored())
+        yield from stored
+        if not self.counts:
+            yield from (self._tick(block, 1) for block in self._blocks if self._ready(block))
+            return
+        now = self._world.now
+        due = [self._tick(block, time) for block in self._blocks if (time := self._due(block, now))]
+        for stay, cell, info in self._stays:
+            due += [
+                self._stay(stay, cell, info, one.instance)
+                for one in sorted(stay.waiting())
+                if one.at <= now
+            ]
+        yield from due
+        if not due and not stored:
+            yield from map(self._wait, self._moments(now))
+
+    # --- timers ----------------------------------------------------------------------------------
+
+    def _ran(self, block: _Block) -> int:
+        entry = self._world.clock.entry(block.key)
+        return 0 if entry is None else int(entry.value)
+
+    def _ready(self, block: _Block) -> bool:
+        return block.info.kind == "every" or not self._ran(block)
+
+    def _due(self, block: _Block, now: int) -> int:
+        time = block.due(now)
+        return time if time > self._ran(block) else 0
+
+    def _tick(self, block: _Block, time: int) -> Deed:
+        world = self._world
+        body = getattr(block.cell, block.info.method)
+        notes = self.counts or block.info.kind != "every"
+
+        def note() -> None:
+            if notes:
+                CURRENT.get().write(world.clock, block.key, Entry(time))
+
+        def run() -> Any:
+            note()
+            return body()
+
+        def do(bad: bool, look: Look) -> Outcome:
+            found = world.run(run, (), bad, look)
+            if found.error is None:
+                return found
+            return world.run(note, (), bad, look)._replace(error=found.error)
+
+        rhythm = block.info.calendar or duration(block.info.milliseconds)
+        told = f"`{block.info.kind} {rhythm}` of {block.cell.soma_name} runs"
+        return Deed(Happening(told), do)
+
+    def _stay(self, stay: Stay, cell: Cell, info: TimerInfo, instance: str) -> Deed:
+        world = self._world
+        body = getattr(cell, info.method)
+
+        def run() -> Any:
+            return body(instance) if stay.begin(instance) else None
+
+        def do(bad: bool, look: Look) -> Outcome:
+            return world.run(run, (), bad, look)
+
+        told = f"`after {duration(info.milliseconds)} in {info.state}` runs for {instance}"
+        return Deed(Happening(told), do)
+
+    # --- time ------------------------------------------------------------------------------------
+
+    def _moments(self, now: int) -> list[int]:
+        """To when time may pass: what comes next of each kind, and the spans that the program
+        speaks of, but never over something that waits for its time."""
+        world = self._world
+        waits = [one.at for stay, _, _ in self._stays for one in stay.waiting()]
+        once = [block.next_due(now) for block in self._blocks if block.info.kind != "every"]
+        waits += [time for time in once if time is not None]
+        waits += [call.due for _, _, _, call in self._calls() if call.due > now]
+        waits += [world.facts[number].entry.expires for number in world.state]
+        first = min((time for time in waits if time > now), default=None)
+        ticks = [block.next_due(now) for block in self._blocks if block.info.kind == "every"]
+        found = [first, *ticks, *(now + span + 1000 for span in self._spans)]
+        times = {min(time, first or time) for time in found if time is not None}
+        return sorted(times)[:WAITS_MAX]
+
+    def _wait(self, until: int) -> Deed:
+        world = self._world
+        span = until - world.now
+
+        def do(bad: bool, look: Look) -> Outcome:
+            start = world.state
+            try:
+                self._catch_up(until, bad)
+                world.go_to(world.at(until))
+                return world.run(_nothing, (), bad, look)
+            finally:
+                world.go_to(start)
+
+        return Deed(Happening(f"{duration(span)} pass", wait=span), do)
+
+    def _catch_up(self, until: int, bad: bool) -> None:
+        """Every `every` that is due before `until` has run by then, once."""
+        world = self._world
+        for block in self._blocks:
+            due = block.due(until - 1)
+            if block.info.kind == "every" and due > self._ran(block) and due > world.now:
+                world.go_to(world.at(due))
+                world.go_to(self._tick(block, due).do(bad, _nothing).state)
+
+    # --- stored calls ----------------------------------------------------------------------------
+
+    def _calls(self) -> Iterator[tuple[Table, Key, Entry, StoredCall]]:
+        for table in self._world.app.outboxes.values():
+            for key, entry in table.items():
+                call = stored_call(entry.value)
+                if not call.stopped:
+                    yield table, key, entry, call
+
+    def stored(self) -> Iterator[Deed]:
+        """The stored calls that are due."""
+        now = self._world.now
+        for table, key, _, call in self._calls():
+            if call.due <= now or not self.counts:
+                yield self._carry_out(table, key, call)
+
+    def _carry_out(self, table: Table, key: Key, call: StoredCall) -> Deed:
+        world = self._world
+        cell = world.app.cells[call.cell]
+
+        def put(row: StoredCall | None) -> None:
+            CURRENT.get().write(table, key, None if row is None else Entry(row.row()))
+
+        def run() -> Any:
+            found = cell.soma_find(call.runs)
+            if found is None or (call.cancelled and call.stage == CALL):
+                return put(None)
+            args = [*call.args] if call.stage == CALL else [*call.args, call.told]
+            put(None)
+            return found[1](*args)
+
+        def ask() -> Any:
+            found = cell.soma_find(call.runs)
+            return None if found is None else found[1](*call.args)
+
+        def failed(why: str) -> Callable[[], None]:
+            heard = cell.soma_find(call.handler + FAILED) is not None
+            last = replace(call, tried=max(call.policy.tries - 1, 0))
+            return lambda: put(last.failed({"error": why}, world.now, 0.0, heard))
+
+        def do(bad: bool, look: Look) -> Outcome:
+            info = (cell.soma_find(call.runs) or (None,))[0]
+            if call.stage == CALL and info is not None and info.outside and not call.cancelled:
+                answers: list[Any] = []
+                asked = world.run(lambda: _kept(ask(), answers), (), bad)
+                why = asked.error or (answers and error_of(answers[0]))
+                after: Callable[[], None] = failed(str(why or "no answer"))
+                if not bad and not why:
+                    answered = replace(call, stage=ANSWER, tried=0, error="", told=answers[0])
+                    after = partial(put, answered)
+                outcome = world.run(after, (), bad, look)
+                world.luck.asked = True  # it could as well have gone the other way
+                return outcome
+            outcome = world.run(run, (), bad, look)
+            if outcome.error is None or not call.policy.tries:
+                return outcome
+            return world.run(failed(str(outcome.error)), (), bad, look)._replace(error=None)
+
+        told = ", ".join(map(str, call.args))
+        return Deed(Happening(f"the stored call of {call.runs}({told}) runs"), do)
+
+
+def _kept(result: Any, answers: list[Any]) -> Any:
+    """Keeps what an outside handler yields."""
+    from inspect import isawaitable
+
+    async def wait() -> None:
+        answers.append(await result)
+
+    if isawaitable(result):
+        return wait()
+    answers.append(result)
+    return None
+
+
+def _nothing(*_: object) -> None:
+    return
+
+
+def _looks_at_time(program: Program) -> bool:
+    """Whether what a program does may depend on the time."""
+    for cell in program.all_cells:
+        for node in walk(cell):
+            match node:
+                case n.Call(name, _) if name in ("now", "now_ms", "today"):
+                    return True
+                case n.Property(name, _) if name in ("ttl", "retain"):
+                    return True
+                case n.Option(word, _) if word in ("in", "at"):
+                    return True
+    return False
+
+
+def spans_of(program: Program) -> Sequence[int]:
+    """The spans of time that a program speaks of, in ms, where it looks at the clock."""
+    found = {
+        node.milliseconds
+        for cell in program.all_cells
+        for node in walk(cell)
+        if isinstance(node, n.Duration)
+    }
+    return sorted(found)
+
+
+def duration(milliseconds: int) -> str:
+    """A span of time in a few words."""
+    for size, unit in ((86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")):
+        if milliseconds >= size and milliseconds % size == 0:
+            return f"{milliseconds // size} {unit}"
+    return f"{milliseconds / 1000:g} s"
