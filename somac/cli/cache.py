@@ -87,7 +87,7 @@ def models() -> Iterator[Memory]:
     memory = Memory(known_models(), _shipped)
     yield memory
     if memory.changed:
-        keep_models(memory.answers)
+        keep_models(memory.own)
 
 
 def _shipped() -> dict[str, Any]:
@@ -151,17 +151,22 @@ def _everything() -> str:
     """A fingerprint of the compiler and of the runtime."""
     package = Path(__file__).resolve().parent.parent
     roots = (package, package.parent / "somart")
-    return _fingerprint([Path(folder) for root in roots for folder, _, _ in os.walk(root)])
+    return _fingerprint(roots, below=True)
 
 
-def _fingerprint(folders: Iterable[Path]) -> str:
+def _fingerprint(folders: Iterable[Path], below: bool = False) -> str:
+    """Of the sources in some folders, and with `below` of those in their subfolders."""
     stats = []
-    for folder in folders:
+    todo = [str(folder) for folder in folders]
+    for folder in todo:  # grows while it is walked
+        name = os.path.basename(folder)
         with os.scandir(folder) as entries:
             for entry in entries:
                 if entry.name.endswith((".py", ".peg")):
                     stat = entry.stat()
-                    stats.append(f"{folder.name}/{entry.name}:{stat.st_size}:{stat.st_mtime_ns}")
+                    stats.append(f"{name}/{entry.name}:{stat.st_size}:{stat.st_mtime_ns}")
+                elif below and entry.name != "__pycache__" and entry.is_dir():
+                    todo.append(entry.path)
     return ",".join(sorted(stats))
 
 

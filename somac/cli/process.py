@@ -6,7 +6,6 @@ import io
 import os
 import sys
 import threading
-import traceback
 from collections.abc import Callable
 from typing import NoReturn
 
@@ -100,6 +99,8 @@ def explain_failure(error: Exception) -> int:
     if isinstance(error, BrokenPipeError):
         return nobody_reads()
     if "SOMA_TRACEBACK" in os.environ:
+        import traceback
+
         traceback.print_exception(error)
     kind = type(error).__name__
     print(

@@ -8,9 +8,10 @@ import threading
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from typing import TextIO
+from typing import TYPE_CHECKING, TextIO
 
-from ..frontend.diagnostics import Diagnostic, Severity
+if TYPE_CHECKING:
+    from ..frontend.diagnostics import Diagnostic
 
 PROGRESS_AFTER_SECONDS = 1.0
 
@@ -39,6 +40,7 @@ def coloured() -> bool:
 
 def report_diagnostics(diagnostics: Iterable[Diagnostic]) -> bool:
     """Prints diagnostics on stderr, with source line and caret; True when one is an error."""
+    from ..frontend.diagnostics import Severity
     from ..frontend.render import render
 
     sys.stdout.flush()

@@ -11,13 +11,11 @@ import gc
 import os
 import sys
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .cache import keep, kept, models
-from .exploring import Night, with_exploration, with_untried
 from .process import INTERRUPTED, with_deep_stack
 from .terminal import coloured, progress, remark, report_diagnostics
 from .terminal import report as report_error
@@ -26,12 +24,12 @@ if TYPE_CHECKING:
     from ..frontend.diagnostics import Diagnostic
     from ..frontend.program import Program
     from ..verify.report import Report
+    from .exploring import Night
 
 PAGE, TEXT, JSON = "page", "text", "json"
 
 
-@dataclass(frozen=True)
-class Wanted:
+class Wanted(NamedTuple):
     """What was asked for on the command line. `explain` is the number of a problem, `tests` a
     folder."""
 
@@ -52,8 +50,7 @@ class Wanted:
         return TEXT
 
 
-@dataclass(frozen=True)
-class Verified:
+class Verified(NamedTuple):
     """What is kept of a run: whether something failed, whether something is in doubt, and either a
     page or what goes to stdout and stderr, in turns."""
 
@@ -80,6 +77,8 @@ def verify_files(paths: Sequence[str], wanted: Wanted) -> int:
             return _show(Verified(*found), form, wanted)
     if not wanted.deep:
         return with_deep_stack(partial(_verify, paths, form, wanted))
+    from .exploring import Night
+
     night = Night()
     with night.interruptible():
         code = with_deep_stack(partial(_verify, paths, form, wanted, night))
@@ -152,11 +151,14 @@ class _Run:
 
     def report(self, wanted: Wanted) -> Report | None:
         """The report on the files; None when one of them, or the manifest, cannot be read."""
+        from dataclasses import replace  # slow to import, and no need for what was kept
+
         from ..check import check
         from ..frontend.diagnostics import Severity
         from ..frontend.load import load
         from ..manifest import load_manifest
         from ..verify import verify
+        from .exploring import with_exploration, with_untried
 
         programs = []
         for path in self.paths:
@@ -237,6 +239,8 @@ def _sources(programs: Sequence[Program]) -> list[str] | None:
 
 def _strictly(finding: Diagnostic) -> Diagnostic:
     """A manifest without a package name is a warning elsewhere, and an error here (§5.1)."""
+    from dataclasses import replace
+
     from ..frontend.diagnostics import Severity
 
     if finding.code != "W271":

@@ -7,7 +7,7 @@ lets the value out (returning ends the handler, so it counts as none) can come b
 from __future__ import annotations
 
 from ..frontend import nodes as n
-from ..frontend.walk import children, walk
+from ..frontend.walk import children
 from ..resolve.calls import calls
 from ..resolve.meanings import BuiltinCall
 from ..resolve.scopes import Var
@@ -73,7 +73,7 @@ class Freshness:
     def _find_empty_starts(self) -> None:
         """Variables that only ever grow: `x = push(x, a)` on an unknown name starts as `[]`."""
         writes: dict[Var, list[n.Node]] = {}
-        for node in walk(self.routine.body):
+        for node in self.routine.nodes:
             var = self.routine.scopes.var(node)
             if var is not None and isinstance(node, n.Assign | n.Let | n.For | n.Binding):
                 writes.setdefault(var, []).append(node)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..resolve.pages import pages
@@ -26,8 +27,7 @@ from .writer import Line, Writer
 LOOSE, OR, AND, NOT, COMPARE, SUM, PRODUCT, SIGN, AWAIT, ATOM = range(10)
 
 
-@dataclass(frozen=True, slots=True)
-class Ex:
+class Ex(NamedTuple):
     """A Python expression. `constant` ones may move past effects, `pure` ones be dropped.
 
     `error` is what an expression raises that can do nothing else; `inverse` is the opposite of a
@@ -51,8 +51,7 @@ class Ex:
 UNIT = Ex("None", k.UNIT, constant=True, pure=True)
 
 
-@dataclass(frozen=True, slots=True)
-class Dest:
+class Dest(NamedTuple):
     """Where a value goes: nowhere, out of the function, or into a Python variable."""
 
     kind: str  # "drop", "return" or "into"
@@ -67,7 +66,7 @@ def into(name: str) -> Dest:
     return Dest("into", name)
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class ModuleContext:
     """What the routines of one module share."""
 

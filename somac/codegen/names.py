@@ -9,7 +9,7 @@ from ..frontend.program import Program, handlers_of, sections, slots_of
 from .mangle import CELL_ATTRIBUTES, Namer, attribute_name, class_name, module_name
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class CellNames:
     """One cell's class, module and attributes."""
 

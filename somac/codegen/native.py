@@ -7,7 +7,6 @@ private one does the work and is what other native handlers call.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from ..frontend import nodes as n
 from ..frontend.walk import walk
@@ -152,7 +151,7 @@ class NativeLowering(NativeBuiltins):
 
     def compare(self, op: str, left: Ex, right: Ex, node: n.Binary) -> Ex:
         left = self._multiple_test(node, left)
-        return replace(self._compared(op, left, right), pure=True)
+        return self._compared(op, left, right)._replace(pure=True)
 
     def _multiple_test(self, node: n.Binary, left: Ex) -> Ex:
         """`a % b == 0` does not depend on the sign of a, so Python's remainder will do."""

@@ -47,7 +47,7 @@ class NativeKinds:
         self.variables: dict[Var, str] = {}
         self.float_lists: set[Var] = set()
         self._parameters()
-        for node in walk(routine.body):
+        for node in routine.nodes:
             self._assigned(node)
         self.result = self._result()
 
@@ -71,7 +71,7 @@ class NativeKinds:
             self.variables[var] = k.ANY
 
     def _result(self) -> str:
-        for node in walk(self.routine.body):
+        for node in self.routine.nodes:
             if isinstance(node, n.Return):
                 return self.expr(node.value)
         body = self.routine.body
@@ -149,7 +149,7 @@ class NativeKinds:
             return k.INT
         self._guessing = True
         found = k.INT
-        for node in walk(self.routine.body):
+        for node in self.routine.nodes:
             if isinstance(node, n.Return) and not _calls(node.value, self.routine.name):
                 found = self.expr(node.value)
                 break

@@ -38,14 +38,14 @@ class Signs:
             for var, kind in native.variables.items()
         }
         self._guarded: dict[int, int] = {}  # by id of the node that reads a variable
-        for node in walk(self.routine.body):
+        for node in self.routine.nodes:
             if isinstance(node, n.While | n.If):
                 block = node.body if isinstance(node, n.While) else node.then
                 for var, sign in self._tested(node.condition):
                     self._guard(block.statements, var, sign)
         nodes = [
             node
-            for node in walk(self.routine.body)
+            for node in self.routine.nodes
             if isinstance(node, n.Let | n.Assign | n.For) and self._var(node) is not None
         ]
         changed = True

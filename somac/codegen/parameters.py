@@ -8,7 +8,6 @@ from collections.abc import Iterator, Mapping
 from ..frontend import nodes as n
 from ..frontend.printer import type_text
 from ..frontend.program import Program
-from ..frontend.walk import walk
 from ..resolve.calls import calls
 from ..resolve.meanings import HandlerCall
 from .kinds import PYTHON_TYPES, Kinds
@@ -66,7 +65,7 @@ def python_type(ref: n.TypeRef, program: Program) -> str:
 def _misfilled(kinds: Kinds) -> Iterator[tuple[int, int]]:
     """Parameters, by their handler's body and place, that calls fill with another kind."""
     for routine in kinds.routines:
-        for name, args, node in calls(walk(routine.body)):
+        for name, args, node in calls(routine.nodes):
             target = kinds.routines.call(routine, node, name, args)
             handler = target.body.handler if isinstance(target, HandlerCall) else None
             if handler is not None:

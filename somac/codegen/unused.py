@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable
-from dataclasses import replace
 
 from .routines import Routine
 from .writer import Line
@@ -39,7 +38,7 @@ def mark_unused(lines: list[Line], start: int, routine: Routine) -> None:
         name = _bound(lines[i].text)
         if name in unused:
             text = re.sub(rf"\b{name}\b", f"_{name}", lines[i].text, count=1)
-            lines[i] = replace(lines[i], text=text)
+            lines[i] = lines[i]._replace(text=text)
 
 
 def _words(text: str) -> Iterable[str]:

@@ -14,7 +14,7 @@ from somart.spec import HandlerInfo
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, slots_of
-from ..frontend.walk import walk
+from ..resolve import resolve
 from .happening import Happening, call_in
 from .times import Times
 from .values import Values
@@ -220,7 +220,7 @@ def _readers(program: Program) -> Iterator[tuple[str, str]]:
     for cell in program.live:
         slots = slots_of(cell)
         for name, handler in handlers_of(cell).items():
-            for node in walk(handler.body) if slots else ():
+            for node in resolve(program).written(handler.body) if slots else ():
                 if (type(node) is n.Name and node.name in slots) or (
                     type(node) is n.Call and node.name.startswith("_")
                 ):

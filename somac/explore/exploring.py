@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..codegen import generate, load_in_memory
+from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.frozen import Frozen
 from ..frontend.program import Program
@@ -68,12 +69,13 @@ class Explored:
         self.program, self._manifest = program, manifest
         demanding = has_demands(program, manifest)
         self._parts: list[Part] = []
-        runnable = program
+        self._rules: dict[str, n.DataRule] = {}
+        runnable = program  # the same object keeps what `resolve` knows of it
         if demanding:
             from .parts import with_marks
 
             runnable, self._parts = with_marks(program)
-        runnable, self._rules = as_handlers(runnable)
+            runnable, self._rules = as_handlers(runnable)
         spec = load_in_memory(generate(runnable, manifest, runtime="somart"))
         forgetful = replace(spec.manifest, history={"keep": 0})  # the past is no part of a state
         self._spec = replace(spec, manifest=forgetful)

@@ -14,7 +14,7 @@ SPARE = 1.25
 """What random walks may take beside the states that are kept."""
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class Pace:
     """Shared by an exploration and those who wait for it. `memory` is what the process may take, in
     bytes (0: whatever it needs); `stopped` ends the exploration with what it has found."""

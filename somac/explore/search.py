@@ -37,7 +37,7 @@ _KINDS = re.compile(r"\"[^\"]*\"|'[^']*'|-?[0-9.]+")
 _REFUSED = "memory invariant violated"
 
 
-@dataclass(frozen=True)
+@dataclass(eq=False, repr=False)
 class Budget:
     """How long to look: seconds of CPU, and the most states and steps. What nobody has demanded is
     looked for `aside`: for so many seconds at most, and until so many calls have run (`quiet`) that
@@ -89,7 +89,7 @@ class Failing(Frozen):
         return last.cell, last.handler or last.told, message, self.unknown
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class Findings:
     """What a search has come to. `depth` is how many steps were tried everywhere, and `states` how
     many states these reach; `whole` if there are no others."""

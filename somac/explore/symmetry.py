@@ -16,7 +16,7 @@ from somart.values import Variant
 
 from ..frontend import nodes as n
 from ..frontend.program import Program
-from ..frontend.walk import walk
+from ..resolve import resolve
 from .values import IDS
 from .world import State, World
 
@@ -53,7 +53,7 @@ def interchangeable(program: Program, ids: Collection[str]) -> bool:
     for cell in program.all_cells:
         if cell.kind == "test":
             continue
-        for node in walk(cell):
+        for node in resolve(program).written(cell):
             match node:
                 case n.Str(value) if value in IDS:
                     return False

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -17,7 +17,7 @@ from somart.transaction import CURRENT
 from ..frontend import nodes as n
 from ..frontend.frozen import Frozen
 from ..frontend.program import Program
-from ..frontend.walk import walk
+from ..resolve import resolve
 from .happening import Happening
 from .world import BEGINNING, Deed, Look, Outcome, World
 
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from somart.cell import Cell
 
 WAITS_MAX = 3
+_TIMED = {n.Call, n.Property, n.Option, n.Duration}
 
 
 class _Block(Frozen):
@@ -62,8 +63,13 @@ class Times:
         ]
         stays = [(f"{at}", c, i) for at, (c, i) in enumerate(timers) if i.state]
         self._stays = [(Stay(app, c, i, key), c, i) for key, c, i in stays]
-        self._spans = spans_of(program)
-        self.counts = _looks_at_time(program) or bool(self._stays)
+        written = resolve(program).written
+        nodes = [
+            node for cell in program.all_cells for node in written(cell) if type(node) in _TIMED
+        ]
+        self._spans = sorted({node.milliseconds for node in nodes if isinstance(node, n.Duration)})
+        """The spans of time that the program speaks of, in ms."""
+        self.counts = _looks_at_time(nodes) or bool(self._stays)
         """Whether it matters to the program what time it is."""
 
     def all(self) -> Iterator[Deed]:
@@ -254,29 +260,17 @@ def _nothing(*_: object) -> None:
     return
 
 
-def _looks_at_time(program: Program) -> bool:
+def _looks_at_time(nodes: Iterable[n.Node]) -> bool:
     """Whether what a program does may depend on the time."""
-    for cell in program.all_cells:
-        for node in walk(cell):
-            match node:
-                case n.Call(name, _) if name in ("now", "now_ms", "today"):
-                    return True
-                case n.Property(name, _) if name in ("ttl", "retain"):
-                    return True
-                case n.Option(word, _) if word in ("in", "at"):
-                    return True
+    for node in nodes:
+        match node:
+            case n.Call(name, _) if name in ("now", "now_ms", "today"):
+                return True
+            case n.Property(name, _) if name in ("ttl", "retain"):
+                return True
+            case n.Option(word, _) if word in ("in", "at"):
+                return True
     return False
-
-
-def spans_of(program: Program) -> Sequence[int]:
-    """The spans of time that a program speaks of, in ms, where it looks at the clock."""
-    found = {
-        node.milliseconds
-        for cell in program.all_cells
-        for node in walk(cell)
-        if isinstance(node, n.Duration)
-    }
-    return sorted(found)
 
 
 def duration(milliseconds: int) -> str:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
 from ..frontend.walk import walk
+from ..resolve import resolve
 
 if TYPE_CHECKING:
     from somart.door.types import Type
@@ -41,7 +42,7 @@ _NAMED = n.Name | n.Field
 _LISTS = frozenset({"contains", "distinct", "index_of", "push"})
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class Hints:
     """What the text of a program says of values, by the names that they go under."""
 
@@ -80,7 +81,7 @@ def hints_of(program: Program, inside: bool = False) -> Hints:
             continue
         states = [m.initial for m in sections(cell, n.Machine)]
         states += [t.target for m in sections(cell, n.Machine) for t in m.transitions]
-        for node in walk(cell):
+        for node in resolve(program).written(cell):
             _read(node, found, states)
             if inside:
                 _read_inside(node, found)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from html import unescape
 from typing import NamedTuple
 
 from ..frontend import nodes as n
@@ -245,6 +244,8 @@ class _Reader:
 
     def _in_address(self) -> str | Problem:
         """How far the address has come that is being read."""
+        from html import unescape  # its table of entities is large
+
         before = re.sub(r"[\t\n\r]", "", unescape(self.before)).lstrip()
         if _CODE_SCHEME.match(before):
             return _code(f"`{before.partition(':')[0]}:` is followed by code", DATA)

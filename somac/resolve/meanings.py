@@ -38,7 +38,7 @@ class BuiltinCall(Frozen):
     builtin: Builtin
 
 
-@dataclass(frozen=True, eq=False)
+@dataclass(eq=False, repr=False)
 class HandlerCall:
     """A handler, whatever the number of arguments: a wrong one is an error of the call."""
 

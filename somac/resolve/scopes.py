@@ -15,7 +15,7 @@ from ..frontend.walk import children, walk
 from .calls import pipe_parts
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, repr=False)
 class Var:
     """A local variable. `loops` are the loops around its declaration."""
 
@@ -28,7 +28,7 @@ class Var:
     captured: bool = False
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, repr=False)
 class Function:
     """The body of a handler, or that of a lambda, with the variables that it owns."""
 
@@ -38,7 +38,7 @@ class Function:
     copies: dict[Var, Var] = field(default_factory=dict)  # outer variable → own copy
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class Scopes:
     """The result: `variables` maps id(node) to what the node reads, writes or calls.
 

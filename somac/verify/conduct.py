@@ -23,7 +23,7 @@ from .moves import THE_ARROW, Move
 from .refinement import Driver, edges_taken
 
 
-@dataclass(frozen=True)
+@dataclass(eq=False, repr=False)
 class Conduct:
     """A lifecycle as it is drawn, and as it is judged. `reason` says why these are the same; it is
     empty when the judged one has the steps of handlers only. `moved` says whether anything moves

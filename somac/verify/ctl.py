@@ -11,7 +11,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from typing import NamedTuple
 
 DEPTH_MAX = 100  # nested operators of a formula; a person writes fewer than ten
 CHARACTERS_MAX = 10_000
@@ -22,8 +22,7 @@ _LIKE_AN_OPERATOR = re.compile(r"[A-Z]{1,2}")
 _TOKEN = re.compile(r"\s*(?:(->|&&|\|\||[!&|()\[\]])|(\w+)|'([^'\n]*)'|(\S))")
 
 
-@dataclass(frozen=True, slots=True)
-class Formula:
+class Formula(NamedTuple):
     """`op` is true false atom ! & | -> EX EF EG AX AF AG EU AU; an atom has a state's `name`.
 
     `&` and `|` have two operands or more.

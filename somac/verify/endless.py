@@ -135,18 +135,18 @@ class EndlessMerging(_Model):
         moves = self._moves.get(form)
         if moves is None:
             moves = self._moves[form] = list(self._possible(self.forms[form]))
+        state_of = states.__getitem__
         for choices in moves:
-            kind, at, about, *_ = choices[0]
+            kind, at, about, following, was = choices[0]
             if kind != "acknowledges":
-                action: Action = (kind, at, *(states[number] for number in about))
-                yield action, (choices[0].form, tuple([states[k] for k in choices[0].was]))
+                action: Action = (kind, at, *map(state_of, about))
+                yield action, (following, tuple(map(state_of, was)))
                 continue
             source = states[about[0]]
             for target in self.graph.successors[source]:
-                known = (*states, target)
+                known = (*states, target).__getitem__
                 for move in choices:  # with each reading of the clock
-                    after = move.form, tuple([known[k] for k in move.was])
-                    yield (kind, at, source, target), after
+                    yield (kind, at, source, target), (move.form, tuple(map(known, move.was)))
 
     def _possible(self, now: Form) -> Iterator[tuple[Move, ...]]:
         """What may happen next, in groups that differ by the clock alone."""
@@ -408,8 +408,5 @@ def product_of(
         return model.settled(state) and bool(graph.ends[model.shows(state, 0)])
 
     shown = [model.shows(state, 0) for state in unfolded.states]
-    labels = {
-        name: bytearray(state == number for state in shown)
-        for number, name in enumerate(graph.names)
-    }
+    labels = {name: bytearray(map(number.__eq__, shown)) for number, name in enumerate(graph.names)}
     return Product(unfolded, labels, constraints, rests, offers)

@@ -8,7 +8,7 @@ reached; where one is to be avoided for ever, the walk takes the first edge that
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from typing import NamedTuple
 
 from .checker import Checker, both, complement
 from .ctl import Formula, negation
@@ -16,8 +16,7 @@ from .fairness import fair_cycle, states_of
 from .kripke import States
 
 
-@dataclass(frozen=True)
-class Trace:
+class Trace(NamedTuple):
     """States in order. With `loop`, an edge leads from the last state back to `states[loop]`."""
 
     states: tuple[int, ...]

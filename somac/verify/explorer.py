@@ -7,7 +7,6 @@ steps. Only one number per state is kept besides the states: the one that it was
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
-from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -19,8 +18,7 @@ Trace = list[tuple[Action, S]]
 Way = list[int]  # a trace as numbers: that of an initial state, then those of the steps taken
 
 
-@dataclass(frozen=True)
-class Explored(Generic[S]):
+class Explored(NamedTuple, Generic[S]):
     """What an exploration met. `broken` has, for each property that some state breaks, the first
     such state as a trace: pairs of an action and the state after it, an initial one (action "")
     first. `complete` is false when the search stopped at its limit: then nothing is proved."""
@@ -115,8 +113,7 @@ def way_of(initial: Iterable[S], successors: Successors[S], trace: Trace[S]) -> 
     return way
 
 
-@dataclass(frozen=True)
-class Unfolded(Generic[S]):
+class Unfolded(NamedTuple, Generic[S]):
     """All states of a system in the order in which they were found, the initial ones first, and per
     state its steps: an action and the number of the state after it. Without `complete` the search
     stopped at its limit, and the last states have no steps here."""

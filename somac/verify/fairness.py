@@ -8,7 +8,8 @@ can be continued to a fair one, so fairness changes nothing about what is reacha
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import pairwise
@@ -18,7 +19,7 @@ from .kripke import Kripke, States, components
 Edge = tuple[int, int]
 
 
-@dataclass(frozen=True)
+@dataclass(eq=False, repr=False)
 class Fair:
     """One constraint: the edges of which some must be taken if they are offered for ever. `offers`
     are states that offer them although the edges begin elsewhere."""
@@ -48,11 +49,15 @@ def fair_components(graph: Kripke, inside: States, fair: Sequence[Fair]) -> list
     """
     found = []
     todo = [component for component in components(graph, inside) if _has_edge(graph, component)]
+    offers = _offers(fair) if todo else {}
     while todo:
         component = todo.pop()
-        spoiled = _spoiled(set(component), fair)
+        spoiled = _spoiled(set(component), offers)
         if not spoiled:
             found.append(component)
+            continue
+        if len(component) - len(spoiled) < 2:  # most are that small, and need no search
+            todo += [[s] for s in component if s not in spoiled and _has_edge(graph, [s])]
             continue
         rest = bytearray(len(graph))
         for state in component:
@@ -65,13 +70,25 @@ def _has_edge(graph: Kripke, component: Sequence[int]) -> bool:
     return len(component) > 1 or component[0] in graph.successors[component[0]]
 
 
-def _spoiled(component: set[int], fair: Iterable[Fair]) -> set[int]:
+def _offers(fair: Iterable[Fair]) -> dict[int, list[Fair]]:
+    """The constraints that each state offers. A small component meets few of them."""
+    found: dict[int, list[Fair]] = defaultdict(list)
+    for constraint in fair:
+        for state in constraint.offering:
+            found[state].append(constraint)
+    return found
+
+
+def _spoiled(component: set[int], offers: Mapping[int, Sequence[Fair]]) -> set[int]:
     """The states that offer what cannot be taken within the component."""
     spoiled: set[int] = set()
-    for constraint in fair:
+    for constraint in set().union(*[offers[state] for state in component]):
         offered, targets = component & constraint.offering, constraint.targets
-        if offered and not any(b in component for a in offered for b in targets.get(a, ())):
-            spoiled.update(offered)
+        for state in offered:
+            if not component.isdisjoint(targets.get(state, ())):
+                break
+        else:
+            spoiled |= offered
     return spoiled
 
 
@@ -88,11 +105,10 @@ def fair_cycle(graph: Kripke, component: Sequence[int], fair: Sequence[Fair]) ->
     taken: set[Edge] = set()
     for constraint in fair:
         edges: dict[int, int] = {}
-        for source in component:
-            for target in constraint.targets.get(source, ()):
-                if inside[target]:
-                    edges[source] = min(target, edges.get(source, target))
-        if edges and not taken & constraint.edges:
+        for source, target in constraint.edges if taken.isdisjoint(constraint.edges) else ():
+            if inside[source] and inside[target]:
+                edges[source] = min(target, edges.get(source, target))
+        if edges:
             path = graph.shortest_path(cycle[-1], edges.__contains__, inside)
             if path is None:
                 raise ValueError("the states are not strongly connected")

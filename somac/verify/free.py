@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import astuple
 from typing import Any
 
 from somart.merge import tick
@@ -44,13 +43,13 @@ AMISS = "amiss"
 
 def merging(memory: Memory, setting: Setting, causal: bool, histories: bool) -> Any:
     """What replicas do that acknowledge alone, as `merging_anew` has it."""
-    question = ["merging", causal, astuple(setting), histories]
+    question = ["merging", causal, setting, histories]
     return memory.recall(question, lambda: merging_anew(setting, causal, histories))
 
 
 def logging(memory: Memory, setting: Setting, histories: bool) -> Any:
     """What replicas do that share a log, as `logging_anew` has it."""
-    question = ["logging", astuple(setting), histories]
+    question = ["logging", setting, histories]
     return memory.recall(question, lambda: logging_anew(setting, histories))
 
 

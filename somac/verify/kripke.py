@@ -144,59 +144,34 @@ def components(graph: Kripke, inside: States) -> list[list[int]]:
 
     Tarjan's algorithm with a stack of its own. Components come in reverse topological order.
     """
-    return _Tarjan(graph, inside).run()
-
-
-class _Tarjan:
-    def __init__(self, graph: Kripke, inside: States) -> None:
-        self.successors = graph.successors
-        self.inside = inside
-        self.order = [0] * len(graph)  # 0: not seen yet
-        self.low = [0] * len(graph)
-        self.open = bytearray(len(graph))
-        self.stack: list[int] = []
-        self.count = 0
-        self.found: list[list[int]] = []
-
-    def run(self) -> list[list[int]]:
-        for root in members(self.inside):
-            if not self.order[root]:
-                self._visit(root)
-        return self.found
-
-    def _visit(self, root: int) -> None:
-        low, order = self.low, self.order
-        path = [(root, self._enter(root))]
+    successors, done = graph.successors, len(graph) + 1
+    low = [0] * len(graph)  # 0: not seen yet; `done`: in a component, and so lower than nothing
+    stack: list[int] = []
+    found: list[list[int]] = []
+    for root in members(inside):
+        if low[root]:
+            continue
+        stack.append(root)
+        low[root] = 1
+        path = [(root, 1, iter(successors[root]))]  # with the place of each state on the stack
         while path:
-            state, targets = path[-1]
+            state, place, targets = path[-1]
             for target in targets:
-                if not order[target]:
-                    path.append((target, self._enter(target)))
-                    break
-                if self.open[target]:
-                    low[state] = min(low[state], order[target])
+                if not low[target]:
+                    if inside[target]:
+                        stack.append(target)
+                        low[target] = len(stack)
+                        path.append((target, len(stack), iter(successors[target])))
+                        break
+                elif low[target] < low[state]:
+                    low[state] = low[target]
             else:
                 path.pop()
-                if path:
-                    above = path[-1][0]
-                    low[above] = min(low[above], low[state])
-                if low[state] == order[state]:
-                    self._close(state)
-
-    def _enter(self, state: int) -> Iterator[int]:
-        self.count += 1
-        self.order[state] = self.low[state] = self.count
-        self.open[state] = 1
-        self.stack.append(state)
-        inside = self.inside
-        return (target for target in self.successors[state] if inside[target])
-
-    def _close(self, root: int) -> None:
-        component = []
-        while True:
-            state = self.stack.pop()
-            self.open[state] = 0
-            component.append(state)
-            if state == root:
-                break
-        self.found.append(component)
+                if low[state] == place:
+                    found.append(stack[place - 1 :][::-1])
+                    del stack[place - 1 :]
+                    for member in found[-1]:
+                        low[member] = done
+                elif low[state] < low[path[-1][0]]:
+                    low[path[-1][0]] = low[state]
+    return found

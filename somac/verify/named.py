@@ -122,17 +122,20 @@ class Named:
             for finding, order, way in firsts
             for sub, (kind, places) in enumerate(self._judged(finding, names))
         ]
-        return sum(count * len(self._distinct(group, names)) for count, group in groups), wrongs
+        states = 0
+        for count, group in groups:
+            alone = len(group) == 1 and not group[0][2]  # and nothing is wrong in it: it stays
+            states += count if alone else count * len(self._distinct(group, names))
+        return states, wrongs
 
     def _distinct(self, group: Sequence[Any], names: States) -> set[Any]:
         """The states that are left of a group with some names."""
         found = set()
         for started, client, wrong in group:
-            judged = [
-                (*kind, *(names[place] for place in places))
-                for finding in wrong
-                for kind, places in self._judged(finding, names)
-            ]
+            judged = []
+            for finding in wrong:
+                for kind, places in self._judged(finding, names):
+                    judged.append((*kind, *map(names.__getitem__, places)))
             knows = self._client(client, names)
             if wrong and wrong[0][0] == "read" and not judged:
                 _, saw, _, token, watching = wrong[0]
@@ -149,6 +152,8 @@ class Named:
     def _begun(self, history: int, names: States) -> int:
         """The watches that were started by what has been shown."""
         found = 0
+        if not (history and self.observer.watches):
+            return found
         for place, name in enumerate(names):
             if history >> place & 1:
                 found |= self._starts[name]

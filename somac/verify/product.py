@@ -6,6 +6,7 @@ steps with a name: "whatever the network keeps offering to deliver is delivered 
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Generic, TypeVar
 
@@ -49,10 +50,12 @@ class Product(Generic[S]):
         fair: Callable[[Action], Iterable[Hashable]] = lambda action: (),
         rests: Callable[[S], object] | None = None,
         offers: Callable[[S], Iterable[Hashable]] | None = None,
-        kept: Callable[[Action], bool] = lambda action: True,
+        kept: Callable[[Action], bool] | None = None,
     ) -> None:
         self.unfolded = unfolded
-        steps = [[(a, to) for a, to in leaving if kept(a)] for leaving in unfolded.steps]
+        steps = unfolded.steps
+        if kept is not None:
+            steps = [[step for step in leaving if kept(step[0])] for leaving in steps]
         self.graph = Kripke(
             [""] * len(steps),
             [[to for _, to in leaving] for leaving in steps],
@@ -86,14 +89,13 @@ def _constraints(
     offered: Mapping[Hashable, set[int]],
 ) -> list[Fair]:
     edges: dict[Hashable, set[tuple[int, int]]] = {}
-    named: dict[Hashable, tuple[Hashable, ...]] = {}  # actions are few, steps are many
+    by_action: dict[Action, list[tuple[int, int]]] = defaultdict(list)  # few, and steps are many
     for source, leaving in enumerate(steps):
         for action, target in leaving:
-            names = named.get(action)
-            if names is None:
-                names = named[action] = tuple(fair(action))
-            for name in names:
-                edges.setdefault(name, set()).add((source, target))
+            by_action[action].append((source, target))
+    for action, taken in by_action.items():
+        for name in fair(action):
+            edges.setdefault(name, set()).update(taken)
     return [
         Fair(frozenset(found), frozenset(offered.get(name, ()))) for name, found in edges.items()
     ]

@@ -65,7 +65,7 @@ class Demands(Frozen):
     deadlock_free: bool = False
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class _Section:
     """`[verify]` or `[verify.NAME]`: its table, and where it stands."""
 

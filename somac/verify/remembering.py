@@ -31,12 +31,19 @@ class Memory:
         self.answers = {} if answers is None else answers
         self.more = more
         self.changed = False
+        self._given: dict[str, Any] = {}
+
+    @property
+    def own(self) -> dict[str, Any]:
+        """The answers that `more` does not have: others need not be kept."""
+        return {key: answer for key, answer in self.answers.items() if key not in self._given}
 
     def recall(self, question: Sequence[Any], answer: Callable[[], Any]) -> Any:
         """The answer to a question; it is only looked for when the question is new."""
         key = json.dumps(question, separators=(",", ":"))
         if key not in self.answers and self.more is not None:
-            self.answers, self.more = {**self.more(), **self.answers}, None
+            self._given, self.more = self.more(), None
+            self.answers = {**self._given, **self.answers}
         if key not in self.answers:
             self.answers[key] = answer()
             self.changed = True

@@ -15,7 +15,6 @@ without one; so it is enough that the first replica begins (symmetry reduction).
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
@@ -44,16 +43,14 @@ Client = tuple[int, int, int]  # the state that it saw last, its token, the watc
 NO_CLIENT: Client = (-1, 0, 0)
 
 
-@dataclass(frozen=True)
-class Watch:
+class Watch(NamedTuple):
     """What no replica may show: `forbidden`, at all or once it has shown `start`."""
 
     forbidden: int
     start: int | None = None
 
 
-@dataclass(frozen=True)
-class Setting:
+class Setting(NamedTuple):
     """How much happens in a system: so many replicas and transitions, and what else there is."""
 
     replicas: int

@@ -8,7 +8,7 @@ the model is of (`somart.capabilities`); else it says that this is not enforced.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import astuple, replace
+from dataclasses import replace
 from functools import partial
 from typing import Any, cast
 
@@ -145,7 +145,7 @@ class _Judge:
     def question(self, setting: Setting) -> list[Any]:
         """What it depends on how replicas go on."""
         watches = [(watch.forbidden, watch.start) for watch, _ in self.watched]
-        return [self.plan.consistency, astuple(setting), shape(self.life.graph), watches]
+        return [self.plan.consistency, setting, shape(self.life.graph), watches]
 
     def search(self, setting: Setting) -> Searched:
         """Explores one system itself."""

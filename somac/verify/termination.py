@@ -18,6 +18,7 @@ from functools import cached_property
 from ..frontend import nodes as n
 from ..frontend.program import Program
 from ..frontend.walk import walk
+from ..resolve import resolve
 from ..resolve.bodies import Body, handler_bodies
 from ..resolve.calls import calls
 from .callgraph import Call, CallGraph
@@ -52,6 +53,12 @@ class Endings:
                 unproven |= {call.caller for call in circle}
         return unproven
 
+    @cached_property
+    def _loops(self) -> list[list[str]]:
+        """For each piece, why it may not end by itself."""
+        written = resolve(self.program).written
+        return [list(_loops(written(piece.root))) for piece in self.graph.pieces]
+
     def checks(self, cell: n.Cell) -> Iterator[Check]:
         """One line for all handlers of a cell, or one per reason to doubt."""
         handlers = handler_bodies(cell)
@@ -59,7 +66,7 @@ class Endings:
             f"handler `{piece.name}`: {reason}"
             for at, piece in enumerate(self.graph.pieces)
             if piece.cell is cell
-            for reason in [*_loops(piece), *([RECURSION] if at in self.recursive else [])]
+            for reason in [*self._loops[at], *([RECURSION] if at in self.recursive else [])]
         ]
         doubts = doubts or list(self._doubts_elsewhere(cell))
         if doubts:
@@ -76,7 +83,7 @@ class Endings:
             if piece.cell is cell:
                 for other in self.graph.called_from(at):
                     found = pieces[other]
-                    if other in self.recursive or any(_loops(found)):
+                    if other in self.recursive or self._loops[other]:
                         name = f"{found.cell.name}.{found.name}"
                         yield f"handler `{piece.name}`: calls `{name}`, {UNSURE}"
                         break
@@ -102,25 +109,25 @@ def _circles(graph: CallGraph) -> Iterator[list[Call]]:
     yield from circles.values()
 
 
-def _loops(piece: Body) -> Iterator[str]:
-    for node in walk(piece.root):
+def _loops(nodes: Sequence[n.Node]) -> Iterator[str]:
+    for node in nodes:
         if isinstance(node, n.While):
             yield WHILE
         elif isinstance(node, n.For) and node.loop_bound is None:
             finite = isinstance(node.iterable, n.Name | n.Field | n.Method | n.Call)
             if not finite:
                 yield FOR
-    if _hands_functions_on(piece.root):
+    if _hands_functions_on(nodes):
         yield RECURSION
 
 
-def _hands_functions_on(root: n.Node) -> bool:
+def _hands_functions_on(nodes: Sequence[n.Node]) -> bool:
     """Whether a lambda calls a function that it was given with one among the arguments."""
-    lambdas = [node for node in walk(root) if isinstance(node, n.Lambda)]
+    lambdas = [node for node in nodes if isinstance(node, n.Lambda)]
     if not lambdas:
         return False
-    called = {name for name, _, _ in calls(walk(root))}
-    bound = [node for node in walk(root) if isinstance(node, n.Let | n.Assign)]
+    called = {name for name, _, _ in calls(nodes)}
+    bound = [node for node in nodes if isinstance(node, n.Let | n.Assign)]
     functions = called | {node.name for node in bound if isinstance(node.value, n.Lambda)}
     given = {node.param for node in lambdas} & called
     return any(
