@@ -17,7 +17,7 @@ from ..frontend.program import Program, handlers_of, slots_of
 from ..resolve import resolve
 from .happening import Happening, call_in
 from .times import Times
-from .values import Values
+from .values import TEXTS, Values
 from .world import Deed, Look, Memory, Outcome, State, World
 
 if TYPE_CHECKING:
@@ -206,7 +206,7 @@ class Deeds:
             return
         for at, declared in enumerate(entrance.info.given.types):
             plain = isinstance(type_of(declared, self._records), StringType)
-            if plain and call.args[at] in (self.usual[0], "x"):
+            if plain and call.args[at] in (self.usual[0], TEXTS[0]):
                 yield self._renamed(entrance, call, at)
 
     def _renamed(self, entrance: Entrance, call: Happening, at: int) -> Iterator[Deed]:

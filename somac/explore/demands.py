@@ -27,8 +27,11 @@ from ..frontend.program import Program, sections, slots_of
 from ..frontend.source import Source, Span
 from ..frontend.walk import walk
 from ..manifest import DATA_KEYS, Manifest, place_of
+from ..resolve.calls import literal_text
+from .values import TEXTS
 
 if TYPE_CHECKING:
+    from somart.cell import Cell
     from somart.machine import Machine
 
     from .world import World
@@ -38,6 +41,7 @@ HIDDEN = "_soma_rule_"
 STATES = "#states"
 """Stands for all lifecycles among the names of slots."""
 _OF_STATES = frozenset({"get_status", "valid_transitions"})
+_BY_KEY = _OF_STATES | {"get", "has"}
 _ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 Test = Callable[[Sequence[str]], str]
 
@@ -65,9 +69,11 @@ def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diag
     wrong: list[Diagnostic] = []
     added: dict[int, list[n.DataRule]] = {}
     rules = manifest.verify.get("rules")
+    if any(one.name == "rules" for cell in program.all_cells for one in sections(cell, n.Machine)):
+        rules = _texts_in(rules)  # the rest is the section of that machine
+    if not isinstance(rules, Mapping | None):
+        wrong.append(_mistake("rules", 'write it as a table: [verify.rules] name = "EXPR"'))
     for name, written in (rules if isinstance(rules, Mapping) else {}).items():
-        if not isinstance(written, str):
-            continue  # the section of a machine of this name
         rule = _parsed(name, written, manifest.source)
         if isinstance(rule, Diagnostic):
             wrong.append(rule)
@@ -83,7 +89,18 @@ def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diag
     return Program(program.source, program.sources, cells, program.protocols), wrong
 
 
-def _parsed(name: str, written: str, manifest: Source | None) -> n.DataRule | Diagnostic:
+def _texts_in(table: object) -> dict[str, str]:
+    items = table.items() if isinstance(table, Mapping) else ()
+    return {name: value for name, value in items if isinstance(value, str)}
+
+
+def _mistake(name: str, why: str) -> Diagnostic:
+    return Diagnostic("E280", Severity.ERROR, f"soma.toml: the rule `{name}`: {why}")
+
+
+def _parsed(name: str, written: object, manifest: Source | None) -> n.DataRule | Diagnostic:
+    if not isinstance(written, str):
+        return _mistake(name, "write its expression in quotes")
     source = Source(f"soma.toml: {name}", f'cell Rules {{ rule "rule" {written}\n}}')
     parsed = parse(source)
     found = parsed.module.cells[0].sections if parsed.module is not None else ()
@@ -92,7 +109,7 @@ def _parsed(name: str, written: str, manifest: Source | None) -> n.DataRule | Di
             found[0], name=name, span=_line("verify.rules", name, manifest) or found[0].span
         )
     why = parsed.diagnostics[0].message if parsed.diagnostics else "it is no expression"
-    return Diagnostic("E280", Severity.ERROR, f"soma.toml: the rule `{name}`: {why}")
+    return _mistake(name, why)
 
 
 def _line(section: str, name: str, manifest: Source | None) -> Span | None:
@@ -161,11 +178,20 @@ class Demands:
                     found = cell.soma_find(name)
                     assert found is not None
                     rule = rules[name]
-                    of_entity = any(
-                        isinstance(node, n.Name) and node.name == "_id" for node in walk(rule.value)
-                    )
-                    test, reads = _test(found[1], of_entity), self._reads(rule)
-                    yield Demand("rule", rule.name, test, rule.span, reads=reads)
+                    test, reads = _test(found[1], _others(rule)), self._reads(rule)
+                    mistake = self._never_so(rule, cell)
+                    yield Demand("rule", rule.name, test, rule.span, reads=reads, mistake=mistake)
+
+    def _never_so(self, rule: n.DataRule, cell: Cell) -> str:
+        """What to say when a rule asks `get_status` for a state that it cannot give."""
+        asked = (cell.soma_bound or self._world.app.only_machine)[:1]
+        for state in _statuses(rule) if asked else ():
+            if state not in asked[0].decl.states:
+                return self._unknown(state) or (
+                    f"`get_status` asks the machine '{asked[0].decl.name}', which has no state"
+                    f" '{state}'; `together` speaks of several machines"
+                )
+        return ""
 
     def _reads(self, rule: n.DataRule) -> frozenset[str] | None:
         nodes = list(walk(rule.value))
@@ -180,7 +206,11 @@ class Demands:
         names = {machine.decl.name for machine in self._machines}
         wanted = {key: self._wanted.get(key) for key in DATA_KEYS - names}
         together = wanted.get("together") or {}
-        for state, others in together.items() if isinstance(together, Mapping) else ():
+        if not isinstance(together, Mapping) or not all(map(_names_states, together.values())):
+            mistake = 'write `together = { shipped = "paid" }`, or a list of states for "paid"'
+            yield self._demand("together", "together", lambda _: "", mistake)
+            together = {}
+        for state, others in together.items():
             also = [others] if isinstance(others, str) else list(others)
             title = f"{state} together with {' or '.join(also)}"
             test = self._together(state, also)
@@ -273,6 +303,11 @@ class Demands:
         return broken
 
 
+def _names_states(value: object) -> bool:
+    states = value if isinstance(value, list) else [value]
+    return bool(states) and all(isinstance(state, str) for state in states)
+
+
 def _count(machine: Machine, source: str, target: str, taken: Table) -> None:
     """Has a machine note in `taken` who takes an arrow, and under the arrow alone who does so
     again. Each transition counts, also one of several in a call; `try` takes it back with them."""
@@ -296,9 +331,31 @@ def _count(machine: Machine, source: str, target: str, taken: Table) -> None:
     vars(machine).update(transition=transition, transition_async=transition_async)
 
 
-def _test(rule: Callable[[str], Any], of_entity: bool) -> Test:
+def _statuses(rule: n.DataRule) -> Iterator[str]:
+    """The literals that a rule compares a state with."""
+    for node in walk(rule.value):
+        match node:
+            case n.Binary("==" | "!=", n.Call("get_status", _), n.Str() as state) | n.Binary(
+                "==" | "!=", n.Str() as state, n.Call("get_status", _)
+            ):
+                yield from filter(None, [literal_text(state)])
+
+
+def _others(rule: n.DataRule) -> tuple[str, ...] | None:
+    """What `_id` stands for besides keys; None when a rule does not name it. One that looks for it
+    among values is about the texts that clients send, too."""
+    nodes = list(walk(rule.value))
+    uses = [node for node in nodes if isinstance(node, n.Name) and node.name == "_id"]
+    calls = (node for node in nodes if isinstance(node, n.Call | n.Method))
+    keys = {id(call.args[0]) for call in calls if call.args and call.name in _BY_KEY}
+    if not uses:
+        return None
+    return () if all(id(use) in keys for use in uses) else TEXTS
+
+
+def _test(rule: Callable[[str], Any], others: tuple[str, ...] | None) -> Test:
     def broken(ids: Sequence[str]) -> str:
-        for one in ids if of_entity else ("",):
+        for one in ("",) if others is None else (*ids, *others):
             try:
                 holds = rule(one)
                 if isawaitable(holds):

@@ -21,12 +21,23 @@ from .demands import Demand, Demands, as_handlers, with_rules
 from .going import shortened, why_broken
 from .happening import RESTART
 from .outside import nothing_outside
-from .rounds import AGAIN, FAR, FOR_FAILURES, MISHAPS, NEAR, NODES, WIDE, Round, rounds_for_demands
+from .rounds import (
+    AGAIN,
+    FAR,
+    FOR_FAILURES,
+    FOR_INVARIANTS,
+    MISHAPS,
+    NEAR,
+    NODES,
+    WIDE,
+    Round,
+    rounds_for_demands,
+)
 from .search import Broken, Budget, Findings, Search
 from .seen import Seen, seen_in
 from .symmetry import interchangeable, words_of
 from .telling import Teller, Told
-from .values import Values, hints_of
+from .values import Values, has_limits, hints_of
 from .world import World
 
 if TYPE_CHECKING:
@@ -92,9 +103,12 @@ class Explored:
         demanding = bool(open_) or budget.thorough
         done: list[tuple[Round, Findings]] = []
         near, seconds = Findings(), 0.0
-        for one in rounds_for_demands(self._needless(open_)) if demanding else FOR_FAILURES:
+        limited = has_limits(self.program)
+        for_failures = FOR_INVARIANTS if limited else FOR_FAILURES
+        for one in rounds_for_demands(self._needless(open_)) if demanding else for_failures:
             seconds += budget.seconds * one.share
-            if (one.kind != NEAR and not open_) or (one.kind == FAR and near.whole):
+            wanted = open_ or one.kind == NEAR or (one.kind == AGAIN and limited)
+            if not wanted or (one.kind == FAR and near.whole):
                 continue
             begin = time.thread_time()
             found = self._round(one, replace(budget, seconds=seconds), open_)
@@ -156,7 +170,7 @@ class Explored:
 
     def _far(self, deeds: Deeds, demands: list[Demand], budget: Budget, kind: str) -> Findings:
         """One search that passes over states. What it finds is gone again with fewer steps."""
-        end = time.thread_time() + budget.seconds
+        end = time.thread_time() + (budget.seconds if demands else budget.aside)
         if kind == AGAIN:
             budget = replace(budget, seconds=budget.seconds / 2, depth=BEFORE_REPEATING)
         with self._searching(deeds, demands, budget, far=True) as search:

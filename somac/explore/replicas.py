@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from somart.spec import ProgramSpec
 
 NODES = ("n1", "n2")
+RECORDS_MAX = 1_000_000
+"""Of one call. Records of a log are numbered by their stamp, then by their place in the call."""
 _WEAK = ("eventual", "causal")
 
 
@@ -72,17 +74,21 @@ def merged_tables(spec: ProgramSpec) -> frozenset[str]:
 
 
 def nodes_differ(spec: ProgramSpec) -> bool:
-    """Whether two nodes may know different things: they merge what they share, or a cell with
-    `scale` has memory on each of them."""
-    scaled = (cell for cell in spec.all_cells if cell.soma_scale is not None)
-    own = any(not slot.shared for cell in scaled for slot in cell.soma_slots.values())
-    return own or bool(merged_tables(spec))
+    """Whether two nodes may know different things: they merge what they share, or each has memory
+    of its own beside it."""
+    cells = spec.all_cells
+    if not any(cell.soma_scale is not None and cell.soma_scale.replicas > 1 for cell in cells):
+        return bool(merged_tables(spec))
+    slots = any(not slot.shared for cell in cells for slot in cell.soma_slots.values())
+    machines = any(not one.shared for cell in cells for one in cell.soma_machines.values())
+    return slots or machines or bool(merged_tables(spec))
 
 
 def _shared(cell: type[Cell]) -> Iterator[str]:
     for slot in cell.soma_slots.values():
         if slot.shared:
             yield f"{cell.soma_path}.{slot.name}"
+            yield f"{cell.soma_path}.{slot.name}#log"
     for machine in cell.soma_machines.values():
         if machine.shared:
             yield f"{cell.soma_path}.#machine.{machine.name}"
@@ -232,11 +238,17 @@ class Replicas:
         if outcome.state == node.facts:
             return None
         stamp = tick(Stamp(0, node.clock, ""), 0, NODES[at])
-        versions, batch = dict(node.versions), []
+        versions = dict(node.versions)
+        batch: list[Write] = []
         everywhere: list[tuple[Place, int | None]] = []
         facts = outcome.state
-        for place, entry in world.written:
+        for written, entry in world.written:
+            place = written
             if place[0].name in self._merged:
+                if place[0].log and entry is not None:
+                    facts -= {world.number(*place, entry)}
+                    place = (place[0], (stamp.logical * 2 + at) * RECORDS_MAX + len(batch))
+                    facts |= {world.number(*place, entry)}
                 write = self._written(place, entry, versions, stamp, NODES[at])
                 versions[place] = write.version
                 batch.append(write)

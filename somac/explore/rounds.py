@@ -46,6 +46,8 @@ FOR_DEMANDS = (
 )
 FOR_FAILURES = (Round(NEAR, 0.5, 1), Round(NEAR, 0.5, 2, edges=True))
 """Where nothing is demanded: most calls that fail need one entity alone."""
+FOR_INVARIANTS = (*FOR_FAILURES, Round(AGAIN, 0.05, 1))
+"""Where an invariant names a limit that some calls in a row can reach."""
 
 
 def rounds_for_demands(without: Collection[str]) -> list[Round]:

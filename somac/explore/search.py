@@ -200,9 +200,11 @@ class Search:
         self._asked += 1
         before = self._world.patience.begun
         for deed in self._deeds.questions(state) if self._asked <= ASKED_MAX else ():
-            if deed.happening.handler not in self._endless:
-                told = self._told
-                self._try(state, deed, False)
+            known = deed.memory and self._world.recall(deed.memory) is not None
+            if not (known or deed.happening.handler in self._endless):
+                error, told = deed.do(False, _nothing).error, self._told
+                if error is not None:
+                    self._note(state, deed, False, error)
                 if self._told != told:
                     before = self._told
         self._told += self._world.patience.begun - before
@@ -256,7 +258,7 @@ class Search:
             self._world.go_to(state)
             for deed in list(self._deeds.calls(state)):
                 for series in self._deeds.series(deed):
-                    if not self._open or time.thread_time() > end or self._budget.pace.stopped:
+                    if time.thread_time() > end or self._budget.pace.stopped:
                         return
                     if deed.happening.handler not in self._endless:
                         self._follow(state, itertools.islice(series, times))
@@ -268,6 +270,8 @@ class Search:
             self._world.go_to(state)
             outcome = deed.do(False, self._look_at_first)
             self.found.calls += 1
+            if outcome.error is not None and _REFUSED in outcome.error.message:
+                self._keep(Failing(True, outcome.error, (*steps, deed.happening)))
             if outcome.state == state:
                 return
             state = outcome.state
@@ -314,12 +318,14 @@ class Search:
         strange = [one for one in self._deeds.usual if one not in present]
         unknown = not refused and error.message != ENDLESS
         unknown = unknown and any(arg in strange for arg in deed.happening.args)
-        failing = Failing(refused, error, (_told(deed, bad),), unknown)
+        steps = (*self.steps_to(state), _told(deed, bad))
+        self._keep(Failing(refused, error, steps, unknown))
+
+    def _keep(self, failing: Failing) -> None:
         if failing.key not in self._failed:
             self._failed.add(failing.key)
             self._told = self._world.patience.begun
-            steps = (*self.steps_to(state), _told(deed, bad))
-            self.found.failing.append(replace(failing, steps=steps))
+            self.found.failing.append(failing)
 
     # --- ways ------------------------------------------------------------------------------------
 
@@ -343,5 +349,5 @@ def _is_refusal(error: SomaError) -> bool:
     return "require failed: " in error.message
 
 
-def _nothing() -> None:
+def _nothing(*_: object) -> None:
     return

@@ -25,6 +25,9 @@ if TYPE_CHECKING:
     from somart.cell import Cell
 
 WAITS_MAX = 3
+LONG = 400 * 86_400_000 - 1000
+"""What passes for a program that reckons with the clock in plain numbers."""
+_CLOCKS = ("now", "now_ms", "today")
 _TIMED = {n.Call, n.Property, n.Option, n.Duration}
 
 
@@ -69,6 +72,8 @@ class Times:
         ]
         self._spans = sorted({node.milliseconds for node in nodes if isinstance(node, n.Duration)})
         """The spans of time that the program speaks of, in ms."""
+        if not self._spans and _looks_at_time(nodes) and _counts_seconds(program):
+            self._spans = [LONG]
         self.counts = _looks_at_time(nodes) or bool(self._stays)
         """Whether it matters to the program what time it is."""
 
@@ -264,13 +269,26 @@ def _looks_at_time(nodes: Iterable[n.Node]) -> bool:
     """Whether what a program does may depend on the time."""
     for node in nodes:
         match node:
-            case n.Call(name, _) if name in ("now", "now_ms", "today"):
+            case n.Call(name, _) if name in _CLOCKS:
                 return True
             case n.Property(name, _) if name in ("ttl", "retain"):
                 return True
             case n.Option(word, _) if word in ("in", "at"):
                 return True
     return False
+
+
+def _counts_seconds(program: Program) -> bool:
+    """Whether a program compares the time with something, or takes something from it."""
+    nodes = [node for cell in program.live for node in resolve(program).written(cell)]
+
+    def is_clock(node: n.Node) -> bool:
+        return isinstance(node, n.Call) and node.name in _CLOCKS
+
+    names = {node.name for node in nodes if isinstance(node, n.Let) and is_clock(node.value)}
+    tests = (one for one in nodes if isinstance(one, n.Binary) and one.op not in ("+", "??"))
+    sides = (side for test in tests for side in (test.left, test.right))
+    return any(is_clock(one) or (isinstance(one, n.Name) and one.name in names) for one in sides)
 
 
 def duration(milliseconds: int) -> str:

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from somart.door.types import Type
 
 IDS = ("a", "b", "c", "d")
+TEXTS = ("x", "y")
 NUMBERS = (1, 2, 0, -1)
 FRACTIONS = (1.0, 0.5, 0.0, -1.0)
 VALUES_MAX = 7
@@ -32,6 +33,8 @@ CALLS_MAX = 120
 """Of one handler: combinations of its values."""
 WIDER = 6
 """So many times as many values and calls are tried in a wide search."""
+LIMIT_MAX = 100
+"""So often a call is repeated at most."""
 ROUND = (10, 100, 1_000, 1_000_000)
 
 _KEYED = frozenset({"get", "set", "has", "delete", "add", "subtract", "put", "remove"})
@@ -70,7 +73,7 @@ class Hints:
     @property
     def limit(self) -> int:
         """A count that is beyond those which the program allows, as far as that can be reached."""
-        return max([10, *(v for v in self.common if isinstance(v, int) and v <= 100)]) + 2
+        return max([10, *(v for v in self.common if isinstance(v, int) and v <= LIMIT_MAX)]) + 2
 
 
 def hints_of(program: Program, inside: bool = False) -> Hints:
@@ -86,6 +89,13 @@ def hints_of(program: Program, inside: bool = False) -> Hints:
             if inside:
                 _read_inside(node, found)
     return found
+
+
+def has_limits(program: Program) -> bool:
+    """Whether an invariant names a number that small data do not reach, and repeated calls do."""
+    blocks = (memory for cell in program.live for memory in sections(cell, n.Memory))
+    nodes = (node for memory in blocks for rule in memory.invariants for node in walk(rule))
+    return any(isinstance(node, n.Int) and 1 < node.value <= LIMIT_MAX for node in nodes)
 
 
 def _read(node: n.Node, found: Hints, states: list[str]) -> None:
@@ -234,11 +244,11 @@ class Values:
         if name in hints.parsed:
             return list(map(json.dumps, self._maps(sorted(hints.read.get(hints.parsed[name], ())))))
         own = list(dict.fromkeys(hints.texts.get(name, ())))
-        others = ["x", "y"] if name in hints.told_apart else ["x"]
+        others = TEXTS if name in hints.told_apart else TEXTS[:1]
         if not self._wide:
             return [*own[: VALUES_MAX - 1], *others]
         elsewhere = (text for texts in hints.texts.values() for text in texts)
-        return [*dict.fromkeys((*own, "x", "y", self.ids[0], "", *(() if own else elsewhere)))]
+        return [*dict.fromkeys((*own, *TEXTS, self.ids[0], "", *(() if own else elsewhere)))]
 
     def _maps(self, fields: list[str]) -> list[object]:
         """One for each choice of ids, with the simplest values; others that differ from these in
@@ -309,9 +319,16 @@ class Values:
         }
         simple = {name: values[0] for name, values in fields.items() if values}
         others = [
-            {**simple, name: value} for name, values in fields.items() for value in values[1:3]
+            {**simple, name: value}
+            for name, values in fields.items()
+            for value in (values[1:] if self._wide else values[1:3] + _doubled(values))
         ]
         return [simple, *others]
+
+
+def _doubled(values: list[object]) -> list[object]:
+    """Of the values of a list, the one that has an item twice."""
+    return [value for value in values[3:][-1:] if isinstance(value, list)]
 
 
 def _is_edge(value: object) -> bool:

@@ -34,6 +34,7 @@ from somart.steps import Steps, within_async
 from somart.transaction import CURRENT, Transaction
 
 from ..frontend.frozen import Frozen
+from .evicting import line_after, line_up
 from .happening import Happening
 from .outside import Luck
 from .patience import SECONDS, Endless, Patience
@@ -122,6 +123,9 @@ class World:
         self._do_without_waiting()
         self.tables = engine.tables
         self._logs = [table for table in self.tables if table.log]
+        self._evicting = [table for table in self.tables if table.order is not None]
+        self._lines = Table("#lines")
+        """For each of these, its keys in the order in which they are evicted."""
         self.facts: list[Fact] = []
         self._ids: list[tuple[str, bool]] = []
         self._numbers: dict[tuple[str, Key, str, int, int], int] = {}
@@ -284,6 +288,10 @@ class World:
         while handlers can still read it. Nothing of it stays."""
         self.luck.begin(bad)
         self._drawn = 0
+        for table in self._evicting:
+            memory = None  # reading changes who is evicted
+            line = self._lines.entry(table.name)
+            line_up(table, () if line is None else line.value)
         transaction = Transaction(self.app, tracking=memory is not None)
         transaction.trial = True
         token = CURRENT.set(transaction)
@@ -296,6 +304,9 @@ class World:
             if type(result) is Steps:
                 self._in_steps(result)
             self.passed.update(self.luck.passed)
+            for table in self._evicting:
+                keys = line_after(table, transaction)
+                transaction.write(self._lines, table.name, Entry(keys) if keys else None)
             changes = self._changes(transaction)
             self.transaction = transaction
             if memory is not None:
@@ -354,4 +365,6 @@ def _id_in(table: Table, key: Key) -> tuple[str, bool]:
 
 def _is_inner(table: str) -> bool:
     """Whether a table holds no entities: counters, stored calls, times of stays."""
-    return table.endswith((".#next_id", ".#outbox", ".#since", "#clock", "#taken", "#names"))
+    return table.endswith(
+        (".#next_id", ".#outbox", ".#since", "#clock", "#taken", "#names", "#lines")
+    )

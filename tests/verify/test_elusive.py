@@ -50,6 +50,14 @@ def test_a_kept_way_goes_on_with_values_that_the_mended_program_has_not(tmp_path
     assert not broken_after(mended, found.demand, [step.title for step in found.way])
 
 
+def test_a_rule_that_is_no_text_is_an_error(tmp_path: Path) -> None:
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n[verify.rules]\nfew = 3\n')
+    program = load_text("cell Empty { }").program
+    assert program is not None
+    [wrong] = explore(program, load_manifest(tmp_path / "app.cell")[0]).diagnostics
+    assert wrong.message == "soma.toml: the rule `few`: write its expression in quotes"
+
+
 def test_a_line_that_no_call_gets_through_is_no_reason_to_refuse() -> None:
     [found] = findings(CASES / "chance" / "app.cell")
     assert not found.refused
