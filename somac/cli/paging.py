@@ -118,6 +118,7 @@ class Layout:
         counts = range(PROBLEMS_MAX, PROBLEMS_MAX // 2, -1)
         choices: list[tuple[tuple[str, ...], int]] = [(("fail", "warning"), PROBLEMS_MAX)]
         choices += [(called, count) for called in (("fail",), ()) for count in counts]
+        choices += [((), count) for count in range(PROBLEMS_MAX // 2, 0, -1)]
         for called, count in choices:
             lines = list(self.chosen(page, called, count))
             if len(lines) <= LINES_MAX:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from collections.abc import Set as Names
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -15,11 +15,11 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.frozen import Frozen
 from ..frontend.program import Program
 from ..manifest import Manifest
-from ..verify.demanded import has_demands
+from ..verify.demanded import has_demands, resting
 from .deeds import Deeds
 from .demands import Demand, Demands, as_handlers, with_rules
 from .going import shortened, why_broken
-from .happening import RESTART
+from .happening import RESTART, Happening
 from .outside import nothing_outside
 from .rounds import (
     AGAIN,
@@ -41,6 +41,8 @@ from .values import Values, has_limits, hints_of
 from .world import World
 
 if TYPE_CHECKING:
+    from somart.machine import Machine
+
     from .parts import Part
     from .replicas import Replicas
 
@@ -68,6 +70,8 @@ def explore(program: Program, manifest: Manifest, budget: Budget | None = None) 
         seen = place.search(budget or Budget())
         teller = Teller(program, place.world.app.spec.source_map, place.forgotten_on)
         told = tuple(teller.all(seen, place.demands.all))
+        if seen.alone.dry:
+            told += tuple(teller.stuck(*found) for found in place.stuck())
         return Exploration(told, notes=tuple(place.notes()), late=seen.alone.late)
     finally:
         place.world.close()
@@ -98,29 +102,36 @@ class Explored:
         self._left_out: list[str] = []
 
     def search(self, budget: Budget) -> Seen:
-        """Goes through the rounds, each with its share of the time and what others have left."""
-        open_ = [demand for demand in self.demands.all if not demand.mistake]
+        """Goes through the rounds. A long exploration begins with a usual one, so that it has
+        found no less whenever it is ended, and goes on only while a demand is open."""
+        demands = [demand for demand in self.demands.all if not demand.mistake]
+        usual = replace(budget, seconds=min(budget.seconds, Budget.seconds), thorough=False)
+        done = list(self._rounds(usual if budget.thorough else budget, demands))
+        open_ = _left_open(demands, (found for _, found in done))
+        if budget.thorough and (open_ or not demands) and not budget.pace.stopped:
+            done += self._rounds(budget, open_)
+        return seen_in(done, self._parts)
+
+    def _rounds(self, budget: Budget, open_: list[Demand]) -> Iterator[tuple[Round, Findings]]:
+        """Each round has its share of the time, and what others have left."""
         demanding = bool(open_) or budget.thorough
-        done: list[tuple[Round, Findings]] = []
         near, seconds = Findings(), 0.0
         limited = has_limits(self.program)
         for_failures = FOR_INVARIANTS if limited else FOR_FAILURES
         for one in rounds_for_demands(self._needless(open_)) if demanding else for_failures:
             seconds += budget.seconds * one.share
-            wanted = open_ or one.kind == NEAR or (one.kind == AGAIN and limited)
+            wanted = open_ or budget.thorough or one.kind == NEAR or (one.kind == AGAIN and limited)
             if not wanted or (one.kind == FAR and near.whole):
                 continue
             begin = time.thread_time()
             found = self._round(one, replace(budget, seconds=seconds), open_)
             seconds -= time.thread_time() - begin
-            done.append((one, found))
+            yield one, found
             near = found if one.kind == NEAR else near
-            settled = {broken.demand.name for broken in found.broken if not broken.by_mishap}
-            open_ = [demand for demand in open_ if demand.name not in settled]
+            open_ = _left_open(open_, [found])
             enough = one.kind == NEAR and one.edges and (not found.whole or not open_)
             if (enough and demanding) or budget.pace.stopped:
                 break
-        return seen_in(done, self._parts)
 
     def _needless(self, demands: Sequence[Demand]) -> set[str]:
         """The kinds of rounds in which nothing else can happen to this program."""
@@ -227,8 +238,40 @@ class Explored:
                 return []
         return names
 
+    def stuck(self) -> Iterator[tuple[str, str, tuple[Happening, ...]]]:
+        """Machines that are demanded to go on, states in which data keep an entity, and the ways
+        there. It is looked for where the searches have given a reason."""
+        world, wanted = self.world, self._manifest.verify
+        machines = [machine for cell in world.app.cells.values() for machine in cell.soma_bound]
+        asked = {m: rests for m in machines if (rests := resting(wanted, m.decl.name)) is not None}
+        timers = (info for cell in world.app.top_level for info in cell.soma_timers)
+        once = any(info.kind == "after" and not info.state for info in timers)
+        if not any(once or self._never_left(one) - rests for one, rests in asked.items()):
+            return
+        from .stuck import Graph
+
+        values = Values(hints_of(self.program, inside=True), wide=True)
+        world.luck.answer = self.hints.answer
+        with nothing_outside(world.luck), world.patience.watching():
+            graph = Graph(world, Deeds(world, self.program, values))
+        for machine, rests in asked.items() if graph.whole else ():
+            for state, way in graph.stuck(machine, values.ids[0], rests | machine.decl.final):
+                yield machine.decl.name, state, way
+
+    def _never_left(self, machine: Machine) -> set[str]:
+        """The states with arrows that entities have come to, and none has gone on from."""
+        facts = [(at, f) for at, f in enumerate(self.world.facts) if f.table is machine.table]
+        left = {fact.entry.value for at, fact in facts if at in self.world.moved}
+        return {fact.entry.value for _, fact in facts} - left - machine.decl.final
+
     def notes(self) -> list[str]:
         """What was not tried."""
         if not self._left_out:
             return []
         return [f"not explored, for want of values: {', '.join(self._left_out)}"]
+
+
+def _left_open(demands: list[Demand], every: Iterable[Findings]) -> list[Demand]:
+    """Those that some searches have not settled. What a mishap breaks may break without one."""
+    settled = {one.demand.name for found in every for one in found.broken if not one.by_mishap}
+    return [demand for demand in demands if demand.name not in settled]

@@ -102,6 +102,8 @@ class Findings:
     calls: int = 0
     late: bool = False
     """Whether it had to stop before it had seen what it wanted to."""
+    dry: bool = False
+    """Whether no state was left to go on from, be it that some were passed over."""
     ids: tuple[str, ...] = ()
     sampled: bool = False
     """Whether clients could send other values than those that were tried."""
@@ -165,6 +167,7 @@ class Search:
             found.depth += 1
             level = after or (looks.put_off() if looks is not None else [])
             found.states = len(self._ways)
+        found.dry = not level
         found.whole = not (level or (looks and looks.any) or self._unseen) and self._deeds.complete
         found.depth -= not level  # the last round has found nothing new
         return found

@@ -29,8 +29,8 @@ class Seen(Frozen):
 def seen_in(done: Sequence[tuple[Round, Findings]], parts: Sequence[Part]) -> Seen:
     """All that some rounds have found, each failure once."""
     every = [found for _, found in done]
-    alone = _furthest([found for one, found in done if one.kind == NEAR])
-    apart = [found for one, found in done if one.kind == NODES and found.calls]
+    alone = _furthest([(one.edges, found) for one, found in done if one.kind == NEAR])
+    apart = [(one.entities > 1, found) for one, found in done if one.kind == NODES and found.calls]
     failing = [one for found in every for one in found.failing]
     ways = [one for found in every for one in found.broken]
     ways.sort(key=lambda one: not one.by_mishap)
@@ -38,6 +38,7 @@ def seen_in(done: Sequence[tuple[Round, Findings]], parts: Sequence[Part]) -> Se
     closed = alone.whole
     alone = replace(
         alone,
+        dry=any(found.dry for one, found in done if one.kind == NEAR),
         failing=list({one.key: one for one in reversed(failing)}.values())[::-1],
         whole=alone.whole and len(alone.passed) == len(parts),
     )
@@ -50,8 +51,10 @@ def seen_in(done: Sequence[tuple[Round, Findings]], parts: Sequence[Part]) -> Se
     )
 
 
-def _furthest(every: list[Findings]) -> Findings:
-    """The last search that has seen all, or else the one that has seen most. All of the first one
-    is too little: it has ordinary values alone, or one entity."""
-    whole = [found for found in every[1:] if found.whole]
-    return whole[-1] if whole else replace(max(every, key=lambda one: one.states), whole=False)
+def _furthest(every: list[tuple[bool, Findings]]) -> Findings:
+    """The search with most entities that has seen all, or else the one that has seen most. With
+    each comes whether all of it is enough: ordinary values alone are not, nor is one entity."""
+    whole = [found for enough, found in every if enough and found.whole]
+    if whole:
+        return max(whole, key=lambda found: len(found.ids))
+    return replace(max((found for _, found in every), key=lambda found: found.states), whole=False)

@@ -102,6 +102,13 @@ class Teller:
         status = "warning" if broken.by_mishap else "fail"
         return Told(status, sentence, demand.name, demand.place, calls=calls, way=steps)
 
+    def stuck(self, machine: str, state: str, steps: tuple[Happening, ...]) -> Told:
+        """Values that were not tried may lead on, so it is no reason to refuse a program."""
+        after = count(len(steps), "step")
+        sentence = f"a stays '{state}' after {after}: no call that was tried leads it on from there"
+        calls = tuple(self.lines(steps))
+        return Told("warning", sentence, calls=calls, counted=False, stuck=(machine, state))
+
     def _failing(self, one: Failing) -> Told:
         """Nobody has asked whether these can happen, so they are no reason to refuse a program."""
         last = one.steps[-1]

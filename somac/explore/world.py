@@ -118,6 +118,8 @@ class World:
         """How many names `uuid` has given: none is given twice."""
         self.passed: set[int] = set()
         """The parts of handlers that have run in calls that succeeded."""
+        self.moved: set[int] = set()
+        """The facts that calls have written over."""
         self.stop_after = 0
         """How many transactions are run of a handler with an `each`; 0: all."""
         self._do_without_waiting()
@@ -215,6 +217,7 @@ class World:
                     come.append(new)
         if not gone and not come:
             return self.state
+        self.moved.update(gone)
         return self.state.difference(gone).union(come)
 
     def _changes(self, transaction: Transaction) -> list[Change]:

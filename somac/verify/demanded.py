@@ -1,6 +1,9 @@
-"""Whether a program demands anything of its data, which `somac.explore` would look for."""
+"""What a program demands that `somac.explore` would look for."""
 
 from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, sections
@@ -13,3 +16,13 @@ def has_demands(program: Program, manifest: Manifest) -> bool:
         return True
     machines = {m.name for cell in program.all_cells for m in sections(cell, n.Machine)}
     return any(manifest.verify.get(key) for key in DATA_KEYS - machines)
+
+
+def resting(table: Mapping[str, Any], machine: str) -> frozenset[str] | None:
+    """Where `[verify]` lets the entities of a machine rest; None if nothing demands of them that
+    they go on from elsewhere."""
+    parts = [part for part in (table, table.get(machine)) if isinstance(part, Mapping)]
+    after = [rules for part in parts for rules in part.get("after", {}).values()]
+    if not any(part.get("eventually") or part.get("deadlock_free") for part in (*parts, *after)):
+        return None
+    return frozenset(state for part in parts for state in part.get("final", ()))

@@ -17,6 +17,7 @@ class Finding(Frozen):
     looked, where that is not everywhere. `steps` say how it comes about, and `calls` are those of
     handlers that lead there, as one types them into the shell.
     A warning that is no doubt about this program is not `counted`: `--strict` lets it pass.
+    `stuck` names a machine and the state in which data keep its entities, if it is about that.
     """
 
     status: str
@@ -27,6 +28,7 @@ class Finding(Frozen):
     calls: tuple[str, ...] = ()
     counted: bool = True
     extent: str = ""
+    stuck: tuple[str, str] | None = None
 
     @property
     def refused(self) -> bool:

@@ -19,7 +19,9 @@ from .report import About, Block, Check, Report, Temporal, Verdict, status_of
 _SUFFIX = re.compile(r"_?(lifecycle|life_cycle|machine|states?|status|flow)$")
 _SHORT = 3  # a machine with a shorter name is named after nothing
 _PREFIX = re.compile(r"^(refinement( \(partial[^)]*\))?|composition|soma\.toml): ")
+_REASON = re.compile(r" can (fail with|be refused).*")
 _SILENT = ("told by the verdict on deadlocks", "told by its verdict")
+_GOING_ON = ("deadlock_free", "eventually", "after_eventually")
 STUCK = "nothing gets stuck"
 LISTED = 4  # names in one sentence
 
@@ -49,6 +51,7 @@ def tell(report: Report) -> Told:
                     c.about.names[0] for c, _ in survival.checks if c.about and c.about.kind == kind
                 ]
                 elsewhere.update(dict.fromkeys(names, finding.sentence))
+    elsewhere |= dict(_kept_by_data(report))
     for block in report.blocks:
         others += [found for _, found in _of_lines(block.name, [(c, ()) for c in block.checks])]
     others += map(_of_diagnostic, filter(_is_told, report.diagnostics))
@@ -70,11 +73,22 @@ def tell(report: Report) -> Told:
     )
 
 
+def _kept_by_data(report: Report) -> Iterator[tuple[str, str]]:
+    """The properties that need entities to go on from where data keep them, with what tells it."""
+    stuck = [(*found.stuck, found.sentence) for found in report.findings if found.stuck]
+    for machine, state, sentence in stuck:
+        for verdict in (v for m in report.temporal if m.machine == machine for v in m.verdicts):
+            demand = verdict.demand
+            if demand is not None and demand.kind in _GOING_ON and state not in demand.names:
+                yield verdict.property, sentence
+
+
 def _each_once(findings: Iterable[Finding]) -> Iterator[Finding]:
     """Findings about data, without calls that only fail for the reason of another one."""
     told = set()
     for finding in findings:
-        reason = finding.sentence.partition("` can ")[2]
+        found = _REASON.search(finding.sentence)
+        reason = found[0] if found else ""
         if finding.demand or not reason or reason not in told:
             yield finding
         told.add(reason)

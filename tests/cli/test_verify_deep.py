@@ -71,3 +71,12 @@ def test_a_stopped_exploration_ends_with_what_it_has() -> None:
     assert broken(0, pace) == [1]
     assert broken(30, pace) == []
     assert pace.states < 10
+
+
+def test_a_night_is_over_when_every_demand_is_broken() -> None:
+    program = load_text(COUNTER % (1, 1)).program
+    assert program is not None
+    pace = Pace()
+    night = Budget(8 * 3600, states=100_000, depth=100_000, pace=pace, thorough=True)
+    assert [one.status for one in explore(program, Manifest(), night).findings] == ["fail"]
+    assert pace.states < 1_000

@@ -4,6 +4,7 @@ The first line of each program in `elusive` is how one of its findings begins. S
 number of their states, so that a slow machine finds the same.
 """
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,9 @@ from somac.explore.exploring import Explored
 from somac.explore.telling import Told
 from somac.frontend.load import load, load_text
 from somac.manifest import Manifest, load_manifest
+from somac.verify import verify
+from somac.verify.telling import tell
+from somart.capabilities import delivers
 
 CASES = Path(__file__).parent / "elusive"
 
@@ -56,6 +60,16 @@ def test_a_rule_that_is_no_text_is_an_error(tmp_path: Path) -> None:
     assert program is not None
     [wrong] = explore(program, load_manifest(tmp_path / "app.cell")[0]).diagnostics
     assert wrong.message == "soma.toml: the rule `few`: write its expression in quotes"
+
+
+def test_the_page_doubts_what_data_keep_from_happening() -> None:
+    path = CASES / "release-never-succeeds" / "app.cell"
+    program = load(path).program
+    assert program is not None
+    report = verify([program], load_manifest(path)[0], delivers)
+    assert [one.status for one in tell(report).findings] == ["pass"]
+    demanded, _ = tell(replace(report, findings=findings(path))).findings
+    assert (demanded.status, demanded.sentence[:14]) == ("warning", "a stays 'held'")
 
 
 def test_a_line_that_no_call_gets_through_is_no_reason_to_refuse() -> None:
