@@ -123,7 +123,9 @@ def tally_lines(report: Report) -> list[str]:
     broken = [found.status for found in report.findings].count("fail")
     if report.findings:
         kept = [found.status for found in report.findings].count("pass")
-        lines.append(f"Rules: {kept} passed, {broken} failed")
+        unsure = [found.status for found in report.findings if found.demand].count("warning")
+        doubts = f", {unsure} in doubt" if unsure else ""
+        lines.append(f"Rules: {kept} passed, {broken} failed{doubts}")
     if report.cells > 1:
         lines.append(f"note: {PER_CELL}")
     failed += broken
