@@ -7,6 +7,7 @@ process alone; the log has it for longer.
 from __future__ import annotations
 
 import json
+import re
 from collections import deque
 from collections.abc import Iterator
 from hashlib import sha256
@@ -27,6 +28,8 @@ TABLE = "#news"
 _KEPT = 50
 _ID = 8
 """Characters of the digest that names a build."""
+_VIEW = re.compile(r"^node '(.+)' \((\d+) nodes, leader: (yes|no)\)")
+"""A line of the log that reads, on a page, as if nobody led."""
 
 
 class News:
@@ -39,7 +42,7 @@ class News:
 
     def tell(self, what: str) -> None:
         """Something has happened."""
-        self._heard.append(Step(self._app.engine.clock(), printable(what)))
+        self._heard.append(Step(self._app.engine.clock(), printable(_VIEW.sub(_plainly, what))))
 
     def steps(self) -> Iterator[Step]:
         """All that is known, in no order; what happened is in `state`."""
@@ -65,6 +68,12 @@ class News:
         transaction.write(self._table, "builds", Entry(lines))
         now = {"id": build, "handlers": handlers}
         transaction.write(self._table, "build", Entry(json.dumps(now)))
+
+
+def _plainly(view: re.Match[str]) -> str:
+    node, count, leads = view.groups()
+    here = "1 node is here" if count == "1" else f"{count} nodes are here"
+    return f"{here}; {node} {'leads' if leads == 'yes' else 'does not lead'}"
 
 
 def build_of(spec: ProgramSpec) -> str:

@@ -192,6 +192,14 @@ def test_after_a_start_those_that_went_their_way_say_what_is_usual(
         assert (stuck["state"], stuck["count"], stuck["usual"]) == ("lit", 300, 3_000)
 
 
+def test_who_leads_is_news_in_plain_words() -> None:
+    with App(SPEC) as app:
+        app.news.tell("node 'n2' (3 nodes, leader: no)")
+        app.news.tell("node 'n2' (1 nodes, leader: yes)")
+        told = {one["what"] for one in state_of(app, {}, None)["changes"]}
+    assert told == {"3 nodes are here; n2 does not lead", "1 node is here; n2 leads"}
+
+
 def test_a_damaged_table_leaves_the_rest_of_the_state_to_be_seen(
     opened: Callable[..., App], tmp_path: Path
 ) -> None:
