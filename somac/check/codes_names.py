@@ -335,10 +335,18 @@ CODES: tuple[CodeInfo, ...] = (
         "A342",
         "A call or an operator as in another language",
         "A text has no `%`, `+` joins it to texts only, `range` takes both ends, `!` a truth value,"
-        " `||` gives one, and a List has no field `size`: the handler fails there, or goes on with"
-        " another value.",
+        " `||` gives one, a List has no field `size`, and `push` changes none: the handler fails"
+        " there, or goes on with another value.",
         'cell A { on f(n: Int) { "%d left" % n } }',
         'cell A { on f(n: Int) { "{n} left" } }',
+    ),
+    CodeInfo(
+        "A343",
+        "A sign of another language",
+        "`//` begins a comment, also behind a number, and a `$` before a hole is a dollar. If that"
+        " is meant, write the comment with words, or put the `$` into a text of its own.",
+        'cell A { on f(name: String) { "Hello ${name}" } }',
+        'cell A { on f(name: String) { "Hello {name}" } }',
     ),
     CodeInfo(
         "A314",

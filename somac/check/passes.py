@@ -27,6 +27,7 @@ from .lasting import check_lasting
 from .later import advise_later, check_later
 from .lifecycles import check_lifecycles
 from .markup import check_markup
+from .misfits import check_misfits
 from .native import check_native
 from .openness import check_openness
 from .promises import check_checkers, check_custom, check_promises
@@ -35,9 +36,10 @@ from .python import check_python
 from .refusals import check_refusals
 from .repeated import check_repeated
 from .scale import check_agent, check_scale
+from .signs import check_signs
 from .skipping import check_skipping
 from .steps import check_steps
-from .stray import check_elsewhere, check_stray
+from .stray import check_stray
 from .structure import check_structure
 from .sumtypes import check_sum_types
 from .times import check_times
@@ -99,7 +101,8 @@ PROGRAM_PASSES: tuple[Callable[[Context], Iterator[Diagnostic]], ...] = (
     advise_later,
     check_repeated,
     check_stray,
-    check_elsewhere,
+    check_misfits,
+    check_signs,
     check_fields,
     check_compared,
     check_skipping,

@@ -61,7 +61,8 @@ def _missing_names(context: Context, body: Body, nodes: tuple[n.Node, ...]) -> s
         if isinstance(node, n.Let) and _may_be_missing(context, body, node.value)
     }
     for question in _questions(nodes) if found else ():
-        found -= {below.name for below in walk(question) if isinstance(below, n.Name)}
+        asked = walk(question, lambda node: not isinstance(node, n.Propagate))  # `x?` asks nothing
+        found -= {below.name for below in asked if isinstance(below, n.Name)}
     return found
 
 

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from ..check import check
 from ..check.calls import check_names
 from ..check.context import Context
-from ..check.stray import check_elsewhere, check_stray
+from ..check.misfits import check_misfits
+from ..check.stray import check_stray
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.edits import apply_edits
 from ..frontend.lexer import Problem
@@ -63,11 +64,12 @@ def explain(
         return findings
     told = _told(repaired, source)
     left = [_back(d, source, repaired) for d in check(repaired.program, manifest) if _fails(d)]
+    places = [(edit.start, edit.end) for d in told for edit in d.edits]
     if loaded.program is None:
+        left = [d for d in left if not _within(d, source, places)]  # a line has one message
         elsewhere = [d for d in findings if d.span is None or d.span.source is not source]
         return (*sorted([*told, *left], key=_place), *elsewhere)
     known, remaining = {d.message for d in findings}, {d.message for d in left}
-    places = [(edit.start, edit.end) for d in told for edit in d.edits]
     made: list[Diagnostic] = []
     for finding in findings:
         if _is_habit(finding, source):
@@ -151,7 +153,7 @@ def _repair(text: str, path: str, program: Program | None) -> _Repaired:
 def _first(program: Program, text: str, path: str) -> Diagnostic | None:
     """The first name that means nothing and is a habit, if the text is a program without it."""
     context = Context(program, Manifest())
-    for found in (*check_names(context), *check_stray(context), *check_elsewhere(context)):
+    for found in (*check_names(context), *check_stray(context), *check_misfits(context)):
         own = found.span is not None and found.span.source is program.source
         if own and found.edits and load_text(apply_edits(text, found.edits), path).program:
             return found

@@ -102,6 +102,28 @@ cell Shop {
     }
 }
 """
+USERS = """cell Shop {
+    memory {
+        users: Map<String, Map> [persistent]
+        stock: Map<String, Int> [persistent]
+        events: List<String> [persistent]
+    }
+    state order {
+        initial: new
+        new -> paid -> sent
+    }
+    on pay(id: String) { transition(id, "paid") }
+    on run() {
+        users.set("u1", map("id", "u1", "name", "Ada", "age", 36, "city", "Bern"))
+        users.set("u2", map("id", "u2", "name", "Bob", "age", 17, "city", "Rome"))
+        stock.set("pen", 4)
+        stock.set("cup", 0)
+        ask("u1", "Ada Lovelace", 3, [3, 1, 2])
+    }
+    on ask(id: String, name: String, n: Int, nums: List<Int>) {
+{written}    }
+}
+"""
 ITEMS = re.compile(
     r"(cell|(public )?class|import|from|struct|interface|type|enum|use|on|async)\b|@"
     r"|(fun|func|fn|def|function) run\b"
@@ -118,6 +140,8 @@ class Case(NamedTuple):
 
     @property
     def text(self) -> str:
+        if self.around and re.search(r"\b(?:on|def) run\b", self.written):
+            return f"{self.written}\n"
         if self.around:
             rows = "".join(f"        {row}\n" for row in self.written.splitlines())
             return self.around.replace("{written}", rows)

@@ -7,7 +7,7 @@ import random
 from pathlib import Path
 
 import pytest
-from foreign_programs import SERVICE, SHOP, Case, fault, messages, read_cases
+from foreign_programs import SERVICE, SHOP, USERS, Case, fault, messages, read_cases
 
 from somac.fixing import repair_habits
 from somac.frontend.load import load_text
@@ -18,10 +18,13 @@ GOLDEN = HABITS.with_name("habits_messages.txt")
 CASES = read_cases(HABITS)
 IN_A_SERVICE = read_cases(HABITS.with_name("habits_in_a_service.txt"), SERVICE)
 IN_A_SHOP = read_cases(HABITS.with_name("habits_in_a_shop.txt"), SHOP)
+WITH_USERS = read_cases(HABITS.with_name("habits_with_users.txt"), USERS)
 
 
 @pytest.mark.parametrize(
-    "case", CASES + IN_A_SERVICE + IN_A_SHOP, ids=lambda case: case.written.splitlines()[0][:40]
+    "case",
+    CASES + IN_A_SERVICE + IN_A_SHOP + WITH_USERS,
+    ids=lambda case: case.written.splitlines()[0][:40],
 )
 def test_a_habit_is_told_once_and_its_repair_does_what_was_meant(case: Case) -> None:
     assert fault(case) == ""

@@ -17,12 +17,14 @@ from ..lexer import Problem
 from .blocks import statement
 from .calls import CALLING
 from .changing import Text
-from .declaring import declaration
+from .declaring import declaration, imported
 from .flow import FLOW, counting
 from .items import ITEMS
 from .lines import AFTER, LINES
+from .queries import query
+from .remembering import instance, single
 from .sentences import sentence
-from .signs import sign
+from .signs import remark, sign
 from .telling import CODE, Step, steps_of, tell
 from .tokens import Habit, Tokens
 from .unpacking import UNPACKING
@@ -112,6 +114,11 @@ def habit_at(text: str, position: int) -> Problem | None:
     """The habit behind a name that means nothing, in a text that is a program."""
     tokens = _tokens(text)
     for habit in (
+        *remark(text, position),
+        *query(text, position),
+        *imported(text, position),
+        *instance(text, position),
+        *single(text, position),
         *statement(text, position),
         *sentence(text, position),
         *_at(tokens, tokens.scan.token_at(position)),
@@ -150,10 +157,13 @@ class _State(NamedTuple):
 
 def _candidates(t: Tokens, problem: Problem) -> Iterator[Habit]:
     """The habits around an error: in its line from the left, then in the lines above."""
+    yield from remark(t.text, problem.start)
     if problem.code in _LEXICAL:
         index = t.scan.token_at(problem.start)
         first = t.line_start(max(index - 1, 0))
-        yield from (h for i in range(first, index) for h in _at(t, i) if t.word(i) == "for")
+        for loop in (i for i in range(first, index) if t.word(i) == "for"):
+            yield from statement(t.text, t.start(loop)) if len(t.text) <= _LARGE else ()
+            yield from _at(t, loop)
         if len(t.text) <= _LARGE and t.line_stop(first) - first <= _WIDE:
             yield from _signs(t, problem)
         if found := sign(t.text, problem.start):
@@ -164,9 +174,12 @@ def _candidates(t: Tokens, problem: Problem) -> Iterator[Habit]:
     if t.line_stop(index) - first > _WIDE:
         return
     if len(t.text) <= _LARGE:
+        yield from query(t.text, problem.start)
         yield from declaration(t.text, problem.start)
         yield from sentence(t.text, problem.start)
         yield from statement(t.text, problem.start)
+        if t.word(index) == ":" and index - 2 < first and t.word(index - 2) == "{":
+            yield from sentence(t.text, t.start(index - 2))
         if index > 0 and first == index:
             yield from sentence(t.text, t.start(index - 1))
     for place in (*range(first, index + 2), *range(first - 1, max(first - _BACK, -1), -1)):
@@ -176,6 +189,7 @@ def _candidates(t: Tokens, problem: Problem) -> Iterator[Habit]:
 
 def _signs(t: Tokens, problem: Problem) -> Iterator[Habit]:
     """What a line means that has signs of another language."""
+    yield from query(t.text, problem.start)
     yield from declaration(t.text, problem.start)
     decorates = t.text[problem.start] == "@" and _adorns(t, problem.start)
     if decorates and (found := sign(t.text, problem.start)):

@@ -41,6 +41,7 @@ _GIVES = {
             "enumerate",
             "zip",
             "flatmap",
+            "set",
             "toarray",
             "tolist",
             "lines",
@@ -119,7 +120,7 @@ class Base(ABC):
     def write(self, node: Node) -> Made:
         known = len(self.reasons)
         writes = getattr(self, f"_{node.kind}", None)
-        if writes is None:  # a pattern between slashes that no function takes
+        if writes is None:  # what stands only inside of something else
             raise Unwritable(node.kind)
         text, level = writes(node)
         if len(self.reasons) == known and squeezed(text) == squeezed(self.source(node)):

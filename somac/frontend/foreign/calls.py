@@ -49,24 +49,12 @@ def without_brackets(t: Tokens, i: int) -> Habit | None:
     return t.habit(i, i + 1, reason, t.replace(i, stop, f"{name}({t.source(i + 1, stop)})"))
 
 
-def _fields(t: Tokens, name: str) -> list[str]:
-    for k in range(len(t)):
-        if t.words[k : k + 4] == ["cell", "type", name, "{"]:
-            inside = range(k + 4, t.partner.get(k + 3, k))
-            return [t.word(j) for j in inside if t.word(j + 1) == ":"]
-    return []
-
-
 def counted(t: Tokens, i: int) -> Habit | None:
     """`range(3)`"""
     if t.word(i) != "range" or t.word(i + 1) != "(" or len(t.items(i + 1)) != 1:
         return None
     reason = "numbers in a row are `range(from, to)`, without the last"
     return t.habit(i, i + 1, reason, t.insert(i + 2, "0, "))
-
-
-def _quoted(text: str) -> str:
-    return f'"{text}"'
 
 
 CALLING = (

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from itertools import islice
 
 from ..edits import Edit, apply_edits
+from .functions import Writer
 from .kinds import declared, parts_of, type_here
-from .reading import Unreadable
+from .reading import Reader, Unreadable
+from .reasons import Unwritable
 from .regions import Lines, braced
+from .remembering import RECORD, constant, constructor, field, renamed, slot
+from .settings import setting
+from .testing import explained, test
 from .tokens import Habit
-from .words import ADORNMENTS, CELLS, FUNCTIONS
+from .words import BEFORE, CELLS, FUNCTIONS, SECTIONS
 
-_SLOT = "a slot is `name: Type`, without a value"
-_FIELDS = "what a cell remembers stands in its `memory { name: Type }`"
-_RECORD = "a record is a `cell type` with its fields: `name: Type`"
 _HANDLER = "what a cell can do is a handler: `on name(parameter: Type) { … }`"
 _TRIED = (
     "how often a call is tried stands where it is stored: `later charge(id) [tries 3, pause 2s]`"
@@ -22,54 +25,6 @@ _TRIED = (
 _OF_STORED_CALLS = re.compile(r"\s*(retr(y|ies)|tries|timeout|pause|backoff|rate)\s*\(")
 _BLOCK = "a block stands in braces, not behind a colon or in an indentation"
 _CELL = "what belongs together is a `cell`"
-_SECTIONS = frozenset(
-    [
-        "on",
-        "memory",
-        "state",
-        "face",
-        "scale",
-        "every",
-        "after",
-        "rules",
-        "interior",
-        "runtime",
-        "cost",
-        "variants",
-        "invariant",
-        "signal",
-        "promise",
-        "given",
-        "tool",
-        "await",
-        "rule",
-        "cell",
-        "use",
-        "protocol",
-        "initial",
-    ]
-)
-_BEFORE = ADORNMENTS | frozenset(
-    [
-        "suspend",
-        "inline",
-        "open",
-        "virtual",
-        "sealed",
-        "internal",
-        "partial",
-        "final",
-        "data",
-        "extern",
-        "unsafe",
-        "const",
-        "external",
-        "payable",
-        "readonly",
-        "inner",
-        "abstract",
-    ]
-)
 _RECORDS = frozenset(
     ["struct", "interface", "record", "dataclass", "schema", "model", "defstruct", "type", "enum"]
 )
@@ -87,7 +42,14 @@ _IMPORTS = frozenset(
         "namespace",
     ]
 )
-_PROPERTIES = re.compile(r"\s*(\[[a-z_(), 0-9.]+\])\s*\Z")
+
+_REQUIRED = re.compile(r"use strict|\brequire\([\"']")
+_IMPORT = re.compile(r"(?:from [\w.]+ )?import [\w., ]+")
+_STARTED = re.compile(
+    r"if __name__|export\s+(?:default\s+\w+;?\Z|\{)|module\.exports|app\.(?:listen|run|use)\("
+    r"|(?:\w+\s+)?app\s*=\s*(?:express|Flask|FastAPI)\("
+)
+_ENUMERATION = re.compile(r"(?:\w+ )*enum\s+(\w+)\s*(?=\{)|class\s+(\w+)\([^()]*Enum\)")
 
 
 def declaration(text: str, position: int) -> Iterator[Habit]:
@@ -96,160 +58,123 @@ def declaration(text: str, position: int) -> Iterator[Habit]:
     if not lines.tokens:
         return
     place = min(lines.at(position), len(lines.tokens) - 1)
-    while place and not lines.first(place):
-        place -= 1
-    for make in (_imported, _constant, _slot, _function, _named_function, _record, _holder, _field):
-        for head in _heads(lines, place, make in (_slot, _field, _imported, _constant)):
+    in_line = (
+        _imported,
+        _described,
+        _alias,
+        constant,
+        slot,
+        constructor,
+        _interval,
+        explained,
+        setting,
+    )
+    around = (_enumeration, test, _function, _named_function, _record, _holder)
+    for make in (*in_line, *around, field):
+        for head in _heads(lines, place, make not in around):
             try:
                 found = make(lines, head)
-            except (Unreadable, RecursionError, LookupError, ValueError, StopIteration):
+            except (Unreadable, Unwritable, RecursionError, LookupError, ValueError, StopIteration):
                 continue
             if found is not None and max(e.end for e in found.edits) >= min(position, len(text)):
                 yield found
                 break
 
 
+def imported(text: str, position: int) -> Iterator[Habit]:
+    """`import math` in a handler, where it reads as two names."""
+    lines = Lines(text)
+    head = lines.line_start(min(lines.at(position), len(lines.tokens) - 1))
+    if lines.word(head) in ("import", "from") and (found := _imported(lines, head)):
+        yield found
+
+
 def _heads(lines: Lines, place: int, here: bool) -> Iterator[int]:
-    """The beginnings of lines, from that of a place upwards."""
-    count = 0
-    for k in range(place, -1, -1):
-        if lines.first(k) or lines.word(k - 1) in ("{", "}", ";"):
-            yield k
-            count += 1
-            if here or count > 60:
-                return
-
-
-def _around(lines: Lines, place: int) -> str:
-    """What the block is that a token stands in: `memory`, `cell`, `on` …"""
-    opener = _opener(lines, place)
-    if opener < 0:
-        return ""
-    begin = opener
-    while begin and not lines.first(begin) and lines.word(begin - 1) not in ("{", "}"):
-        begin -= 1
-    while lines.word(begin) in _BEFORE and begin < opener:
-        begin += 1
-    word = lines.word(begin)
-    return "record" if word == "cell" and lines.word(begin + 1) == "type" else word
-
-
-def _opener(lines: Lines, place: int) -> int:
-    depth = 0
-    for k in range(place - 1, -1, -1):
-        depth += (lines.word(k) == "}") - (lines.word(k) == "{")
-        if depth < 0:
-            return k
-    return -1
-
-
-def _row(lines: Lines, place: int) -> tuple[int, str]:
-    """The text of a declaration, up to the end of its line, and the token behind."""
-    stop = place + 1
-    while not lines.first(stop) and lines.word(stop) not in ("}", ";"):
-        stop = lines.partner(stop) + 1 if lines.word(stop) in ("(", "[", "{") else stop + 1
-    stop += lines.word(stop) == ";"
-    return stop, lines.text[lines.start(place) : lines.tokens[stop - 1].end]
+    """The beginnings of declarations: in the line of a place, then in those above."""
+    begin = lines.line_start(place)
+    heads = (
+        k
+        for k in (*range(begin, place + 1), *range(-1 if here else begin - 1, -1, -1))
+        if lines.first(k) or lines.word(k - 1) in ("{", "}", ";")
+    )
+    return islice(heads, 60)
 
 
 def _imported(lines: Lines, head: int) -> Habit | None:
-    """`import json`, `use serde::{Serialize};`, `pragma solidity ^0.8.0;` outside of all cells"""
+    """`import json`, `export default Shop`, `app.listen(3000)` outside of all cells"""
     word = lines.word(head)
-    stop, row = _row(lines, head)
+    stop, row = lines.row(head)
     own = re.fullmatch(r'use\s+(?:"[^"]*"|[\w:./]+)', row) and not re.match(
         r"use\s+(?:std|crate|super)\b", row
     )
-    if _opener(lines, head) >= 0 or own or (word not in _IMPORTS and "use strict" not in row):
+    inside = lines.opener(head) >= 0 and not _IMPORT.fullmatch(row)
+    if inside or own:
         return None
-    reason = "builtins need no import, and files of the program come with `use lib::name`"
+    end = lines.tokens[stop - 1].end
+    if word in _IMPORTS or _REQUIRED.search(row):
+        reason = "builtins need no import, and files of the program come with `use lib::name`"
+    elif _STARTED.match(row):
+        reason = "a program is its cells alone: `soma run` and `soma serve` start it"
+        end = lines.block(stop - 1, head).closes if row.endswith(":") else end
+    else:
+        return None
     start = lines.start(head)
-    return Habit(
-        start, lines.tokens[head].end, reason, (Edit(start, lines.tokens[stop - 1].end, ""),)
-    )
+    return Habit(start, lines.tokens[head].end, reason, (Edit(start, end, ""),))
 
 
-def _constant(lines: Lines, head: int) -> Habit | None:
-    """`const MAX = 5` outside of all cells"""
-    if _opener(lines, head) >= 0 or "cell " not in lines.text:
+def _described(lines: Lines, head: int) -> Habit | None:
+    """A text that describes a file or a cell."""
+    token = lines.tokens[head]
+    if token.word[:3] not in ('"""', "'''") or lines.around(head) not in ("", "cell"):
         return None
-    _, row = _row(lines, head)
-    found = re.fullmatch(
-        r"(?:(?:export|public|static|final|const|let|var|val|pub)\s+)*(?:\w+\s+)?(\w+)(?:\s*:[^=]+)?\s*=\s*(.+?);?",
-        row,
-        re.DOTALL,
-    )
-    cell = re.search(r"\bcell\s+(?!type\b)\w+\s*\{", lines.text)
-    if found is None or cell is None or "=>" in row or lines.word(head) in _RECORDS:
+    rows = (f"// {row.strip()}".rstrip() for row in token.word[3:-3].strip().split("\n"))
+    edit = Edit(token.start, token.end, f"\n{lines.margin(head)}".join(rows))
+    return Habit(token.start, token.end, "what something is for stands in `//` comments", (edit,))
+
+
+def _interval(lines: Lines, head: int) -> Habit | None:
+    """`setInterval(() => sweep(), 5000)` in a cell"""
+    if lines.word(head) != "setInterval" or lines.around(head) != "cell":
         return None
-    name = found[1].lower()
-    put = Edit(cell.end(), cell.end(), f"\n    on {name}() {{ {found[2]} }}")
+    call = Reader(lines.text, head).expression()
+    done, pause = call.parts
+    body = done.parts[0] if done.kind == "function" else done
+    written = lines.text[body.start : body.end] + "()" * (done.kind == "name")
+    made = f"every {Writer(lines.text).free(pause)}ms {{ {written} }}"
+    reason = "what a cell does again and again stands in `every 5s { … }`"
+    return Habit(call.start, lines.tokens[head].end, reason, (Edit(call.start, call.end, made),))
+
+
+def _alias(lines: Lines, head: int) -> Habit | None:
+    """`type Id = string`, `type Status = "open" | "closed"`"""
+    _, row = lines.row(head)
+    found = re.fullmatch(r"(?:export\s+)?type\s+(\w+)\s*=\s*([^{]+)", row)
+    if found is None or lines.opener(head) >= 0:
+        return None
+    kind = "String" if found[2][0] in "\"'" else type_here(found[2])
+    place = range(lines.start(head), lines.start(head) + len(row))
+    edits = (Edit(place.start, place.stop), *renamed(lines, found[1], place, kind))
+    reason = f"types have no second names: this one is `{kind}`"
+    return Habit(place.start, lines.tokens[head].end, reason, edits)
+
+
+def _enumeration(lines: Lines, head: int) -> Habit | None:
+    """`enum Color { Red, Green = 2 }`, `class Color(Enum): RED = 1`"""
     start = lines.start(head)
-    reason = f"a constant is a handler of a cell, and called: `{name}()`"
-    edits = (Edit(start, start + len(row), ""), put)
-    return Habit(start, lines.tokens[head].end, reason, edits, keeps=True)
-
-
-def _slot(lines: Lines, head: int) -> Habit | None:
-    """`stock: dict[str, int] = {}`, `private Map<String, Integer> stock;` in `memory`"""
-    around = _around(lines, head)
-    if around not in ("memory", "record", "struct") or lines.word(head) in ("invariant", "}"):
+    found = _ENUMERATION.match(lines.text, start)
+    if found is None:
         return None
-    _, row = _row(lines, head)
-    properties = _PROPERTIES.search(row)
-    bare, said = (row[: properties.start()], properties[1]) if properties else (row, "")
-    if found := re.match(
-        r"@?(persistent|ephemeral|consistent|eventual|local|immutable|versioned|encrypted)\s+(?=\w)",
-        bare,
-    ):
-        bare, said = bare[found.end() :], f"[{found[1]}]"
-    made = declared(bare)
-    if made is None:
-        return None
-    name, kind, _ = made
-    text = f"{name}: {kind}" + f" {said}" * bool(said)
-    if text == row or (kind == "Any" and ":" in row and "=" not in row):
-        return None
-    reason = _SLOT if around == "memory" else _RECORD
-    start = lines.start(head)
-    return Habit(start, start + len(row), reason, (Edit(start, start + len(row), text),))
-
-
-def _field(lines: Lines, head: int) -> Habit | None:
-    """A field directly in a cell: it belongs to the `memory` of that."""
-    if _around(lines, head) not in CELLS | {"cell"} or lines.word(head) in _SECTIONS | FUNCTIONS | {
-        "}",
-        "@",
-    }:
-        return None
-    stop, row = _row(lines, head)
-    if lines.word(head + 1) == "{":
-        return None  # a misspelt section
-    if "(" in _without_value(row) and "mapping" not in row:
-        return None
-    made = declared(row)
-    if made is None or (made[1] == "Any" and "=" not in row and ":" not in row):
-        return None
-    rows, last = [made], stop
-    while lines.word(last) not in _SECTIONS | {"}", ""} and lines.first(last):
-        after, text = _row(lines, last)
-        more = declared(text)
-        if more is None or ("(" in _without_value(text) and "mapping" not in text):
-            break
-        rows.append(more)
-        last = after
-    if known := re.search(r"\bmemory\s*\{", lines.text):
-        put = Edit(known.end(), known.end(), "".join(f" {n}: {k}" for n, k, _ in rows))
-        drop = Edit(lines.start(head), lines.tokens[last - 1].end)
-        return Habit(lines.start(head), lines.tokens[head].end, _FIELDS, (put, drop))
-    text = "memory { " + "  ".join(f"{name}: {kind}" for name, kind, _ in rows) + " }"
-    start = lines.start(head)
-    return Habit(
-        start, lines.tokens[head].end, _FIELDS, (Edit(start, lines.tokens[last - 1].end, text),)
-    )
-
-
-def _without_value(row: str) -> str:
-    return row.partition("=")[0]
+    name = found[1] or found[2]
+    block = lines.block(lines.at(found.end()), head)
+    names = re.findall(r"(?:\A|[,\n])\s*(\w+)", lines.inside(block))
+    listed = ", ".join(one[:1].upper() + one[1:] for one in names)
+    edits = [Edit(start, block.closes, f"cell type {name} {{ variants {{ {listed} }} }}")]
+    for use in re.finditer(rf"\b{name}(?:\.|::)(\w)(\w*)", lines.text):
+        variant = use[1].upper() + use[2]
+        opens = lines.text.startswith(" {", use.end())  # the brace would begin a record
+        edits.append(Edit(use.start(), use.end(), f"({variant})" if opens else variant))
+    reason = "an enumeration is a type with `variants`, which are written without its name"
+    return Habit(start, lines.tokens[head].end, reason, tuple(edits))
 
 
 # --- functions --------------------------------------------------------------------------------
@@ -258,12 +183,12 @@ def _without_value(row: str) -> str:
 def _function(lines: Lines, head: int) -> Habit | None:
     """`def total(items, rate=2):`, `async Task<int> Total(int x) {`, `func total(n int) int {`"""
     text, place = lines.text, head
-    while lines.word(place) in _BEFORE and lines.word(place + 1) != "(":
+    while lines.word(place) in BEFORE and lines.word(place + 1) != "(":
         place += 1
     keyword = lines.word(place) in FUNCTIONS | {"defp", "on", "void"}
-    if not keyword and _around(lines, head) not in CELLS | {"cell", "impl", ""}:
+    if not keyword and lines.around(head) not in CELLS | {"cell", "impl", ""}:
         return None
-    if lines.word(place) in _SECTIONS - {"on"} or lines.word(place) in (
+    if lines.word(place) in SECTIONS - {"on"} or lines.word(place) in (
         "if",
         "for",
         "while",
@@ -302,7 +227,11 @@ def _function(lines: Lines, head: int) -> Habit | None:
     made = f"on {wanted}({', '.join(listed)}){arrow}"
     start = lines.start(head)
     edits = [Edit(start, lines.tokens[after - 1].end, made), *_braces(lines, after, head)]
-    if _around(lines, head) == "on":
+    if lines.word(opener + 1) == "{" == lines.word(after):  # `on add({ a, b }: Map) {`
+        inside = text[lines.start(opener + 1) : lines.tokens[lines.partner(opener + 1)].end]
+        end = lines.tokens[after].end
+        edits.append(Edit(end, end, f"\n{lines.margin(head)}    let {inside} = given\n"))
+    if lines.around(head) == "on":
         return _moved(lines, head, after, edits)
     if (
         "".join(text[start : lines.tokens[after - 1].end].split()) == "".join(made.split())
@@ -334,7 +263,7 @@ def _tried(lines: Lines, opener: int) -> Habit | None:
 
 def _moved(lines: Lines, head: int, after: int, edits: list[Edit]) -> Habit | None:
     """A function inside of a handler: it stands beside that."""
-    outer = _opener(lines, head)
+    outer = lines.opener(head)
     while not lines.first(outer):
         outer -= 1
     closes = lines.tokens[lines.partner(after)].end if lines.word(after) == "{" else 0
@@ -360,13 +289,16 @@ def _reason(lines: Lines, place: int, parameters: str, made: str) -> str:
 
 
 def _bare_function(lines: Lines, head: int, place: int) -> Habit | None:
-    """Ruby: `def total` without parentheses."""
+    """`def total` and `on total {`, without parentheses."""
     name = lines.tokens[place + 1]
-    if lines.word(place) != "def" or name.kind != "name" or not lines.first(place + 2):
+    opens = lines.first(place + 2) or lines.word(place + 2) in ("{", ":")
+    if lines.word(place) not in ("def", "on") or name.kind != "name" or not opens:
         return None
     start = lines.start(head)
-    edits = (Edit(start, name.end, f"on {name.word}()"), *_braces(lines, place + 2, head))
-    return Habit(start, name.end, _HANDLER, edits)
+    edits = [Edit(start, name.end, f"on {name.word}()"), *_braces(lines, place + 2, head)]
+    if lines.word(place + 2) == "{":
+        edits = [Edit(start, lines.start(place + 2), f"on {name.word}() ")]
+    return Habit(start, name.end, _HANDLER, tuple(edits))
 
 
 def _result(lines: Lines, place: int) -> tuple[int, str]:
@@ -399,7 +331,7 @@ def _parameters(text: str, go: bool) -> list[str]:
         bare = part.strip()
         if re.match(r"(?:&|\*|mut\b|\s)*(?:self|this|cls)\b(?!\s+\w)", bare) or bare in ("/", "*"):
             continue
-        found = declared(bare, go=go)
+        found = ("given", "Map", "") if bare.startswith("{") else declared(bare, go=go)
         if found is None:
             raise Unreadable(bare)
         name, kind, value = found
@@ -425,7 +357,7 @@ def _braces(lines: Lines, place: int, head: int) -> list[Edit]:
     if word == "{":
         return []
     if word == "," and lines.word(place + 1) == "do":  # Elixir: `, do: a + b`
-        _, row = _row(lines, place + 3)
+        _, row = lines.row(place + 3)
         end = lines.start(place + 3) + len(row)
         return [
             Edit(lines.tokens[place - 1].end, lines.start(place + 3), " { "),
@@ -434,7 +366,7 @@ def _braces(lines: Lines, place: int, head: int) -> list[Edit]:
     if word in ("=", "=>"):
         if lines.word(place + 1) == "{":
             return [Edit(lines.start(place), lines.tokens[place].end, "")]
-        _, row = _row(lines, place + 1)
+        _, row = lines.row(place + 1)
         last = lines.start(place + 1) + len(row)
         end = last - row.endswith(";")
         return [Edit(lines.start(place), lines.tokens[place].end, "{"), Edit(end, last, " }")]
@@ -445,7 +377,7 @@ def _braces(lines: Lines, place: int, head: int) -> list[Edit]:
 def _named_function(lines: Lines, head: int) -> Habit | None:
     """`const total = (a, b) => a + b` among the handlers of a cell"""
     place = head + (lines.word(head) in ("const", "let", "var", "val"))
-    if _around(lines, head) not in ("cell", "class") or lines.word(place + 1) not in ("=", ":"):
+    if lines.around(head) not in ("cell", "class") or lines.word(place + 1) not in ("=", ":"):
         return None
     first = place + 2 + (lines.word(place + 2) == "async")
     if lines.word(first) == "(":
@@ -468,7 +400,7 @@ def _named_function(lines: Lines, head: int) -> Habit | None:
     if lines.word(arrow + 1) == "{":
         edits = [Edit(start, lines.start(arrow + 1), made)]
     else:
-        _, row = _row(lines, arrow + 1)
+        _, row = lines.row(arrow + 1)
         end = lines.start(arrow + 1) + len(row)
         edits = [
             Edit(start, lines.start(arrow + 1), f"{made}{{ "),
@@ -486,13 +418,13 @@ def _record(lines: Lines, head: int) -> Habit | None:
     while (
         lines.word(place) in ("@", "#")
         or lines.word(place)[:1] == "@"
-        or lines.word(place) in _BEFORE
+        or lines.word(place) in BEFORE
     ):
         marks += lines.word(place) + lines.word(place + 1) * (lines.word(place) == "@")
         place = lines.line_stop(place) if lines.word(place)[:1] in ("@", "#") else place + 1
     word, name, opener = lines.word(place), lines.word(place + 1), place + 2
     if (
-        word in _SECTIONS
+        word in SECTIONS
         or not name[:1].isalpha()
         or word not in _RECORDS | {"class", "CREATE", "create"}
     ):
@@ -533,7 +465,7 @@ def _record(lines: Lines, head: int) -> Habit | None:
     if word == "enum" or not made:
         return None
     written = f"cell type {name[:1].upper()}{name[1:]} {{ {', '.join(made)} }}"
-    return Habit(start, lines.tokens[place].end, _RECORD, (Edit(start, closes, written),))
+    return Habit(start, lines.tokens[place].end, RECORD, (Edit(start, closes, written),))
 
 
 def _rows(inner: str) -> list[str]:
@@ -564,7 +496,7 @@ def _fields(rows: list[str], go: bool) -> list[str]:
 def _holder(lines: Lines, head: int) -> Habit | None:
     """`public class Shop extends Base {`, `contract Shop is Owned {`, `defmodule Shop do`"""
     place = head
-    while lines.word(place) in _BEFORE or lines.word(place)[:1] == "@":
+    while lines.word(place) in BEFORE or lines.word(place)[:1] == "@":
         place = lines.line_stop(place) if lines.word(place)[:1] == "@" else place + 1
     if (
         lines.word(place) not in CELLS | {"defmodule", "struct"}

@@ -46,6 +46,13 @@ class Expressions(Operators):
                 raise Unwritable(word) from None
             return plain_number, ATOM
 
+    def _pattern(self, node: Node) -> Made:
+        """`/ /g`: one that says no more than a text."""
+        if not re.fullmatch(r"(?:[\w @:,;=_-]|\\[.+*?()/-]|\\s\+?)+", node.word):
+            raise Unwritable("a pattern")
+        self.note(node, "there are no patterns outside of [native]: write a text")
+        return '"' + re.sub(r"\\s\+?", " ", node.word).replace("\\", "") + '"', ATOM
+
     def _raw(self, node: Node) -> Made:
         return self.source(node), OPEN if node.word == "if" else ATOM
 

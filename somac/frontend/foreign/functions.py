@@ -5,15 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from ..builtins import BUILTINS
+from ..builtins import BUILTINS, HIGHER_ORDER
 from .base import path_of
 from .members import ARGUMENT, NATIVE_METHODS, Members
 from .reading import Node
-from .reasons import ATOM, COMPARE, ELSE, PIPE, PREFIX, SUM, Made, Unwritable
-from .texts import PLACE
+from .reasons import ATOM, COMPARE, ELSE, PIPE, PREFIX, PRODUCT, SUM, Made, Unwritable
+from .texts import PLACE, formed
 from .vocabulary import FUNCTIONS, MODULES, OWNERS, plain, table
-from .words import TYPES
 
+_UNITS = {"days": "d", "hours": "h", "minutes": "min", "seconds": "s", "milliseconds": "ms"}
 _IS_LIST = re.compile(r"\.(?:keys|values|items)(?:\(\))?\Z")
 
 
@@ -37,6 +37,8 @@ class Writer(Members):
             node = node.parts[0]
             return self.write(node)
         parts = (node, *arguments)
+        if name == "array.from" and len(arguments) == 2 and arguments[0].kind == "braces":
+            return self.counted(node, arguments[0].parts[0].parts[1], arguments[1])
         if (
             plain(path[-1]) in ("format", "sprintf", "errorf")
             and arguments
@@ -69,6 +71,12 @@ class Writer(Members):
                 listed = ", ".join(map(self.free, arguments[1:]))
                 return f"{self.at(arguments[0], ATOM)}.{path[1]}({listed})", ATOM
         return None
+
+    def counted(self, node: Node, count: Node, function: Node) -> Made:
+        """`Array.from({ length: n }, (_, i) => i * 2)`"""
+        self.note(node, "range")
+        step = self.lambda_of(function, function.names[1] if function.names[1:] else "_i", {})
+        return f"range(0, {self.free(count)}) |> map({step})", PIPE
 
     def in_modules(self, name: str, node: Node, parts: Sequence[Node]) -> Made | None:
         templates = table(MODULES)
@@ -194,7 +202,10 @@ class Writer(Members):
 
     def called_apart(self, node: Node, arguments: Sequence[Node]) -> Made | None:
         """Functions that no template describes."""
-        word, first = node.word, arguments[0] if arguments else None
+        word = node.word
+        if word in ("map", "filter") and len(arguments) == 2 and self.is_function(arguments[0]):
+            arguments = (self.as_function(arguments[0]), arguments[1])
+        first = arguments[0] if arguments else None
         functions = [a for a in arguments if a.kind == "function"]
         if word in ("map", "filter", "reduce") and functions and functions[0] is first:
             self.note(node, f"the list comes first: `xs |> {word}(x => …)`")
@@ -230,12 +241,44 @@ class Writer(Members):
                 first.parts[0] if first.kind == "group" else first, arguments[1:], node
             )
         if word == "isinstance" and len(arguments) == 2:
-            self.note(node, "the type of a value is `type_of(v)`")
-            type_ = TYPES.get(arguments[1].word, arguments[1].word)
-            return f'type_of({self.free(arguments[0])}) == "{type_}"', COMPARE
+            return self.of_type(arguments[0], arguments[1], node)
+        if plain(word) == "round" and len(arguments) == 2 and arguments[1].word.isdigit():
+            self.note(node, "a number is rounded at a digit by `round(x * 100) / 100`")
+            return formed(self.at(arguments[0], PRODUCT), f".{arguments[1].word}f"), PRODUCT
+        if made := self.of_library(node):
+            return made
+        if word == "setTimeout" and len(arguments) == 2 and functions:
+            return self.delayed(node, functions[0].parts[0], arguments[1])
         if word == "range" and len(arguments) == 3:
             return self.stepped(node)
         return None
+
+    def of_library(self, node: Node) -> Made | None:
+        """`timedelta(days=3)`, `defaultdict(int)`, `parseInt(text, 10)`"""
+        word, arguments = node.word, node.parts
+        if word == "timedelta" and all(a.word in _UNITS for a in arguments):
+            self.note(node, "a duration is a number of milliseconds with a unit: `3d`, `10min`")
+            made = [(self.at(a.parts[0], PRODUCT), _UNITS[a.word]) for a in arguments]
+            sums = [f"{n}{unit}" if n.isdigit() else f"{n} * 1{unit}" for n, unit in made]
+            return " + ".join(sums), SUM
+        if word in ("defaultdict", "OrderedDict") or (word == "Counter" and not arguments):
+            self.note(node, "a Map has no first values: read it with `m.get(key) ?? 0`")
+            return "map()", ATOM
+        if word == "Counter":
+            self.note(node, "a map is made of a list with `reduce` and `with`")
+            step = "s => s.acc |> with(s.val, (s.acc.get(to_string(s.val)) ?? 0) + 1)"
+            return f"{self.at(arguments[0], PIPE)} |> reduce(map(), {step})", PIPE
+        if word in ("parseInt", "int") and [a.word for a in arguments[1:]] == ["10"]:
+            return self.called(node._replace(parts=arguments[:1]))
+        return None
+
+    def delayed(self, node: Node, done: Node, delay: Node) -> Made:
+        """`setTimeout(() => remind(id), 1000)`"""
+        if done.kind == "call" and done.word in self.names.functions:
+            self.note(node, "a handler is called after a while by `later f(x) [in 5s]`")
+            return f"later {self.free(done)} [in {self.free(delay)}]", ATOM
+        self.note(node, "a handler waits with `sleep(ms)`, or stores a call: `later f(x) [in 5s]`")
+        return f"sleep({self.free(delay)})  {self.free(done)}", ATOM
 
     def stepped(self, node: Node) -> Made:
         """`range(0, 10, 2)`"""
@@ -281,15 +324,7 @@ class Writer(Members):
             if node.word in ("min", "max"):
                 return f'({pairs} |> {node.word}_by("value")).key', ATOM
             return f'{pairs} |> sort_by("value"{order}) |> pluck("key")', PIPE
-        field = self.field_read(key)
-        if field is None and key.kind == "prefix":  # `key=lambda x: -x.price`
-            raise Unwritable("an order")
-        if field is None:
-            raise Unwritable("an order")
-        whole = self.at(items, PIPE)
-        if node.word in ("min", "max"):
-            return f'{whole} |> {node.word}_by("{field}")', PIPE
-        return f'{whole} |> sort_by("{field}"{order})', PIPE
+        return self.by_key(items, key, down, node.word)
 
     def piped(self, left: Node, right: Node) -> Made:
         """`xs |> f(a)`: on the right as it is, or what another language has there."""
@@ -324,6 +359,8 @@ class Writer(Members):
         if right.kind == "call" and several and (made := self.with_pair(right, left, arguments)):
             return made
         if right.kind == "call":
+            if right.word in HIGHER_ORDER and len(arguments) == 1:
+                arguments = (self.as_function(arguments[0]),)
             text = f"{right.word}({', '.join(map(self.free, arguments))})"
         else:
             text = self.free(right)

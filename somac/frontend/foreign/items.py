@@ -1,4 +1,4 @@
-"""What stands outside of a cell elsewhere: functions, statements, enumerations."""
+"""What stands outside of a cell elsewhere: functions and statements."""
 
 from __future__ import annotations
 
@@ -8,17 +8,6 @@ from .tokens import Habit, Tokens
 from .words import ADORNMENTS, CELLS, FUNCTIONS, RECORDS
 
 _ITEMS = frozenset(["cell", "protocol", "enum", "@", *CELLS, *RECORDS])
-
-
-def enumeration(t: Tokens, i: int) -> Habit | None:
-    """`enum Color { Red, Green = 2 }`"""
-    if t.word(i) != "enum" or t.word(i + 2) != "{" or i + 2 not in t.partner:
-        return None
-    names = [t.word(first) for first, _ in t.items(i + 2)]
-    listed = ", ".join(name[:1].upper() + name[1:] for name in names)
-    text = f"cell type {t.word(i + 1)} {{ variants {{ {listed} }} }}"
-    reason = "an enumeration is a type with `variants`"
-    return t.habit(i, i + 1, reason, t.replace(i, t.partner[i + 2] + 1, text))
 
 
 def outside(t: Tokens, i: int) -> Habit | None:
@@ -49,4 +38,4 @@ def outside(t: Tokens, i: int) -> Habit | None:
     return t.habit(i, i + 1, reason, head, Edit(end, end, "\n} }"))._replace(keeps=True)
 
 
-ITEMS = (enumeration, outside)
+ITEMS = (outside,)

@@ -2,21 +2,14 @@
 
 from __future__ import annotations
 
-import re
-from itertools import pairwise
-
 from ..edits import Edit
-from ..lexer import CLOSERS
 from .tokens import Habit, Tokens
 from .words import ADORNMENTS, BINDERS, CELLS, FUNCTIONS, PRINTERS, TYPES
 
 _HEADS = frozenset(
     ["if", "else", "for", "while", "elif", "match", "on", "cell", "try", *FUNCTIONS, *CELLS]
 )
-_C_LOOP = re.compile(
-    r"for\s*\(\s*(?:let|var|int|const)?\s*(\w+)\s*=\s*([^;]+);\s*\1\s*(<=?)\s*([^;]+);"
-    r"\s*(?:\1\s*\+\+|\+\+\s*\1|\1\s*\+=\s*1)\s*\)"
-)
+_SECTIONS = frozenset(["memory", "state", "scale", "face", "rules", "every", "after", "variants"])
 
 
 def first_in_line(t: Tokens, i: int) -> bool:
@@ -25,12 +18,13 @@ def first_in_line(t: Tokens, i: int) -> bool:
 
 def block(t: Tokens, i: int) -> Habit | None:
     """`if a:` or `if a` with an indented block below, and `if (a) return b`."""
-    if t.word(i) not in _HEADS or not first_in_line(t, i):
-        return None
     stop = t.line_stop(i)
+    section = t.word(i) in _SECTIONS and (t.word(stop - 1) == ":" or t.word(i + 2) == "{")
+    if not (section or t.word(i) in _HEADS) or not first_in_line(t, i):
+        return None
     if "{" in t.words[i:stop]:
         mark = t.words.index("{", i) - 1
-        if t.word(mark) not in (":", "->"):
+        if t.word(mark) not in (":", "->", "="):
             return None
         reason = "nothing stands between a head and the brace of its block"
         return t.habit(mark, mark + 1, reason, t.drop(mark, mark + 1))
@@ -175,27 +169,6 @@ def binding(t: Tokens, i: int) -> Habit | None:
     return None
 
 
-def constant(t: Tokens, i: int) -> Habit | None:
-    """`let limit = 5` or `total = 0` among the sections of a cell, and in its memory"""
-    around = max((o for o, c in t.partner.items() if o < i < c), default=-9)
-    name = i + (t.word(i) in BINDERS | {"let"})
-    if t.word(name + 1) != "=" or (t.line_start(i) != i and t.word(i - 1) != "{"):
-        return None
-    if t.word(around - 1) == "memory":
-        kinds = {"string": "String", "number": "Int"}
-        kind = {"{": "Map<String, Any>", "[": "List<Any>"}.get(t.word(name + 2))
-        kind = kind or kinds.get(t.kind(name + 2), "Any")
-        stop = t.value_stop(name + 2)
-        reason = "a slot has a type and no value: `name: Type`"
-        return t.habit(i, name + 2, reason, t.replace(i, stop, f"{t.word(name)}: {kind}"))
-    if t.word(around - 2) != "cell":
-        return None
-    stop = t.clause_stop(name + 2, frozenset())
-    text = f"on {t.word(name)}() {{ {t.source(name + 2, stop)} }}"
-    reason = "a constant of a cell is a handler without parameters, called `name()`"
-    return t.habit(i, name + 1, reason, t.replace(i, stop, text))
-
-
 def _assignment(t: Tokens, i: int) -> int:
     """Behind the first `=` of a line, or behind the line."""
     stop = t.line_stop(i)
@@ -226,94 +199,6 @@ def printing(t: Tokens, i: int) -> Habit | None:
     return None
 
 
-def loop(t: Tokens, i: int) -> Habit | None:
-    """`for (let i = 0; i < n; i++)`, `for (const x of xs)`, `foreach (x in xs)`"""
-    word, reason = (
-        t.word(i),
-        "a loop is `for x in xs { … }`, over numbers `for i in range(0, n) { … }`",
-    )
-    if word not in ("for", "foreach"):
-        return None
-    if found := _C_LOOP.match(t.text, t.start(i)):
-        name, low, less, high = found.groups()
-        high = f"{high.strip()} + 1" if less == "<=" else high.strip()
-        text = f"for {name} in range({low.strip()}, {high})"
-        return Habit(found.start(), found.end(), reason, (Edit(found.start(), found.end(), text),))
-    opened = t.word(i + 1) == "("
-    close = t.partner.get(i + 1, 0) if opened else t.clause_stop(i + 1, frozenset(["{"]))
-    joints = ("of", "in", ":") if opened else ("of", "in")
-    joint = next((k for k in range(i + 1, close) if t.word(k) in joints), None)
-    if joint is None or (word == "for" and not opened and t.word(joint) == "in"):
-        return None
-    text = f"for {t.word(joint - 1)} in {t.source(joint + 1, close)}"
-    return t.habit(i, i + 1, reason, t.replace(i, close + opened, text))
-
-
-def query(t: Tokens, i: int) -> Habit | None:
-    """`SELECT * FROM orders WHERE total > 5`, `DELETE FROM`, `INSERT INTO`"""
-    words = [w.lower() for w in t.words[i : t.line_stop(i)]]
-    before = {"select": "from", "delete": "from", "insert": "into"}.get("".join(words[:1]))
-    if before not in words:  # the word that the table's name stands behind
-        return None
-    stop = i + len(words)
-    while t.word(stop - 1) in CLOSERS and t.partner.get(stop - 1, -1) < i:
-        stop -= 1
-    table = i + words.index(before) + 1
-    name = t.word(table)
-    where = next((k for k in range(table, stop) if t.word(k).lower() == "where"), stop)
-    text = f"{name}.values" if t.is_slot(name) or words[0] != "select" else name
-    if words[0] == "select":
-        text = _selected(t, i + 1, table, stop, text)
-    elif words[0] == "delete" and where < stop:
-        text = f"{name}.delete({t.source(where + 3, stop)})"
-    elif words[0] == "insert" and t.word(stop - 1) == ")":
-        text = f"{name}.set({t.source(t.partner[stop - 1] + 1, stop - 1)})"
-    reason = "slots are asked in the language itself: `orders.values |> filter(o => …)`"
-    return t.habit(i, i + 1, reason, t.replace(i, stop, text))
-
-
-_SUMS = {"sum": "sum_by", "avg": "avg_by", "min": "min_by", "max": "max_by"}
-
-
-def _selected(t: Tokens, first: int, table: int, stop: int, text: str) -> str:
-    """The pipeline of a `SELECT`: each of its clauses is a step."""
-    marks = [k for k in range(table, stop) if t.word(k).lower() in ("where", "group", "order")]
-    marks += [k for k in range(table, stop) if t.word(k).lower() in ("limit", "having")] + [stop]
-    ends = dict(pairwise(sorted(marks)))
-    steps = {t.word(k).lower(): (k + 1, end) for k, end in ends.items()}
-    if "where" in steps:
-        text += f" |> filter(row => {_row_test(t, *steps['where'])})"
-    if "order" in steps:
-        down = ', "desc"' if t.word(steps["order"][1] - 1).lower() == "desc" else ""
-        text += f" |> sort_by({_quoted(t.word(steps['order'][0] + 1))}{down})"
-    if "limit" in steps:
-        text += f" |> top({t.source(*steps['limit'])})"
-    asked = t.word(first).lower()
-    if t.word(first + 1) == "(" and asked == "count":
-        return f"len({text})"
-    if t.word(first + 1) == "(" and asked in _SUMS:
-        column = t.word(first + 2)
-        row = f"{text} |> {_SUMS[asked]}({_quoted(column)})"
-        return f"({row}).{column}" if asked in ("min", "max") else row
-    columns = [t.word(k) for k in range(first, table - 1) if t.is_name(k)]
-    return text + (f" |> select({', '.join(map(_quoted, columns))})" if columns else "")
-
-
-def _quoted(word: str) -> str:
-    return f'"{word}"'
-
-
-def _row_test(t: Tokens, first: int, stop: int) -> str:
-    signs = {"=": "==", "and": "&&", "or": "||", "<>": "!="}
-    parts = []
-    for k in range(first, stop):
-        word = t.word(k)
-        column = t.is_name(k) and word.lower() not in signs and t.word(k + 1) not in ("(",)
-        begins = k == first or t.word(k - 1).lower() in ("and", "or", "(")
-        parts.append(f"row.{word}" if column and begins else signs.get(word.lower(), word))
-    return " ".join(parts)
-
-
 def arm_arrow(t: Tokens, i: int) -> Habit | None:
     """`1 => "one"` in a match"""
     if t.word(i) != "=>" or (t.is_name(i - 1) and t.word(i - 1) != "_"):
@@ -332,12 +217,9 @@ def deleting(t: Tokens, i: int) -> Habit | None:
 
 
 LINES = (
-    query,
     function,
-    constant,
     binding,
     printing,
-    loop,
     block,
     deleting,
 )

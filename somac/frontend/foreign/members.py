@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from ..builtins import BUILTINS, HIGHER_ORDER
 from ..slots import OPERATIONS
 from .base import got, path_of
 from .expressions import Expressions
@@ -12,6 +13,7 @@ from .reading import Node
 from .reasons import ATOM, COMPARE, ELSE, OPEN, PIPE, PREFIX, PRODUCT, SUM, Made, Unwritable
 from .texts import formed
 from .vocabulary import ANY, ANY_SLOT, CHANGES, LISTS, MAPS, SLOTS, TEXTS, plain, table
+from .words import CALLS
 
 _ADDED = re.compile(r"(?<![\w.\"])([0-9]+) \+ ([0-9]+)(?![\w.])")
 ARGUMENT = re.compile(r"[$@!&~][0-9*]")
@@ -51,6 +53,7 @@ _PROPERTIES = {
 """What others read like a field. A text may be the JSON of a map, with any other field."""
 _TAKEN = frozenset(name for name, _ in table(CHANGES)) - {"push", "append", "add", "sort"}
 """What takes something out: a slot of a List only grows."""
+_COMPARES = frozenset(["localecompare", "compareto", "cmp", "compare"])
 _PAIRED = frozenset(["eachwithindex", "withindex", "entries", "items", "enumerate", "iter"])
 
 
@@ -63,6 +66,9 @@ class Members(Expressions):
             return made
         if path_of(target) in (["self"], ["this"], ["Self"]):
             self._note_itself(node, target)
+            return node.word, ATOM
+        if re.search(rf"\bcell\s+type\s+{re.escape(target.word)}\s*\{{\s*variants", self.text):
+            self.note(node, "a variant is written without its type")
             return node.word, ATOM
         if node.word.isdigit():
             self.note(node, "at")
@@ -117,6 +123,9 @@ class Members(Expressions):
     def special(self, node: Node, target: Node, arguments: Sequence[Node]) -> Made | None:
         """Methods that no template describes."""
         name, place = plain(node.word), (target.end, node.end)
+        if target.word == "status" and name in ("json", "send") and len(target.parts) == 2:
+            self.note(node, "an answer with a status is `response(404, body)`")
+            return f"response({', '.join(map(self.free, (target.parts[1], *arguments)))})", ATOM
         if target.kind == "pattern" and name in ("test", "match", "exec") and arguments:
             return self.matched(target, arguments[0], node)
         if (
@@ -193,6 +202,9 @@ class Members(Expressions):
         if name == "join" and (target.kind == "text" or kind == "text") and len(arguments) == 1:
             self.note(node, "a list is joined by `join(xs, separator)`")
             return f"join({self.free(arguments[0])}, {self.free(target)})", ATOM
+        if name in HIGHER_ORDER | {"some", "every"} and len(arguments) == 1 and kind != "text":
+            arguments = [self.as_function(arguments[0])]
+            parts = (target, *arguments)
         if node.word == "Select":
             name = "selectof"
         if made := self.with_pair(node, target, arguments):
@@ -307,17 +319,9 @@ class Members(Expressions):
     def sorted_by(self, node: Node, target: Node, function: Node) -> Made:
         """`(a, b) => b.price - a.price`"""
         two, body = function.names[1], function.parts[0]
-        if body.kind == "op" and body.word in ("-", "<=>", "<", ">"):
-            left, right = body.parts
-        elif body.kind == "method" and plain(body.word) in (
-            "localecompare",
-            "compareto",
-            "cmp",
-            "compare",
-        ):
-            left, right = body.parts[0], body.parts[-1]
-        else:
+        if not (body.word in ("-", "<=>", "<", ">") or plain(body.word) in _COMPARES):
             raise Unwritable("an order")
+        left = body.parts[0]
         down = bool(re.match(rf"&?{re.escape(two)}\b", self.source(left))) != (body.word == ">")
         order = '"desc"' if down else ""
         self.note(
@@ -325,13 +329,42 @@ class Members(Expressions):
             'a list is ordered by `sort(xs, "desc")`, or `sort_by(rows, "field")`',
             (target.end, node.end),
         )
-        if left.kind == "field" and right.kind == "field":
-            call = f'sort_by("{left.word}"{", " * down}{order})'
-        elif left.kind == "name":
-            call = f"sort({order})"
-        else:
+        if left.kind == "name":
+            return f"{self.at(target, PIPE)} |> sort({order})", PIPE
+        name = two if re.search(rf"\b{re.escape(two)}\b", self.source(left)) else function.names[0]
+        key = function._replace(names=(name,), parts=(left,), start=left.start)
+        return self.by_key(target, key, down, "sort")
+
+    def by_key(self, items: Node, key: Node, down: bool, word: str) -> Made:
+        """A list in the order of what a function gives, or its `min` or `max` by that."""
+        key = self.as_function(key)
+        if key.kind == "function" and key.parts[0].word == "-" and key.parts[0].kind == "prefix":
+            key, down = key._replace(parts=key.parts[0].parts), not down
+            word = {"min": "max", "max": "min"}.get(word, word)
+        whole, field = self.at(self.opened(items, "values"), PIPE), self.field_read(key)
+        computed = field is None or field in ("len", "length")
+        if computed and (key.kind != "function" or len(key.names) != 1):
             raise Unwritable("an order")
-        return f"{self.at(target, PIPE)} |> {call}", PIPE
+        if computed:  # rows are ordered by fields alone, so the key becomes one
+            name, _, value = self.lambda_of(key, key.names[0], {}).partition(" => ")
+            whole, field = f'{whole} |> map({name} => map("by", {value}, "item", {name}))', "by"
+        if word in ("min", "max"):
+            text = f'{whole} |> {word}_by("{field}")'
+            return (f"({text}).item", ATOM) if computed else (text, PIPE)
+        text = f'{whole} |> sort_by("{field}"' + ', "desc"' * down + ")"
+        return text + ' |> pluck("item")' * computed, PIPE
+
+    def is_function(self, node: Node) -> bool:
+        known = node.word in BUILTINS or node.word in CALLS or node.word in self.names.functions
+        return node.kind == "name" and known and not self.known(node.word, node.start)
+
+    def as_function(self, node: Node) -> Node:
+        """A function that is named where others take one, `map(str, xs)`, as `x => str(x)`."""
+        if not self.is_function(node):
+            return node
+        self.note(node, "a function is no value: write `x => f(x)`")
+        call = Node("call", node.start, node.start, node.word, (Node("name", 0, 0, "x"),))
+        return Node("function", node.start, node.start, "", (call,), ("x",))
 
     def by_table(
         self, tables: Sequence[str], name: str, parts: Sequence[Node]

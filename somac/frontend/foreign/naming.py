@@ -7,6 +7,8 @@ from functools import lru_cache
 
 from .words import TYPES
 
+_KINDS = {"String": "text", "List": "list", "Map": "map", "Int": "number", "Float": "number"}
+
 
 class Names:
     """What a text declares: whatever it declares keeps its meaning."""
@@ -51,16 +53,13 @@ class Names:
             return ""
         if found[0] == ":" and found[1:2] != "=":
             type_ = re.match(r"\w*", found[1:])
-            word = TYPES.get(type_[0], type_[0]) if type_ else ""
-            kinds = {
-                "String": "text",
-                "List": "list",
-                "Map": "map",
-                "Int": "number",
-                "Float": "number",
-            }
-            return "map" if word in self.records else kinds.get(word, "")
+            return self._of_type(type_[0]) if type_ else ""
+        if found.startswith("in"):
+            return "text" if re.match(r"in[\w.( ]*(?:split|keys)\b", found) else ""
         value = found[1:].lstrip("= ")
+        if held := re.match(r"(\w+)\.get\(", value):
+            slot = re.search(rf"\b{held[1]}\s*:\s*Map<\s*\w+\s*,\s*(\w+)", self.text)
+            return self._of_type(slot[1]) if slot else ""
         starts = {
             '"': "text",
             "[": "list",
@@ -70,6 +69,10 @@ class Names:
             "to_string(": "text",
         }
         return next((kind for start, kind in starts.items() if value.startswith(start)), "")
+
+    def _of_type(self, name: str) -> str:
+        word = TYPES.get(name, name)
+        return "map" if word in self.records else _KINDS.get(word, "")
 
 
 @lru_cache(maxsize=2)

@@ -12,6 +12,7 @@ from .reasons import (
     ELSE,
     OPEN,
     OR,
+    PIPE,
     PREFIX,
     PRODUCT,
     REASONS,
@@ -28,6 +29,7 @@ _SIGNS = {
     **{"is not": "!=", "!=": "!=", "&": "&&", "|": "||"},
 }
 _BITS = {"<<": "shl", ">>": "shr", "^": "bxor", "div": "idiv"}
+_TYPES = {"number": ["Int", "Float"], "undefined": ["Unit"]}
 _LEVELS = {"||": OR, "&&": AND, "??": ELSE, "+": SUM, "-": SUM, "*": PRODUCT, "/": PRODUCT}
 
 
@@ -49,6 +51,13 @@ class Operators(Texts):
             self.note(node, reason, (node.start, node.start + 1))
             return f"{self.at(inner, COMPARE + 1)} == ()", COMPARE
         kind = self.kind(inner)
+        read = (
+            self.names.declared(inner.word, self.above + node.start) if inner.kind == "name" else ""
+        )
+        if sign == "!" and kind and re.match(r"=\w+\.get\((?!.*\?\?)", read or ""):
+            reason = "whether something is there is asked with `== ()`"
+            self.note(node, reason, (node.start, node.start + 1))
+            return f"{inner.word} == ()", COMPARE
         if sign == "!" and kind in ("list", "text", "map", "number"):
             reason = "`!` takes a truth value: what is empty has `len(x) == 0`"
             self.note(node, reason, (node.start, node.start + 1))
@@ -62,7 +71,7 @@ class Operators(Texts):
         if word == "|>":
             return self.piped(left, right)
         if word in ("in", "not in"):
-            self.note(node, "in", (left.end, right.start))
+            self.note(node, "between" if right.word[:1] == "." else "in", (left.end, right.start))
             text = self.contained(left, right)
             return (f"!{text}", PREFIX) if word == "not in" else (text, ATOM)
         if word in ("..", "..=", "..<", "...", "until"):
@@ -83,6 +92,9 @@ class Operators(Texts):
         if word == "**":
             self.note(node, "powers are `pow(a, b)`")
             return f"pow({self.free(left)}, {self.free(right)})", ATOM
+        if word == "^" and right.word in ("2", "3"):
+            self.note(node, "powers are `pow(a, b)`; for bits there is `bxor(a, b)`")
+            return f"pow({self.free(left)}, {right.word})", ATOM
         if word in _BITS:
             self.note(
                 node,
@@ -99,8 +111,28 @@ class Operators(Texts):
                 f"{'band' if word == '&' else 'bor'}({self.free(left)}, {self.free(right)})",
                 ATOM,
             )
+        return self.of_texts_and_types(node) or self.operation(node)
+
+    def of_texts_and_types(self, node: Node) -> Made | None:
+        """Operators that mean something else beside a text, a list or a type."""
+        (left, right), word = node.parts, node.word
         if word in ("=~", "matches"):
             return self.matched(right, left, node)
+        if word.endswith("like"):
+            text, level = self.alike(right, left, node)
+            return (f"!({text})", PREFIX) if word == "not like" else (text, level)
+        if word == "||" and left.word == "||" and left.parts[1].kind == "text":  # SQL
+            self.note(node, "texts are joined with `+`", (left.parts[0].end, node.end))
+            return self.text_joined(node._replace(parts=(left._replace(word="+"), right)))
+        if word == "instanceof":
+            return self.of_type(left, right, node)
+        typed = left.word in ("type", "typeof") and len(left.parts) == 1 and left.kind != "field"
+        if typed and _SIGNS.get(word) in ("==", "!="):
+            text, level = self.of_type(left.parts[0], right, node)
+            return (text, level) if _SIGNS[word] == "==" else (f"!({text})", PREFIX)
+        if word == "*" and left.kind == "list" and len(left.parts) == 1:
+            self.note(node, "a list of equal items is `range(0, n) |> map(i => item)`")
+            return f"range(0, {self.free(right)}) |> map(_i => {self.free(left.parts[0])})", PIPE
         if word == "*" and "text" in (left.kind, right.kind):
             repeated, count = (left, right) if left.kind == "text" else (right, left)
             self.note(node, "a text is repeated by `join(range(0, n) |> map(i => text))`")
@@ -111,7 +143,26 @@ class Operators(Texts):
             return self.filled(left, right.parts if right.kind == "tuple" else (right,), node)
         if word in ("+", "++") and "text" in (left.kind, right.kind):
             return self.text_joined(node)
-        return self.operation(node)
+        return None
+
+    def of_type(self, value: Node, types: Node, node: Node) -> Made:
+        """`isinstance(v, (int, float))`, `typeof v === "number"`"""
+        self.note(node, "the type of a value is `type_of(v)`")
+        names = []
+        for one in types.parts if types.kind == "tuple" else (types,):
+            word = one.word.strip("\"'")
+            names += _TYPES.get(word, [TYPES.get(word, word)])
+        asked = f"type_of({self.free(value)})"
+        listed = ", ".join(f'"{name}"' for name in names)
+        if len(names) > 1:
+            return f"contains([{listed}], {asked})", ATOM
+        return f"{asked} == {listed}", COMPARE
+
+    def alike(self, pattern: Node, value: Node, node: Node) -> Made:
+        """SQL: `name LIKE 'A%'`"""
+        inner = pattern.word[1:-1]
+        word = "^" * (inner[:1] != "%") + re.escape(inner.strip("%")) + "$" * (inner[-1:] != "%")
+        return self.matched(pattern._replace(word=word.replace("\\ ", " ")), value, node)
 
     def matched(self, pattern: Node, value: Node, node: Node) -> Made:
         """A regular expression that says no more than `starts_with` and its like."""
@@ -165,7 +216,6 @@ class Operators(Texts):
     def contained(self, item: Node, where: Node) -> str:
         if where.kind == "op" and where.word.startswith("."):
             low, high = where.parts
-            self.note(where, "range")
             sign = "<" if where.word == "..<" else "<="
             value = self.at(item, SUM)
             return f"({value} >= {self.at(low, SUM)} && {value} {sign} {self.at(high, SUM)})"
@@ -189,7 +239,7 @@ class Operators(Texts):
         return f"try {{ {self.free(node.parts[0])} }}.value", ATOM
 
     def _cast(self, node: Node) -> Made:
-        type_ = TYPES.get(node.word, node.word)
+        type_ = TYPES.get(node.word.lower(), node.word)
         function = {"Int": "to_int", "Float": "to_float", "String": "to_string"}.get(type_)
         self.note(node, "values are converted by `to_int`, `to_float` and `to_string`")
         return (

@@ -8,14 +8,15 @@ reader for all of them understands how they are put together, so that each can b
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
 
-from .scanning import Token, tokens_of
+from .cursor import CHOICE, CLOSES, Node, Unreadable
+from .lambdas import Lambdas
 from .words import TYPES
+
+__all__ = ["Node", "Reader", "Unreadable"]
 
 _PLACEHOLDER = re.compile(r"_(?:\.\w+\b(?!\()|\s)")
 _PATTERN = re.compile(r"/((?:[^/\n\\]|\\.)+)/[a-z]*")
-_CLOSES = {"(": ")", "[": "]", "{": "}"}
 _LEVELS: dict[str, int] = {
     "|>": 0,
     **dict.fromkeys(("||", "or", "OR", "|"), 2),
@@ -23,16 +24,14 @@ _LEVELS: dict[str, int] = {
     **dict.fromkeys(("??", "?:"), 4),
     **dict.fromkeys(("==", "!=", "<", ">", "<=", ">=", "===", "!==", "<>", "<=>"), 5),
     **dict.fromkeys(("is", "in", "not", "IS", "IN", "NOT", "eq", "ne", "=~", "matches"), 5),
+    **dict.fromkeys(("like", "LIKE", "ILIKE", "instanceof"), 5),
     **dict.fromkeys(("..", "..=", "..<", "...", "until", "downTo"), 6),
     **dict.fromkeys(("<<", ">>", "^"), 7),
     **dict.fromkeys(("+", "-", "++"), 8),
     **dict.fromkeys(("*", "/", "%", "div", "mod"), 9),
     "**": 11,
 }
-_CHOICE = 1
 _PREFIX = 10
-_GOES_ON = frozenset([".", "?.", "&.", "|>", "||", "&&", "??", "?:", "?", "or", "and"])
-"""Begin a line and continue the one above; in brackets everything does."""
 _ENDS = frozenset(["then", "do", "else", "end", "for", "if", "unless", "as", "when", "while"])
 _SKIPPED = frozenset(
     ["await", "new", "yield", "&", "co_await", "ref", "typeof", "mut", "const", "call"]
@@ -41,80 +40,23 @@ _LISTS = frozenset(["List", "Array", "HashSet", "Set", "ArrayList"])
 _CONSTRUCTS = frozenset(["if", "match", "try"])
 
 
-class Unreadable(Exception):
-    """What stands there is no expression that several languages have."""
-
-
-class Node(NamedTuple):
-    """A part of an expression. `word` is its name or sign, `names` are those that it binds."""
-
-    kind: str
-    start: int
-    end: int
-    word: str = ""
-    parts: tuple[Node, ...] = ()
-    names: tuple[str, ...] = ()
-
-
-class Reader:
-    """Reads from a token on. `place` is the next token; all that raises is `Unreadable`."""
-
-    def __init__(self, text: str, place: int, *, closures: bool = True) -> None:
-        self.text, self.tokens, self.place = text, tokens_of(text), place
-        self.depth = 0  # of round and square brackets, in which line ends mean nothing
-        self.closures = closures  # whether a brace may begin a function
-
-    @property
-    def token(self) -> Token:
-        if self.place < len(self.tokens):
-            return self.tokens[self.place]
-        return Token("end", "", len(self.text), len(self.text), True)
-
-    @property
-    def word(self) -> str:
-        return self.token.word
-
-    def ahead(self, count: int = 1) -> Token:
-        place = self.place + count
-        return self.tokens[place] if place < len(self.tokens) else Token("end", "", 0, 0, True)
-
-    @property
-    def last(self) -> int:
-        """Where the token before the next one ends."""
-        return self.tokens[self.place - 1].end if self.place else 0
-
-    def take(self, *words: str) -> Token:
-        token = self.token
-        if (words and token.word not in words) or token.kind == "end":
-            raise Unreadable(token.word)
-        self.place += 1
-        return token
-
-    def has(self, *words: str) -> bool:
-        """Takes the next token if it is one of these."""
-        if self.word in words and self.token.kind != "end":
-            self.place += 1
-            return True
-        return False
-
-    def goes_on(self) -> bool:
-        """Whether the next token may continue the expression."""
-        return not self.token.first or self.depth > 0 or self.word in _GOES_ON
+class Reader(Lambdas):
+    """Reads from a token on. All that raises is `Unreadable`."""
 
     # --- operators ---------------------------------------------------------------------------
 
     def expression(self, level: int = 0) -> Node:
         left = self.prefixed()
         while self.token.kind != "end" and self.goes_on():
-            if level <= _CHOICE and self.word == "?" and self.token.start > self.last:
+            if level <= CHOICE and self.word == "?" and self.token.start > self.last:
                 left = self.choice(left)
-            elif level <= _CHOICE and self.word == "rescue" and not self.token.first:  # Ruby
+            elif level <= CHOICE and self.word == "rescue" and not self.token.first:  # Ruby
                 self.take()
-                right = self.expression(_CHOICE)
+                right = self.expression(CHOICE)
                 left = Node("op", left.start, right.end, "rescue", (left, right))
             elif level <= 5 and self.word.lower() == "between":
                 left = self.between(left)
-            elif level <= _CHOICE and self.word == "if" and (chosen := self.choice_after(left)):
+            elif level <= CHOICE and self.word == "if" and (chosen := self.choice_after(left)):
                 left = chosen
             else:
                 found = _LEVELS.get(self.word, -1)
@@ -130,8 +72,7 @@ class Reader:
         if sign == "is" and self.has("not", "NOT"):
             sign = "is not"
         elif sign == "not":
-            self.take("in", "IN")
-            sign = "not in"
+            sign = f"not {self.take('in', 'IN', 'like', 'LIKE').word.lower()}"
         if sign in ("..", "...") and self.word in (")", "]"):
             raise Unreadable(sign)
         right = self.expression(level if sign == "**" else level + 1)
@@ -149,11 +90,11 @@ class Reader:
     def choice(self, condition: Node) -> Node:
         """`c ? a : b`"""
         self.take("?")
-        yes = self.expression(_CHOICE)
+        yes = self.expression(CHOICE)
         if self.token.kind == "symbol":  # `a ? b :c`
             raise Unreadable(self.word)
         self.take(":")
-        no = self.expression(_CHOICE)
+        no = self.expression(CHOICE)
         return Node("choice", condition.start, no.end, "?", (condition, yes, no))
 
     def choice_after(self, yes: Node) -> Node | None:
@@ -161,9 +102,9 @@ class Reader:
         place = self.place
         self.take("if")
         try:
-            condition = self.expression(_CHOICE + 1)
+            condition = self.expression(CHOICE + 1)
             self.take("else")
-            no = self.expression(_CHOICE)
+            no = self.expression(CHOICE)
         except Unreadable:
             self.place = place
             return None
@@ -208,7 +149,7 @@ class Reader:
             elif word in ("!", "!!", "?") and touches and self.ends_a_value():
                 self.take()
                 value = Node("sure", value.start, self.last, word, (value,))
-            elif word == "as" and (self.ahead().word in TYPES or self.ahead().word[:1].isupper()):
+            elif word.lower() == "as" and (self.ahead().word in TYPES or self.ahead().word < "a"):
                 self.take()
                 value = Node("cast", value.start, self.token.end, self.take().word, (value,))
             else:
@@ -311,17 +252,17 @@ class Reader:
         self.take("for")
         names = self.names()
         self.take("in", "of")
-        source = self.expression(_CHOICE + 1)
+        source = self.expression(CHOICE + 1)
         tests = []
         while self.has("if"):
-            tests.append(self.expression(_CHOICE + 1))
+            tests.append(self.expression(CHOICE + 1))
         if self.word == "for":
             raise Unreadable("for")
         return Node("comprehension", value.start, self.last, "", (value, source, *tests), names)
 
     def names(self, *, typed: bool = False) -> tuple[str, ...]:
         """`x`, `k, v`, `(k, v)`, `[k, v]`, `{ id, name }`"""
-        closer = _CLOSES.get(self.word, "")
+        closer = CLOSES.get(self.word, "")
         fields = self.word == "{"
         if closer:
             self.take()
@@ -364,6 +305,8 @@ class Reader:
             return Node("list", token.start, self.last, "", items)
         if token.word in ("{", "%"):
             return self.braces()
+        if token.word.lower() == "case" and "when" in (self.ahead(k).word.lower() for k in (1, 2)):
+            return self.cases()
         if token.word in _CONSTRUCTS:
             return self.construct()
         if token.kind != "name" or token.word in _ENDS:
@@ -377,7 +320,7 @@ class Reader:
         if self.word == "::" and self.ahead().word == "<":
             self.angles()
             touches = self.token.start == self.last
-        if self.word == "<>" and self.ahead().word == "(":  # Java: `new ArrayList<>()`
+        if self.word == "<>" and touches and self.ahead().word == "(":  # Java: `new ArrayList<>()`
             self.take()
             touches = self.token.start == self.last
         if self.word == "<" and touches and token.word[:1].isupper():  # `new List<int>()`
@@ -449,7 +392,7 @@ class Reader:
             inner = self.expression()
             self.take("]")
             return Node("group", token.start, self.last, "", (inner,))
-        return self.expression(_CHOICE + 1)
+        return self.expression(CHOICE + 1)
 
     def construct(self) -> Node:
         """`if c { … } else { … }` and its like, as it stands."""
@@ -465,6 +408,23 @@ class Reader:
             self.braced()
         return Node("raw", start, self.last, word)
 
+    def cases(self) -> Node:
+        """SQL: `CASE WHEN c THEN a ELSE b END`"""
+        start, arms = self.take().start, []
+        subject = None if self.word.lower() == "when" else self.named()
+        while self.has("when", "WHEN"):
+            asked = self.expression()
+            if subject is not None or self.has("="):
+                sides = (subject, asked) if subject else (asked, self.expression())
+                asked = Node("op", start, self.last, "==", sides)
+            self.take("then", "THEN")
+            arms.append((asked, self.expression()))
+        value = self.expression() if self.has("else", "ELSE") else Node("none", start, start)
+        self.take("end", "END")
+        for asked, then in reversed(arms):
+            value = Node("choice", start, self.last, "case", (asked, then, value))
+        return value
+
     def braced(self) -> None:
         """Skips a block."""
         self.take("{")
@@ -472,129 +432,3 @@ class Reader:
         while depth:
             word = self.take().word
             depth += (word == "{") - (word == "}")
-
-    # --- functions without a name ------------------------------------------------------------
-
-    def function(self) -> Node | None:
-        """`x => …`, `(x, y) => …`, `lambda x: …`, `|x| …`, `fn x -> … end`, `function (x) { … }`"""
-        start, word, place = self.token.start, self.word, self.place
-        try:
-            if word == "lambda":
-                self.take()
-                names = () if self.word == ":" else self.names()
-                self.take(":")
-                return self.with_body(start, names)
-            if word in ("|", "||"):
-                return self.with_body(start, () if self.has("||") else self.barred())
-            if word in ("fn", "function", "func", "async", "fun"):
-                self.take()
-                self.has("function")
-                if self.token.kind == "name":
-                    names = self.names()
-                else:
-                    names = self.parameters()
-                    while self.word not in ("{", "=>", "->") and not self.token.first:
-                        self.take()
-                self.has("->", "=>")
-                made = self.with_body(start, names)
-                self.has("end")
-                return made._replace(end=self.last)
-            if word == "&" and self.ahead().word in ("(", "&"):  # Elixir: `&(&1 * 2)`, `& &1.name`
-                self.take()
-                return self.with_body(start, ("&1",))
-            if word == "&" and self.ahead().kind == "number":
-                self.take()
-                return Node("name", start, self.token.end, f"&{self.take().word}")
-            if self.token.kind == "name" and self.ahead().word in ("=>", "->"):
-                name = self.take().word
-                self.take()
-                return self.with_body(start, (name,))
-            if word == "(" and self.arrow_behind():
-                names = self.parameters()
-                self.take("=>", "->")
-                return self.with_body(start, names)
-        except Unreadable:
-            self.place = place
-            raise
-        return None
-
-    def arrow_behind(self) -> bool:
-        """Whether an arrow follows the bracket that begins here."""
-        depth, place = 0, self.place
-        while place < len(self.tokens):
-            word = self.tokens[place].word
-            depth += (word in _CLOSES) - (word in _CLOSES.values())
-            place += 1
-            if depth == 0:
-                break
-        return place < len(self.tokens) and self.tokens[place].word in ("=>", "->")
-
-    def parameters(self) -> tuple[str, ...]:
-        if self.word == "(" and self.ahead().word == ")":
-            self.take()
-            self.take()
-            return ()
-        return self.names()
-
-    def barred(self) -> tuple[str, ...]:
-        self.take("|")
-        names = self.names(typed=True)
-        self.take("|")
-        return names
-
-    def with_body(self, start: int, names: tuple[str, ...]) -> Node:
-        if self.word == "{":
-            self.take()
-            body = self.body("}")
-        else:
-            body = self.expression(_CHOICE)
-        return Node("function", start, self.last, "", (body,), names)
-
-    def closure(self) -> Node | None:
-        """A function behind a call: `{ |x| … }`, `{ x -> … }`, `{ it … }`, `do |x| … end`"""
-        start, word = self.token.start, self.word
-        if not (self.closures or self.depth) or self.token.first or word not in ("{", "do"):
-            return None
-        place = self.place
-        self.take()
-        names: tuple[str, ...] = ("it",)
-        if self.word == "|":
-            names = self.barred()
-        else:
-            mark = self.place
-            try:
-                names = self.names()
-                self.take("->", "=>")
-            except Unreadable:
-                names, self.place = ("it",), mark
-        try:
-            body = self.body("}" if word == "{" else "end")
-        except Unreadable:
-            self.place = place
-            return None
-        return Node("function", start, self.last, "", (body,), names)
-
-    def body(self, close: str) -> Node:
-        """What a function gives: a single expression, or statements as they stand."""
-        start, place, before = self.token.start, self.place, (self.depth, self.closures)
-        self.depth, self.closures = 0, True
-        try:
-            self.has("return")
-            value = self.expression()
-            self.has(";")
-            self.take(close)
-            return value
-        except Unreadable:
-            self.place = place
-        finally:
-            self.depth, self.closures = before
-        opened = 1
-        while opened:
-            end = self.last
-            word = self.take().word
-            opened += (
-                (word in ("{", "do")) - (word in ("}", "end"))
-                if close == "end"
-                else ((word == "{") - (word == "}"))
-            )
-        return Node("statements", start, max(end, start))

@@ -23,6 +23,7 @@ REASONS = {
     "text": 'strings have double quotes and holes without a sign before them: "{name}"',
     "filled": 'values stand in the text itself: "{name} is {age}"',
     "in": "whether a list, a text or a map has something is asked with `contains` or `has`",
+    "between": "whether a number lies between two others is asked with `>=`, `<=` and `&&`",
     "at": "there are no brackets behind a value: a list or a map has `xs.get(i)`",
     "comprehension": "a list is made of another one with `filter` and `map`",
     "map": "there are no map literals: use map(k, v, …)",

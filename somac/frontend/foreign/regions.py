@@ -10,6 +10,7 @@ from ..edits import Edit
 from .reading import Unreadable
 from .scanning import tokens_of
 from .tokens import Habit
+from .words import BEFORE
 
 ENDS = frozenset(["end", "done", "fi", "esac"])
 OPENS_ENDED = frozenset(["do", "begin", "def", "case", "cond", "fn"])
@@ -79,6 +80,40 @@ class Lines:
         while not self.first(place):
             place += 1
         return place
+
+    def line_start(self, place: int) -> int:
+        while place and not self.first(place):
+            place -= 1
+        return place
+
+    def opener(self, place: int) -> int:
+        """The brace of the block that a token stands in; -1 outside of all."""
+        depth = 0
+        for k in range(place - 1, -1, -1):
+            depth += (self.word(k) == "}") - (self.word(k) == "{")
+            if depth < 0:
+                return k
+        return -1
+
+    def around(self, place: int) -> str:
+        """What the block is that a token stands in: `memory`, `cell`, `on` …"""
+        begin = opener = self.opener(place)
+        if opener < 0:
+            return ""
+        while begin and not self.first(begin) and self.word(begin - 1) not in ("{", "}"):
+            begin -= 1
+        while self.word(begin) in BEFORE and begin < opener:
+            begin += 1
+        word = self.word(begin)
+        return "record" if word == "cell" and self.word(begin + 1) == "type" else word
+
+    def row(self, place: int) -> tuple[int, str]:
+        """The token behind a declaration, and its text, up to the end of its line."""
+        stop = place + 1
+        while not self.first(stop) and self.word(stop) not in ("}", ";"):
+            stop = self.partner(stop) + 1 if self.word(stop) in ("(", "[", "{") else stop + 1
+        stop += self.word(stop) == ";"
+        return stop, self.text[self.start(place) : self.tokens[stop - 1].end]
 
     def block(self, place: int, head: int) -> Block:
         """The block that begins at a token, of a statement that begins at another one."""

@@ -67,7 +67,7 @@ def sentence(text: str, position: int) -> Iterator[Habit]:
         if index >= stop:
             return
         word = tokens[index].word
-        value = word == "{" and tokens[index - 1].word in _VALUES
+        value = word == "{" and (tokens[index - 1].word in _VALUES or _is_map(tokens, index))
         if (
             word in _SKIPPED
             and not value
@@ -82,6 +82,13 @@ def sentence(text: str, position: int) -> Iterator[Habit]:
         habit, index = made
         if habit is not None:
             yield habit
+
+
+def _is_map(tokens: list[Token], index: int) -> bool:
+    """Whether a brace where a statement or an arm begins has a key behind it: `{"id": …`."""
+    begins = tokens[index].first or tokens[index - 1].word in ("->", "=>", "{")
+    words = [token.word for token in tokens[index + 1 : index + 3]]
+    return begins and (words[1:] == [":"] or words[:1] in (["..."], ["**"]))
 
 
 def _declares(tokens: list[Token], index: int) -> bool:
@@ -256,6 +263,14 @@ def _changing(reader: Reader, writer: Writer, node: Node) -> str | None:
             if kind == "slot"
             else (f"{name.word} = push({name.word}, {value})")
         )
+    if sign in _COMBINED and node.kind in ("name", "at", "field"):
+        reader.take()
+        right = reader.expression()
+        both = Node("op", node.start, right.end, _COMBINED[sign], (node, right))
+        writer.note(node, "only `+ - * /` stand before `=`: write the name on both sides")
+        if node.kind == "name":
+            return f"{node.word} = {writer.free(both)}"
+        return _assigned(writer, node, "=", both)
     if node.kind in ("at", "field") and sign in _ASSIGNS and not reader.token.first:
         reader.take()
         return _assigned(writer, node, sign, reader.expression())
@@ -265,6 +280,7 @@ def _changing(reader: Reader, writer: Writer, node: Node) -> str | None:
 
 
 _ASSIGNS = frozenset(["=", "+=", "-=", "*=", "/="])
+_COMBINED = {"%=": "%", "??=": "??", "||=": "??", "&&=": "&&", "**=": "**"}
 _RAISES = frozenset(
     ["throw", "raise", "panic", "die", "abort", "revert", "fail", "error", "exit", "throws", "bail"]
 )

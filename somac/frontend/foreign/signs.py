@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from ..edits import Edit
 from .functions import Writer
 from .reading import Reader, Unreadable
 from .reasons import Unwritable
-from .tokens import Habit
+from .tokens import Habit, Part
 
 _QUOTED = re.compile(r"'([^'\n]*)'")
 _CLOSURE = re.compile(r"\|\s*(\w+)\s*\|")
+_COMMENTS = "comments begin with `//`"
+_REMARK = re.compile(r'(?:(?:[^"\n/]|"[^"\n]*")*?[ \t])?(--) +[^\W\d].*')
 _HOLE = re.compile(r"\$\{([^{}]*)\}")
 _TEMPLATE = re.compile(r"`([^`]*)`")
 
@@ -22,6 +24,16 @@ def sign(text: str, position: int) -> Habit | None:
     """What a character that is no token was meant to be."""
     make = _SIGNS.get(text[position : position + 1])
     return make(text, position) if make else None
+
+
+def remark(text: str, position: int) -> Iterator[Habit]:
+    """`-- a comment`, which reads as two minus signs, if a place is in one."""
+    start = text.rfind("\n", 0, position) + 1
+    found = _REMARK.match(text, start)
+    if found is not None and found.start(1) <= position:
+        edit = Edit(*found.span(1), "//")
+        part = Part(edit.start, found.end(), _COMMENTS)
+        yield Habit(edit.start, edit.end, _COMMENTS, (edit,), parts=(part,))
 
 
 def _one(reason: str, instead: str) -> Callable[[str, int], Habit]:
@@ -84,8 +96,7 @@ def _decorator(text: str, position: int) -> Habit:
 
 
 def _comment(text: str, position: int) -> Habit:
-    reason = "comments begin with `//`"
-    return Habit(position, position + 1, reason, (Edit(position, position + 1, "//"),))
+    return Habit(position, position + 1, _COMMENTS, (Edit(position, position + 1, "//"),))
 
 
 def _bar(text: str, position: int) -> Habit | None:
@@ -106,6 +117,7 @@ def _dollar(text: str, position: int) -> Habit:
 
 _SIGNS: dict[str, Callable[[str, int], Habit | None]] = {
     ";": _one("statements need no separator: leave it out", ""),
+    "\\": _one("a line goes on in the next one without a sign", ""),
     "'": _quote,
     "`": _template,
     "@": _decorator,

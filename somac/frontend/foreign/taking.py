@@ -50,7 +50,13 @@ def taken(text: str, index: int, stop: int) -> Habit | None:
         if kind not in ("slot", "map") and [writer.source(a) for a in node.parts[1:]] == ["0"]:
             node, name = node._replace(parts=(target,)), "shift"  # Python: `jobs.pop(0)`
         if kind in ("slot", "map"):
-            value = f"{target.word}.get({writer.free(node.parts[1])})"
+            value = " ?? ".join(
+                [
+                    f"{target.word}.get({writer.free(node.parts[1])})",
+                    *map(writer.free, node.parts[2:]),
+                ]
+            )
+            node = node._replace(parts=node.parts[:2])
         elif found := writer.by_table((LISTS,), name, node.parts):
             value = found[0]
         else:

@@ -83,21 +83,29 @@ class _Group:
             for line in range(_line(original, start), _line(original, end) + 1)
         }
 
+    @property
+    def shown(self) -> range:
+        """The lines of its advice, if that has room for all; else the first one."""
+        first, last = min(self.lines), max(self.lines)
+        return range(first, (last if last - first < _SHOWN else first) + 1)
+
     def take(self, other: _Group) -> None:
         self.lines |= other.lines
         self.reasons = list(dict.fromkeys([*self.reasons, *other.reasons]))
 
 
 def _by_lines(groups: Iterable[_Group]) -> list[_Group]:
-    """Mistakes that begin in the same line are told together: it is written anew only once."""
-    found: dict[int, _Group] = {}
+    """Mistakes are told together if they begin in the same line, or if the advice for one shows the
+    other one repaired: a line is written anew only once."""
+    found: list[_Group] = []
     for group in groups:
         first = min(group.lines)
-        if first in found:
-            found[first].take(group)
+        around = next((other for other in found if first in other.shown), None)
+        if around is not None:
+            around.take(group)
         else:
-            found[first] = group
-    return list(found.values())
+            found.append(group)
+    return found
 
 
 def _connected(steps: Sequence[Step]) -> list[list[Step]]:
@@ -174,9 +182,7 @@ def _runs(numbers: list[int]) -> Iterator[tuple[int, int]]:
 
 def _written(group: _Group, original: str, repaired: Text) -> str:
     """What to write, as advice."""
-    first, last = min(group.lines), max(group.lines)
-    if last - first < _SHOWN and len(group.lines) > 1:  # with what stands between
-        group.lines |= set(range(first, last + 1))
+    group.lines |= set(group.shown)  # with what stands between
     parts = [edit.text.split("\n") for edit in _edits(group, original, repaired)]
     shown = [line for part in parts for line in [*part, "…"]][:-1]
     shown = [line.rstrip() for line in shown if line.strip()]

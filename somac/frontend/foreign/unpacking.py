@@ -1,4 +1,4 @@
-"""Several values at once: `x, y = …`, `{a, b} = m`, `for k, v in m`, `...xs`, `xs[1:3]`."""
+"""Several values at once: `x, y = …`, `{a, b} = m`."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ def several(t: Tokens, i: int) -> Habit | None:
     opener = t.word(first) if t.word(first) in ("(", "[", "{") else ""
     assign = t.partner.get(first, len(t)) + 1 if opener else first
     while not opener and t.is_name(assign) and t.word(assign + 1) == ",":
-        assign += 2
+        assign += 2 + (t.word(assign + 2) == "*")
     assign += not opener
     if t.word(assign) != "=" or assign == first + 1:
         return None
     inner = t.words[first + 1 : assign - 1] if opener else t.words[first:assign]
-    names = [word for word in inner if word != ","]
+    names = [word for word in inner if word not in (",", "..", ".", "*")]
     sources = names
-    if opener == "{" and ":" in inner:  # `{k: v} = m`
+    if opener == "{":  # `{k: v, n = 1} = m`
         items = t.items(first)
-        sources = [t.word(a) for a, _ in items]
-        names = [t.word(b - 1) for _, b in items]
+        sources = [t.source(a, b).partition(":")[0].replace("=", "??", 1) for a, b in items]
+        names = [t.word(a + 2 * (t.word(a + 1) == ":")) for a, _ in items]
     if not names or not all(name.isidentifier() for name in names):
         return None
     stop = t.clause_stop(assign + 1, frozenset())
@@ -47,6 +47,8 @@ def several(t: Tokens, i: int) -> Habit | None:
         lines = [] if simple else [f"let {held} = {f'[{whole}]' if len(parts) > 1 else whole}"]
         fields = opener == "{"
         values = [f"{held}.{n}" if fields else f"nth({held}, {k})" for k, n in enumerate(sources)]
+        if inner[-2:-1] in (["."], ["*"]) and not fields:  # `[first, ...rest]`
+            values[-1] = f"drop({held}, {len(names) - 1})"
     for name, value in zip(names, values, strict=True):
         known = not declares and _bound(t, name, i)
         lines.append(f"{'' if known else 'let '}{name} = {value}")
@@ -87,42 +89,4 @@ def _bound(t: Tokens, name: str, before: int) -> bool:
     )
 
 
-def spread(t: Tokens, i: int) -> Habit | None:
-    """`[...xs, 4]`, `[*xs, 4]`, `{...m, a: 1}`"""
-    if t.word(i) not in ("[", "{") or i not in t.partner:
-        return None
-    parts, loose, several = [], list[str](), False
-    for first, stop in t.items(i):
-        dots = 2 if t.word(first) == ".." else 1 if t.word(first) == "*" else 0
-        dots += dots == 1 and t.word(first + 1) == "*"
-        if dots:
-            several = True
-            if loose:
-                parts.append(_together(t.word(i), loose))
-            parts.append(t.source(first + dots, stop))
-            loose = []
-        elif t.word(i) == "[":
-            loose.append(t.source(first, stop))
-        else:
-            key = t.word(first).strip('"')
-            loose += [f'"{key}"', t.source(first + 2, stop) if stop > first + 1 else key]
-    if not several:
-        return None
-    if loose:
-        parts.append(_together(t.word(i), loose))
-    listed = t.word(i) == "["
-    text = " + ".join(parts) if listed else parts[0]
-    for part in () if listed else parts[1:]:
-        text = f"merge({text}, {part})"
-    reason = "lists are joined with `+`" if listed else "maps are joined with `merge(a, b)`"
-    if listed and t.word(i - 1) not in ("=", "(", ",", "return", "{", "=>"):
-        text = f"({text})" if t.line_start(i) != i else text
-    return t.habit(i, i + 1, reason, t.replace(i, t.partner[i] + 1, text))
-
-
-def _together(opener: str, parts: list[str]) -> str:
-    joined = ", ".join(parts)
-    return f"[{joined}]" if opener == "[" else f"map({joined})"
-
-
-UNPACKING = (several, chain, spread)
+UNPACKING = (several, chain)

@@ -2,9 +2,21 @@
 
 from __future__ import annotations
 
-from ..lexer import CLOSERS
-from .tokens import Habit, Tokens
+import re
 
+from ..edits import Edit
+from ..lexer import CLOSERS, OPENERS
+from .tokens import Habit, Tokens
+from .words import WORDS
+
+_DIVIDED = re.compile(r" ?// ?([\w.]+(?:\([^()\n]*\))?|\([^()\n]*\))(.*)")
+_UNITS = {
+    **dict.fromkeys(("s", "sec", "second"), "s"),
+    **dict.fromkeys(("m", "min", "minute"), "min"),
+    **dict.fromkeys(("h", "hr", "hour"), "h"),
+    **dict.fromkeys(("d", "day"), "d"),
+    **dict.fromkeys(("ms", "millisecond"), "ms"),
+}
 _ASSIGNING = frozenset(["=", "+=", "-=", "*=", "/="])
 
 
@@ -46,8 +58,13 @@ def indexing(t: Tokens, i: int) -> Habit | None:
     return t.habit(i, close + 1, reason, t.replace(left, close + 1, text))
 
 
-def bare_return(t: Tokens, i: int) -> Habit | None:
-    """`return` without a value"""
+def returning(t: Tokens, i: int) -> Habit | None:
+    """`return` without a value, or with several"""
+    comma = t.clause_stop(i + 1, frozenset([","])) if t.word(i) == "return" else i
+    if t.word(comma) == "," and comma + 1 < t.line_stop(i):
+        stop = t.clause_stop(comma, frozenset([";"]))
+        made = t.replace(i + 1, stop, f"[{t.source(i + 1, stop)}]")
+        return t.habit(comma, comma + 1, "several values are one List: `[a, b]`", made)
     ends = t.word(i + 1) == "}" or (i + 1 < len(t) and t.lines[i + 1] != t.lines[i])
     if t.word(i) != "return" or not ends:
         return None
@@ -55,7 +72,63 @@ def bare_return(t: Tokens, i: int) -> Habit | None:
     return t.habit(i, i + 1, reason, t.replace(i, i + 1, "return ()"))._replace(keeps=True)
 
 
+def before_block(t: Tokens, i: int) -> Habit | None:
+    """`if colour == Red {`, `while True {`"""
+    if not (t.is_name(i) and t.word(i)[0].isupper() and t.word(i + 1) == "{"):
+        return None
+    asks = {"if", "while", "match", "for"} & set(t.words[t.line_start(i) : i])
+    if not asks or t.word(i + 3) == ":":
+        return None
+    if word := WORDS.get(t.word(i)):
+        return t.habit(i, i + 1, word.reason, t.replace(i, i + 1, word.instead))
+    reason = "a `{` behind a capitalised name opens a record: put the name in parentheses"
+    return t.habit(i, i + 1, reason, t.replace(i, i + 1, f"({t.word(i)})"))._replace(keeps=True)
+
+
+def further(t: Tokens, i: int) -> Habit | None:
+    """`} elif n > 1 {`"""
+    if t.word(i) not in ("elif", "elsif", "elseif") or t.word(i - 1) != "}":
+        return None
+    return t.habit(i, i + 1, WORDS["elif"].reason, t.replace(i, i + 1, "else if"))
+
+
+def duration(t: Tokens, i: int) -> Habit | None:
+    """`every 5 minutes`, `after 2 days`, `ttl(30 s)`"""
+    unit = _UNITS.get(t.word(i)) or _UNITS.get(t.word(i).removesuffix("s"))
+    if unit is None or t.kind(i - 1) != "number" or t.lines[i] != t.lines[i - 1]:
+        return None
+    reason = "a duration is one word: `500ms`, `5s`, `10min`, `2h`, `3d`"
+    return t.habit(i - 1, i + 1, reason, t.replace(i - 1, i + 1, t.word(i - 1) + unit))
+
+
+def fraction(t: Tokens, i: int) -> Habit | None:
+    """`.5`"""
+    if t.word(i) != "." or t.kind(i + 1) != "number" or t.kind(i - 1) != "op":
+        return None
+    return t.habit(i, i + 2, "a number begins with a digit: `0.5`", t.insert(i, "0"))
+
+
+def quotient(t: Tokens, i: int) -> Habit | None:
+    """`print(n // 2)`: the comment takes the rest of its line away."""
+    found = _DIVIDED.match(t.text, t.end(i))
+    if found is None or (t.kind(i) == "op" and t.word(i) not in CLOSERS):
+        return None
+    first = t.line_start(i)
+    lost = sum((w in OPENERS) - (w in CLOSERS) for w in t.words[first : i + 1]) > 0
+    if not (found[2].rstrip().endswith(("{", ":")) or (lost and CLOSERS.keys() & set(found[2]))):
+        return None
+    begin = t.value_start(i)
+    made = f"idiv({t.source(begin, i + 1)}, {found[1]})"
+    reason = "`//` begins a comment: whole quotients are `idiv(a, b)`"
+    return Habit(t.end(i), found.end(1), reason, (Edit(t.start(begin), found.end(1), made),))
+
+
 VALUES = (
+    further,
+    duration,
+    fraction,
+    quotient,
+    before_block,
     indexing,
-    bare_return,
+    returning,
 )

@@ -148,6 +148,7 @@ map()                               clear
 SLOTS = """
 $0.set($1, $2)                      set put insert store add setitem save update
 if !$0.has($1) { $0.set($1, $2) }   putifabsent setdefault
+for key in $1.keys { $0.set(key, $1.get(key)) }   update putall
 $0.delete($1)                       delete remove pop del unset
 $0.has($1)                          has containskey key haskey hasownproperty contains include
 $0.has($1)                          includes exists member
@@ -190,6 +191,7 @@ $0 == 0                             zero iszero
 $0 > 0                              positive ispositive
 range(0, $0) |> map($1)             times
 to_json($0)                         tojson tojsonstring jsonserialize
+assert $0 == $1                     tobe toequal tostrictequal
 format_time($0, "UTC", $1)          strftime
 format_time($0)                     toisostring isoformat iso8601
 """
@@ -217,11 +219,22 @@ uppercase($1)                       upper ucase strtoupper toupper
 lowercase($1)                       lower lcase strtolower tolower
 trim($1)                            strip ltrim rtrim
 $1 |> distinct()                    set unique arrayunique frozenset
+assert $1 == $2                     assertequal assertequals asserteq
+$1                                  cast expect
+len($1) > 0                         exists
+$1.has($2)                          hasattr
+$1.get($2)                          getattr
+$1.get($2) ?? $3                    getattr
+to_float($1) == ()                  isnan
+[idiv($1, $2), $1 % $2]             divmod
+$1 % $2                             mod
+substring($1, $2 - 1, $2 - 1 + $3)  substr
 $1                                  list tuple array some iter vec copy deepcopy
 ()                                  none
 contains($2, $1)                    inarray
 map("error", $1)                    err failure left
 map("value", $1)                    ok success right
+response($2, $1)                    jsonresponse makeresponse
 to_json($1)                         jsonencode stringify dumps tojson jsonify
 from_json($1)                       jsondecode loads parsejson
 sleep($1)                           delay wait settimeout usleep
@@ -272,6 +285,9 @@ from_json($1)                       json.parse json.loads json.decode jason.deco
 from_json($1)                       serdejson.fromstr jsonserializer.deserialize poison.decode
 from_json($1)                       jsonconvert.deserializeobject objectmapper.readvalue
 from_json($1)                       gson.fromjson
+$1                                  promise.all promise.resolve res.json res.send response.json
+[$*]                                asyncio.gather
+$1.has($2)                          object.hasown
 $1.keys                             object.keys
 $1.values                           object.values
 $1.keys |> map(k => map("key", k, "value", $1.get(k)))  object.entries
@@ -418,6 +434,8 @@ $0 = take($0, $1) + [$2] + drop($0, $1)   insert insertat add
 $0 = take($0, len($0) - 1)          pop removelast
 $0 = drop($0, 1)                    shift removefirst popleft popfirst dequeue poll
 $0 = take($0, $1) + drop($0, $1 + 1)   pop removeat
+$0 = take($0, $1) + drop($0, $1 + $2)  splice
+$0 = take($0, $1) + [$3] + drop($0, $1 + $2)  splice
 $0 = reverse($0)                    reverse
 $0 = sort($0)                       sort
 $0 = $0 |> sort_by(@1)              sort sortby

@@ -64,6 +64,58 @@ ADORNMENTS = frozenset(
 )
 """Words before a declaration that say nothing here."""
 
+BEFORE = ADORNMENTS | frozenset(
+    [
+        "suspend",
+        "inline",
+        "open",
+        "virtual",
+        "sealed",
+        "internal",
+        "partial",
+        "final",
+        "data",
+        "extern",
+        "unsafe",
+        "const",
+        "external",
+        "payable",
+        "readonly",
+        "inner",
+        "abstract",
+    ]
+)
+"""The same with those that may be names, too."""
+
+SECTIONS = frozenset(
+    [
+        "on",
+        "memory",
+        "state",
+        "face",
+        "scale",
+        "every",
+        "after",
+        "rules",
+        "interior",
+        "runtime",
+        "cost",
+        "variants",
+        "invariant",
+        "signal",
+        "promise",
+        "given",
+        "tool",
+        "await",
+        "rule",
+        "cell",
+        "use",
+        "protocol",
+        "initial",
+    ]
+)
+"""Words that begin something in a cell here."""
+
 PRINTERS = frozenset(["print", "echo", "puts", "println", "printf", "log"])
 TYPES = {
     **dict.fromkeys(("int", "integer", "long", "number", "i32", "i64", "uint", "Integer"), "Int"),
