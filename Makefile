@@ -52,6 +52,7 @@ soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, fau
 	$(BIN)/python tests/soak/fuzz_frontend.py $(SECONDS)
 	$(BIN)/python tests/soak/fuzz_compiler.py $(SECONDS)
 	$(BIN)/python tests/soak/fuzz_formatter.py
+	$(BIN)/python tests/soak/fuzz_editor.py
 	$(BIN)/python tests/soak/fuzz_http.py $(SECONDS)
 	$(BIN)/python tests/soak/fuzz_bus.py $(SECONDS)
 	$(BIN)/python tests/soak/rules_campaign.py 10000

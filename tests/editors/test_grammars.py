@@ -20,6 +20,16 @@ from somac.frontend.load import load
 ROOT = Path(__file__).parents[2]
 TREE_SITTER = ROOT / "editors" / "tree-sitter-soma"
 ZED = ROOT / "editors" / "zed"
+QUERIES = {
+    "neovim": TREE_SITTER / "queries",
+    "helix": ROOT / "editors" / "helix",
+    "zed": ZED / "languages" / "soma",
+}
+HELIX_NAMES = {
+    "number": "constant.numeric",
+    "boolean": "constant.builtin.boolean",
+    "string.escape": "constant.character.escape",
+}
 TEXTMATE = ROOT / "editors" / "vscode" / "syntaxes" / "soma.tmLanguage.json"
 FIXTURE = (Path(__file__).parent / "fixture.cell").read_text("utf-8")
 COLOURS = {
@@ -137,12 +147,13 @@ def language(tmp_path_factory: pytest.TempPathFactory) -> Any:
     return tree_sitter.Language(new_capsule(make(), b"tree_sitter.Language", None))
 
 
-def test_tree_sitter(language: Any) -> None:
+@pytest.mark.parametrize("editor", QUERIES)
+def test_tree_sitter(language: Any, editor: str) -> None:
     from tree_sitter import Parser, Query, QueryCursor
 
     text = FIXTURE.encode()
     tree = Parser(language).parse(text)
-    query = Query(language, (TREE_SITTER / "queries" / "highlights.scm").read_text("utf-8"))
+    query = Query(language, (QUERIES[editor] / "highlights.scm").read_text("utf-8"))
     colours = [""] * len(text)
     matches = sorted(QueryCursor(query).matches(tree.root_node), key=lambda match: match[0])
     for _, captures in matches:  # the last pattern that fits wins
@@ -151,7 +162,21 @@ def test_tree_sitter(language: Any) -> None:
                 for place in range(node.start_byte, node.end_byte):
                     colours[place] = name
     found = {place: colours[FIXTURE.index(place)].removesuffix(".call") for place in COLOURS}
-    assert found == COLOURS
+    names = HELIX_NAMES if editor == "helix" else {}
+    assert found == {place: names.get(colour, colour) for place, colour in COLOURS.items()}
+
+
+@pytest.mark.parametrize(
+    ("editor", "understood"),
+    [("neovim", {"indent.begin", "indent.branch", "indent.end"}), ("helix", {"indent", "outdent"})],
+)
+def test_indents(language: Any, editor: str, understood: set[str]) -> None:
+    """Each editor has words of its own for them, and passes over others in silence."""
+    from tree_sitter import Parser, Query, QueryCursor
+
+    query = Query(language, (QUERIES[editor] / "indents.scm").read_text("utf-8"))
+    tree = Parser(language).parse(FIXTURE.encode())
+    assert QueryCursor(query).captures(tree.root_node).keys() == understood
 
 
 def test_zed(language: Any) -> None:

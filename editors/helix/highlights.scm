@@ -1,0 +1,28 @@
+; Those of ../tree-sitter-soma/queries, with the names that the themes of Helix have.
+
+(identifier) @variable
+((identifier) @type (#match? @type "^[A-Z]"))
+((identifier) @keyword
+  (#any-of? @keyword
+    "memory" "face" "scale" "rules" "runtime" "cost" "invariant" "initial" "guard" "effect"
+    "signal" "emit" "each" "later" "cancel" "property" "forall" "ensures" "protocol" "rule"))
+
+(keyword) @keyword
+(use "use" @keyword)
+(cell "cell" @keyword)
+(kind) @keyword
+(cell name: (identifier) @type)
+(handler "on" @keyword)
+(handler name: (identifier) @function)
+(machine "state" @keyword)
+(machine name: (identifier) @type)
+(call function: (identifier) @function)
+
+(boolean) @constant.builtin.boolean
+(number) @constant.numeric
+(string) @string
+(escape) @constant.character.escape
+(hole) @string.special
+(comment) @comment
+(operator) @operator
+["(" ")" "[" "]" "{" "}"] @punctuation.bracket
