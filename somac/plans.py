@@ -35,6 +35,11 @@ class Plan(Frozen):
     index: tuple[str, ...]
     lines: tuple[str, ...]
 
+    @property
+    def brief(self) -> str:
+        """The plan in one line, without advice."""
+        return " ".join(line for line in self.lines if line not in _HELP)
+
 
 def plans(program: Program) -> Iterator[Plan]:
     """Every place where a program reads more than single keys of a slot, in source order."""

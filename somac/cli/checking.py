@@ -82,6 +82,15 @@ def explained(
     return explain(loaded, found) if manifest is None else explain(loaded, found, manifest)
 
 
+def habits_of(program: Program) -> list[Diagnostic]:
+    """What is written as in another language in a program that is run without a `check`."""
+    from ..check import check
+    from ..frontend.load import Loaded
+    from ..manifest import Manifest
+
+    return [d for d in explained(Loaded(program, ()), check(program, Manifest())) if d.edits]
+
+
 def _read(program: Program) -> list[str] | None:
     """The files of a program. One with handlers in Python depends on what is installed, too."""
     if any(True for _ in python_calls(program)):

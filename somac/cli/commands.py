@@ -8,7 +8,14 @@ from typing import Annotated
 import typer
 
 from .. import __version__
-from .completing import cell_files, handlers, starter_names
+from .completing import (
+    Serve,
+    cell_files,
+    explained_words,
+    handlers,
+    programs_or_handlers,
+    starter_names,
+)
 from .helping import Commands
 from .nodes import BusAddress, Json, SecretFile, TlsCa, TlsCert, TlsKey, auth, bus, calls
 from .process import exit_code
@@ -73,7 +80,15 @@ def options(
 
 @app.command()
 def run(
-    file: File = None,
+    file: Annotated[
+        str | None,
+        typer.Argument(
+            metavar="FILE",
+            help="The .cell file (in a project: the entry of soma.toml).",
+            show_default=False,
+            autocompletion=programs_or_handlers,
+        ),
+    ] = None,
     args: Annotated[
         list[str] | None,
         typer.Argument(
@@ -196,6 +211,7 @@ def test(
 
 
 @app.command(
+    cls=Serve,
     context_settings={"allow_extra_args": True, "ignore_unknown_options": True},
     add_help_option=False,
 )
@@ -264,7 +280,7 @@ def deploy(
     ] = None,
     force: Annotated[bool, typer.Option("--force", help="Replace edited files, too.")] = False,
 ) -> None:
-    """Write the files to run a program in containers, on Kubernetes or under systemd."""
+    """Write the files for Docker, Kubernetes or systemd."""
     from .deploying import deploy
 
     _done(deploy(kind, program_path(file), out, force))
@@ -317,7 +333,8 @@ def explain(
     code: Annotated[
         str,
         typer.Argument(
-            help="A diagnostic (E012), a builtin (split), or a line that reads slots (app.cell:41)."
+            help="A diagnostic (E012), a builtin (split), a line that reads slots (app.cell:41).",
+            autocompletion=explained_words,
         ),
     ],
 ) -> None:
@@ -353,7 +370,7 @@ def new(
 
 @app.command()
 def repl() -> None:
-    """Evaluate expressions, let and one-line cells; :quit ends."""
+    """Try expressions, statements and cells; :help tells more."""
     from .interactive import repl as start
 
     _done(start())

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
-from .subject import SUFFIX
+from typer.core import TyperCommand
+
+from .subject import MANIFEST, SUFFIX
 
 
 def cell_files(incomplete: str) -> list[str]:
@@ -19,12 +22,52 @@ def cell_files(incomplete: str) -> list[str]:
     return found
 
 
+class _Proposal(NamedTuple):
+    """What Typer reads of a proposal; its own class for that is not public."""
+
+    value: str
+    type: str = "plain"
+    help: str | None = None
+
+
+class Serve(TyperCommand):
+    """`soma serve`, whose options are those of a node: Typer does not know them."""
+
+    def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
+        from .serving import serve_parser
+
+        options = re.findall(r"(?<=[ ,] )--[a-z][\w-]*", serve_parser().format_help())
+        named = sorted({option for option in options if option.startswith(incomplete)})
+        return [*map(_Proposal, named if incomplete.startswith("-") else cell_files(incomplete))]
+
+
 def handlers(ctx: Any, incomplete: str) -> list[str]:
     """The handlers of the program that the command line names; none if it cannot be read."""
+    return _handlers(ctx.params.get("file") or "", incomplete)
+
+
+def programs_or_handlers(incomplete: str) -> list[str]:
+    """The first word behind `run`: inside a project it may be a handler."""
+    from ..manifest import load_manifest
+
+    entry = load_manifest(MANIFEST)[0].package.entry if Path(MANIFEST).is_file() else ""
+    return [*_handlers(entry, incomplete), *cell_files(incomplete)]
+
+
+def explained_words(incomplete: str) -> list[str]:
+    """The codes and builtins that `soma explain` knows."""
+    from ..check.codes import CODES as CHECK_CODES
+    from ..frontend.codes import CODES
+    from ..reference.entries import entries
+
+    return [word for word in (*CODES, *CHECK_CODES, *entries()) if word.startswith(incomplete)]
+
+
+def _handlers(path: str, incomplete: str) -> list[str]:
     from ..frontend.load import load
     from ..frontend.program import handlers_of
 
-    program = load(ctx.params.get("file") or "").program
+    program = load(path).program
     if program is None:
         return []
     names = {name: None for cell in program.live for name in handlers_of(cell)}

@@ -19,8 +19,9 @@ from ..frontend.load import load, load_text
 from ..frontend.names import nearest
 from ..frontend.source import Source, Span
 from ..manifest import Manifest
+from .checking import habits_of
 from .process import with_deep_stack
-from .terminal import report, report_diagnostics, say
+from .terminal import remark_way_out, report, report_diagnostics, say
 
 if TYPE_CHECKING:
     from somart.engines.standalone import StandaloneEngine
@@ -28,13 +29,16 @@ if TYPE_CHECKING:
 
 BINDING = re.compile(r"\s*(?:let\s+)?([a-z_]\w*)\s*(=|[-+*/]=)(?![=>])", re.ASCII)
 CELL = re.compile(r"\s*cell\s+(?:[a-z]+\s+)?([A-Za-z_]\w*)")
+HANDLER = re.compile(r"\s*(?:on|def|function)\s+(\w+)\(")
+MEANT = {"help": ":help", "exit": ":quit", "quit": ":quit"}
 PROMPT = "soma> "
 MORE = "  ... "
 HELP = """\
 :load FILE   take over the cells of a program
 :quit        end (or Ctrl-D)
-An expression shows its value, `let x = …` keeps one, `cell …` defines a cell.
+An expression shows its value, `let x = …` keeps one, `on …` and `cell …` define.
 What is open goes on in the next line; an empty line ends it."""
+AROUND = re.compile(r"\b(?:_line|_line_end|_result|ReplSession)\b")  # what nobody has typed
 END = "_line_end"  # a parameter, whose value marks answers that no `return` and no `e?` cut short
 
 
@@ -45,6 +49,7 @@ class Session:
     engine: StandaloneEngine
     cells: dict[str, str] = field(default_factory=dict)
     variables: dict[str, Any] = field(default_factory=dict)
+    habits: list[Diagnostic] = field(default_factory=list)  # of other languages, in the last input
 
     def line(self, text: str) -> None:
         """Carries out one input; its errors are printed and end nothing."""
@@ -52,6 +57,10 @@ class Session:
             self._command(*text.split(maxsplit=1))
         elif match := CELL.match(text):
             self._define(match[1], text)
+        elif match := HANDLER.match(text):
+            self._define(f"Typed_{match[1]}", text, f"cell Typed_{match[1]} {{\n{text}\n}}")
+        elif text.strip().removesuffix("()") in MEANT.keys() - self.names():
+            report(f"commands begin with a colon: {MEANT[text.strip().removesuffix('()')]}")
         else:
             self._evaluate(text)
 
@@ -63,7 +72,7 @@ class Session:
         program = load_text("\n".join(self.cells.values()), "repl").program
         cells = () if program is None else program.live
         own = [name for cell in cells for name in (*handlers_of(cell), *slots_of(cell))]
-        return sorted({*self.variables, *own, *BUILTINS})
+        return sorted({*self.variables, *own, *(b.name for b in BUILTINS.values() if b.supported)})
 
     def _command(self, command: str, rest: str = "") -> None:
         if command == ":load" and rest:
@@ -88,11 +97,13 @@ class Session:
             self.cells[cell.name] = cell.span.source.text[cell.span.start : cell.span.end]
         say(f"loaded {path}: {', '.join(cell.name for cell in kept)}")
 
-    def _define(self, name: str, text: str) -> None:
+    def _define(self, name: str, text: str, cell: str = "") -> None:
         before = dict(self.cells)
-        self.cells[name] = text
+        self.cells[name] = cell or text
         if self._compile("on _line() { () }", text) is None:
             self.cells = before
+        else:
+            report_diagnostics(self.habits)
 
     def _evaluate(self, text: str) -> None:
         names = list(self.variables)
@@ -116,6 +127,12 @@ class Session:
         if loaded.program is None:
             report_diagnostics([_within(loaded.diagnostics[0], line)])
             return None
+        first = source.rfind(line)
+        self.habits = [
+            _within(found, line)
+            for found in habits_of(loaded.program)
+            if found.span is not None and first <= found.span.start < first + len(line)
+        ]
         return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
     def _call(self, spec: ProgramSpec, names: list[str]) -> None:
@@ -128,7 +145,10 @@ class Session:
             result = app.call("ReplSession", "_line", [END, *self.variables.values()])
         except SomaError as error:
             report(str(error))
+            for found in self.habits[:1]:
+                remark_way_out(found)
             return
+        report_diagnostics(self.habits)
         if isinstance(result, list) and result and result[0] == END:
             _, result, *values = result
             self.variables = dict(zip(names, values, strict=True))
@@ -146,7 +166,8 @@ def _within(found: Diagnostic, line: str) -> Diagnostic:
     if place >= len(shown):
         message = re.sub(r"found '.'$", "found end of line", message)
     place = min(max(place, 0), len(shown))
-    return replace(found, message=message, span=Span(Source("line", shown), place, place))
+    fix = None if AROUND.search(found.fix or "") else found.fix
+    return replace(found, message=message, fix=fix, span=Span(Source("line", shown), place, place))
 
 
 def repl() -> int:

@@ -11,16 +11,19 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from .checking import habits_of
 from .pipeline import compile_in_memory, read_runnable
 from .process import INTERRUPTED, with_deep_stack
-from .terminal import remark, report
+from .terminal import remark, remark_way_out, report
 
 if TYPE_CHECKING:
     from somart.app import App
     from somart.entry import Entry
     from somart.spec import ProgramSpec
     from somart.tests_runner import TestResult
+    from somart.tracing import Location
 
+    from ..frontend.program import Program
     from .choosing import Tour
 
 DATA_DIR = ".soma_data"
@@ -84,7 +87,7 @@ def _run(path: str, args: list[str], signal: str | None, record: bool) -> int:
     if isinstance(call, Tour):
         return _tour(spec, call)
     recorded = record or is_recorded(unit.program, call)
-    return _call(spec, call, Path(path).with_suffix(LOG_SUFFIX) if recorded else None)
+    return _call(unit.program, spec, call, Path(path).with_suffix(LOG_SUFFIX) if recorded else None)
 
 
 def _tour(spec: ProgramSpec, tour: Tour) -> int:
@@ -130,10 +133,11 @@ def _written(result: TestResult, junit: Path | None) -> int:
     return 0
 
 
-def _call(spec: ProgramSpec, entry: Entry, log: Path | None) -> int:
+def _call(program: Program, spec: ProgramSpec, entry: Entry, log: Path | None) -> int:
     from somart.errors import SomaError
     from somart.interior import call_at
     from somart.tape import Tape
+    from somart.tracing import locate
     from somart.values import text
 
     tape = Tape()
@@ -142,12 +146,24 @@ def _call(spec: ProgramSpec, entry: Entry, log: Path | None) -> int:
             result = call_at(app, entry.cell, entry.handler, entry.args)
             print(text(result), flush=True)
     except SomaError as error:
-        return fail(error, spec)
+        code = fail(error, spec)
+        _tell_habit(program, locate(error, spec.source_map))
+        return code
     if log is None:
         return 0
     from .replaying import append_entry
 
     return append_entry(log, entry, result, tape)
+
+
+def _tell_habit(program: Program, place: Location | None) -> None:
+    """`None` and `and` are names that mean nothing: who runs them first is told what `check` would
+    have said of that line."""
+    if place is None or Path(place.file).name != Path(program.source.path).name:
+        return
+    for found in habits_of(program):
+        if found.span is not None and found.span.line == place.line:
+            remark_way_out(found)
 
 
 def _open_app(spec: ProgramSpec) -> App:

@@ -6,25 +6,26 @@ import io
 import signal
 import subprocess
 import sys
+from argparse import ArgumentParser
 from collections.abc import Sequence
 from contextlib import redirect_stderr
 from dataclasses import replace
 from types import FrameType
 
-from .pipeline import compile_in_memory, read_runnable, static_folder
+from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.load import Loaded
+from .checking import explained
+from .pipeline import Unit, compile_in_memory, read_runnable, static_folder
 from .subject import stored_program
-from .terminal import remark
+from .terminal import remark, report_diagnostics
 from .watching import Watch
 
 MISUSE = 2  # exit code of a wrong command line
 
 
-def serve(words: Sequence[str]) -> int:
-    """`soma serve FILE [options]` (spec 3 §8): until a signal ends it. Misuse exits with 2."""
-    from somart.node import serve_program
-    from somart.options import make_parser, options_of
-
-    from .evidence import evidence_of
+def serve_parser() -> ArgumentParser:
+    """The options of a node, with the file and `--watch`."""
+    from somart.options import make_parser
 
     parser = make_parser("soma serve", "Serve a program over HTTP until a signal ends it.")
     about = "the .cell file (in a project: the entry of soma.toml)"
@@ -32,6 +33,17 @@ def serve(words: Sequence[str]) -> int:
     parser.add_argument(
         "-w", "--watch", action="store_true", help="start again whenever the file changes"
     )
+    return parser
+
+
+def serve(words: Sequence[str]) -> int:
+    """`soma serve FILE [options]` (spec 3 §8): until a signal ends it. Misuse exits with 2."""
+    from somart.node import serve_program
+    from somart.options import options_of
+
+    from .evidence import evidence_of
+
+    parser = serve_parser()
     found = parser.parse_args(list(words))
     path = stored_program(found.file)
     if found.watch:
@@ -50,13 +62,17 @@ def _watch(path: str, words: Sequence[str]) -> int:
     command = [sys.executable, "-m", "somac", "serve", *words]
     signal.signal(signal.SIGTERM, _interrupt)  # the process of its own must not outlive this one
     with redirect_stderr(io.StringIO()):  # that process says what is wrong at first
-        watch = Watch(path, read_runnable(path))
+        first = read_runnable(path)
+    watch, known = Watch(path, first), _errors(first)
     child = subprocess.Popen(command)
     try:
         while child.poll() != MISUSE:
             changed = watch.changed()
             unit = read_runnable(path) if changed else None
-            if unit is not None:
+            errors = _errors(unit)
+            new = [error for text, error in errors.items() if text not in known]
+            if unit is not None and not (child.poll() is None and report_diagnostics(new)):
+                known = errors
                 remark(f"{changed} changed: starting again")
                 watch = Watch(path, unit)
                 _end(child)
@@ -68,6 +84,17 @@ def _watch(path: str, words: Sequence[str]) -> int:
         return 0
     finally:
         _end(child)
+
+
+def _errors(unit: Unit | None) -> dict[str, Diagnostic]:
+    """What `check` refuses, by its words. A program is served with such errors, so only new ones
+    hold a version back."""
+    from ..check import check
+
+    if unit is None:
+        return {}
+    found = explained(Loaded(unit.program, ()), check(unit.program, unit.manifest), unit.manifest)
+    return {error.message: error for error in found if error.severity is Severity.ERROR}
 
 
 def _end(child: subprocess.Popen[bytes]) -> None:

@@ -33,6 +33,13 @@ def remark(text: str) -> None:
     print(text, file=sys.stderr)
 
 
+def remark_way_out(found: Diagnostic) -> None:
+    """The hint and the fix of a finding, below an error that has been shown otherwise."""
+    remark(f"  = hint: {found.hint or found.message}")
+    if found.fix:
+        remark(f"  = fix: {found.fix}")
+
+
 def coloured() -> bool:
     """Whether stderr is a terminal that wants colours (NO_COLOR is honoured)."""
     return sys.stderr.isatty() and "NO_COLOR" not in os.environ

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..frontend.source import Span
+from ..plans import plans
+from ..resolve.effects import effects
 
 
 @dataclass(frozen=True)
@@ -42,3 +44,13 @@ def _held(cell: n.Cell) -> tuple[Entry, ...]:
             yield from map(_cell, interior.cells)
 
     return tuple(sorted(entries(), key=lambda entry: entry.span.start))
+
+
+def remarks(program: Program) -> list[tuple[Span, str]]:
+    """What lenses say: what each handler does, and the plan of each line that reads rows."""
+    done = [
+        (handler.span, " · ".join(effects(program, cell, handler)))
+        for cell in program.live
+        for handler in handlers_of(cell).values()
+    ]
+    return done + [(plan.place.span, plan.brief) for plan in plans(program)]

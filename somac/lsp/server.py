@@ -24,15 +24,13 @@ from .. import __version__
 from ..formatting import format_text
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.edits import Edit
-from ..frontend.program import handlers_of
 from ..frontend.source import Source, Span
-from ..resolve.effects import effects
 from . import changing
 from .atlas import Mention
 from .completing import matching, propose, typed_word
 from .documents import Document, Study, study
 from .hovering import hover
-from .outline import Entry, outline
+from .outline import Entry, outline, remarks
 from .proving import Proofs
 
 PAUSE_SECONDS = 0.15
@@ -321,17 +319,16 @@ async def symbols(ls: SomaServer, params: lsp.DocumentSymbolParams) -> list[lsp.
 
 @server.feature(lsp.TEXT_DOCUMENT_CODE_LENS)
 async def lenses(ls: SomaServer, params: lsp.CodeLensParams) -> list[lsp.CodeLens]:
-    """What each handler does, above it."""
     document = await ls.studied(params.text_document.uri)
     program = document.exact.program if document.exact else None
-    found = []
-    for cell in program.live if program else ():
-        for handler in handlers_of(cell).values():
-            done = " · ".join(effects(program, cell, handler)) if program else ""
-            if done and handler.span.source.path == document.path:
-                place = ls.range(handler.span.source, handler.span.start, handler.span.start)
-                found.append(lsp.CodeLens(place, lsp.Command(done, "")))
-    return found
+    if program is None:
+        return []
+    told = await asyncio.get_running_loop().run_in_executor(ls.scholar, remarks, program)
+    return [
+        lsp.CodeLens(ls.range(span.source, span.start, span.start), lsp.Command(text, ""))
+        for span, text in told
+        if text and span.source.path == document.path
+    ]
 
 
 @server.feature(lsp.TEXT_DOCUMENT_FORMATTING)

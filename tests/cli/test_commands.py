@@ -311,6 +311,10 @@ def test_watching_serves_on_while_the_new_version_has_a_fault(tmp_path: Path, ce
         words.write_text('cell Words { on told() { "second }', "utf-8")
         heard = lines_until(process.stderr, "lib/words.cell changed")
         assert heard[-1].endswith("the version before goes on serving")
+        words.write_text("cell Words { on told() { secnod } }", "utf-8")
+        heard = lines_until(process.stderr, "lib/words.cell changed")
+        assert "error: undefined variable: secnod" in heard
+        assert heard[-1].endswith("the version before goes on serving")
         words.write_text('cell Words { on told() { "third" } }', "utf-8")
         assert lines_until(process.stderr, "lib/words.cell changed")[-1].endswith("starting again")
         heard = lines_until(process.stderr, "---")
@@ -509,6 +513,59 @@ def test_repl_shows_errors_in_the_line_itself(soma) -> None:
         "error: expected ')', found '{'\n"
         "  --> line:1:16\n  |\n1 | cell A { on f( { 1 } }\n  |                ^\n"
     )
+
+
+def test_repl_tells_habits_of_other_languages(soma) -> None:
+    lines = [
+        "let xs = [7]",
+        "xs[0]",
+        "xs != None",
+        "on twice(n: Int) { n * 2 }",
+        "twice(4)",
+        "exit",
+    ]
+    done = soma("repl", stdin="\n".join([*lines, "if true: 1 +"]) + "\n")
+    assert done.out == "[0]\n8\n"
+    assert "= fix: write `xs.get(0)`" in done.err
+    assert "undefined variable: None\n  = hint: the value of nothing is written `()`" in done.err
+    assert "commands begin with a colon: :quit" in done.err
+    assert "_result" not in done.err
+
+
+def test_a_run_that_fails_over_a_habit_tells_it(soma, cell) -> None:
+    done = soma("run", cell("cell A {\n    on run() {\n        return True\n    }\n}\n"))
+    assert done.code == 1
+    assert done.err.startswith("error: undefined variable: True\n")
+    assert done.err.endswith("  = fix: write `return true`\n")
+
+
+@pytest.mark.parametrize(
+    ("typed", "proposed"),
+    [
+        ("ve", "verify"),
+        ("check m", "main.cell"),
+        ("run gre", "greet"),
+        ("run main.cell gre", "greet"),
+        ("serve m", "main.cell"),
+        ("serve --wa", "--watch"),
+        ("serve main.cell --joi", "--join"),
+        ("explain E040", "E040"),
+        ("new shop -t q", "queue"),
+    ],
+)
+def test_the_shell_is_told_how_a_line_goes_on(
+    typed: str, proposed: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys
+) -> None:
+    from somac.cli.commands import invoke
+
+    (tmp_path / "soma.toml").write_text('[package]\nname = "a"\n', "utf-8")
+    (tmp_path / "main.cell").write_text("cell A { on greet() { 1 } }", "utf-8")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("_SOMA_COMPLETE", "complete_bash")
+    monkeypatch.setenv("COMP_WORDS", f"soma {typed}")
+    monkeypatch.setenv("COMP_CWORD", str(len(typed.split())))
+    invoke([])
+    assert capsys.readouterr().out.split() == [proposed]
 
 
 def test_a_file_name_that_is_no_text(soma, tmp_path: Path) -> None:

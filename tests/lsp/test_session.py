@@ -42,6 +42,7 @@ SHOP = """cell Shop {
     on shown(id: String) {
         orders.get(id) |> with("status", get_status(id))
     }
+    on like(item: String) { orders.values |> filter(o => o.item == item) }
 }
 """
 
@@ -159,13 +160,15 @@ async def _look_up(editor: Editor) -> None:
     found = await client.text_document_definition_async(where)
     assert found.range.start == editor.place("on |shown(")
     asked = lsp.ReferenceParams(lsp.ReferenceContext(True), document, editor.place("|orders.set"))
-    assert len(await client.text_document_references_async(asked)) == 3
+    assert len(await client.text_document_references_async(asked)) == 4
 
     (cell,) = await client.text_document_document_symbol_async(lsp.DocumentSymbolParams(document))
     names = [child.name for child in cell.children]
     assert names[:6] == ["orders", "order", "buy", "pay", "charge", "charge_done"]
     lenses = await client.text_document_code_lens_async(lsp.CodeLensParams(document))
-    assert "moves to paid · stores charge" in [lens.command.title for lens in lenses]
+    titles = [lens.command.title for lens in lenses]
+    assert "moves to paid · stores charge" in titles
+    assert "reads the rows with item == item by an index of item" in titles
 
 
 async def _complete(editor: Editor) -> None:

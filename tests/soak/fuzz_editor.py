@@ -72,7 +72,8 @@ async def session(edits: int, rng: Random, uri: str) -> None:
     server = client._server
     await client.shutdown_async(None)
     client.exit(None)
-    assert server is not None and server.stderr is not None
+    assert server is not None
+    assert server.stderr is not None
     logged = await server.stderr.read()
     await client.stop()
     assert not logged, logged.decode()

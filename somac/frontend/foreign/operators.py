@@ -26,7 +26,7 @@ from .words import TYPES
 _SIGNS = {
     **{"or": "||", "||": "||", "and": "&&", "&&": "&&", "?:": "??", "??": "??", "++": "+"},
     **{"===": "==", "eq": "==", "is": "==", "==": "==", "!==": "!=", "<>": "!=", "ne": "!="},
-    **{"is not": "!=", "!=": "!=", "&": "&&", "|": "||"},
+    **{"=": "==", "is not": "!=", "!=": "!=", "&": "&&", "|": "||"},
 }
 _BITS = {"<<": "shl", ">>": "shr", "^": "bxor", "div": "idiv"}
 _TYPES = {"number": ["Int", "Float"], "undefined": ["Unit"]}
@@ -254,6 +254,9 @@ class Operators(Texts):
         reason = f"`{word}` is not needed"
         if word == "await":
             reason = "calls are waited for without `await`, and others run meanwhile"
+        if word == "new" and inner.word == "Date" and not inner.parts:
+            self.note(node, "an instant is a number of milliseconds: `now_ms()`")
+            return "now_ms()", ATOM
         if word == "typeof":
             self.note(node, "the type of a value is `type_of(v)`")
             return f"type_of({self.free(inner)})", ATOM

@@ -60,6 +60,8 @@ class Reader(Lambdas):
                 left = chosen
             else:
                 found = _LEVELS.get(self.word, -1)
+                if self.word == "=" and level > CHOICE + 1:  # SQL: `a > 1 AND b = 2`
+                    found = _LEVELS["=="]
                 if self.word == "++" and self.token.start == self.last:  # `n++`
                     break
                 if found < level or (self.word in _ENDS):

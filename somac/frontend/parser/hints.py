@@ -75,6 +75,8 @@ def hint_for(rule: str, scan: Scan, index: int) -> str | None:
         return "an arrow between states, or of a `match`, is written `->`"
     if word == "{" and index and scan.word(index - 1)[:1].isupper():
         return "a `{` behind a capitalised name opens a record: put the name in parentheses"
+    if word == "+" and "+" in (scan.word(index - 1), scan.word(index + 1)):
+        return "counting is a statement of its own: `n += 1`"
     if word in _COMPARISONS:
         return "comparisons cannot be chained: use `&&`"
     if word == "}" and index and scan.word(index - 1) == "return":
