@@ -1,26 +1,32 @@
-"""A program as a page: its cells with handlers, slots and lifecycles. Comments are Markdown."""
+"""A program as a page: its types, and its cells with what they hold. Comments are Markdown."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from textwrap import indent
 
 from ..frontend import nodes as n
 from ..frontend.comments import comment_above
-from ..frontend.printer import params_text, type_text
+from ..frontend.printer import expr_text, params_text, type_text
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..resolve.effects import effects
+from .drawing import drawing
 from .site import Page
 
+_BEHIND = re.compile(r"[ \t]*//(.*)")
 _MARKUP = re.compile(r"([\\`*_\[\]<>#|])")
 
 
 def program_page(program: Program, title: str) -> Page:
     """The page of a program. Private handlers are left out, test cells too."""
+    machines = [machine for cell in program.live for machine in sections(cell, n.Machine)]
     blocks = [f"# {_text(title)}", _head(program)]
     for cell in program.live:
-        blocks += _cell(program, cell)
-    return Page("index", title, "\n\n".join(block for block in blocks if block), images=False)
+        blocks += _cell(program, cell, machines)
+    blocks += _types(program)
+    markdown = "\n\n".join(block for block in blocks if block)
+    return Page("index", title, markdown, images=False, drawings=tuple(map(drawing, machines)))
 
 
 def _head(program: Program) -> str:
@@ -33,25 +39,78 @@ def _head(program: Program) -> str:
     return "\n".join(lines)
 
 
-def _cell(program: Program, cell: n.Cell) -> Iterator[str]:
+def _comment(node: n.Node) -> str:
+    return comment_above(node.span.source, node.span.start)
+
+
+def _cell(program: Program, cell: n.Cell, machines: list[n.Machine]) -> Iterator[str]:
     yield f"## {_text(cell.name)}"
+    if _comment(cell).split() != _head(program).split():
+        yield _comment(cell)
     slots = [
-        f"| `{slot.name}` | `{type_text(slot.type)}` | {_properties(slot)} |"
+        (f"`{slot.name}`", f"`{type_text(slot.type)}`", _properties(slot), _in_cell(slot))
         for slot in slots_of(cell).values()
     ]
     if slots:
-        yield "\n".join(["### Memory\n", "| slot | holds | properties |", "|---|---|---|", *slots])
+        yield "### Memory"
+        yield _table(("slot", "holds", "properties", "what for"), slots)
     for machine in sections(cell, n.Machine):
-        arrows = [f"| {_text(a.source)} | {_text(a.target)} |" for a in machine.transitions]
-        head = f"### Life of {_text(machine.name)}\n\nIt begins with `{machine.initial}`.\n"
-        yield "\n".join([head, "| from | to |", "|---|---|", *arrows])
+        yield from _machine(machine, machines.index(machine))
     for handler in handlers_of(cell).values():
         if not handler.name.startswith("_"):
             yield from _handler(program, cell, handler)
+    timers = [part for part in cell.sections if isinstance(part, n.Every | n.After)]
+    if timers:
+        yield "### By the clock"
+    for timer in timers:
+        head = timer.span.source.text[timer.span.start : timer.body.span.start]
+        yield f"- `{' '.join(head.split())}` {_in_cell(timer)}"
+
+
+def _in_cell(node: n.Node) -> str:
+    """The comment above something that begins a line, or behind it, for one line of the page."""
+    text = node.span.source.text
+    if text[: node.span.start].rpartition("\n")[2].strip():
+        return ""
+    behind = _BEHIND.match(text, node.span.end)
+    return " ".join((behind[1] if behind else _comment(node)).split()).replace("|", "\\|")
+
+
+def _written(node: n.Node) -> str:
+    return node.span.source.text[node.span.start : node.span.end]
+
+
+def _machine(machine: n.Machine, number: int) -> Iterator[str]:
+    yield f"### Life of {_text(machine.name)}"
+    yield _comment(machine)
+    yield f"drawing {number}"
+    yield f"It begins with `{machine.initial}`."
+    arrows = [
+        (_text(a.source), _text(a.target), _text(expr_text(a.guard)) if a.guard else "")
+        for a in machine.transitions
+    ]
+    yield _table(("from", "to", "only if"), arrows)
+
+
+def _table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    """A table without the columns in which nothing stands."""
+    filled = [k for k in range(len(heads)) if any(row[k] for row in rows)]
+    lines = [heads, ["---"] * len(heads), *rows] if rows else []
+    return "\n".join(f"| {' | '.join(line[k] for k in filled)} |" for line in lines)
+
+
+def _types(program: Program) -> Iterator[str]:
+    types = [cell for cell in program.cells if cell.kind == "type"]
+    if types:
+        yield "## Types"
+    for cell in types:
+        yield f"### {_text(cell.name)}"
+        yield _comment(cell)
+        yield indent(_written(cell), "    ")
 
 
 def _properties(slot: n.Slot) -> str:
-    return ", ".join(f"`{prop.name}`" for prop in slot.properties)
+    return ", ".join(f"`{_written(prop)}`" for prop in slot.properties)
 
 
 def _handler(program: Program, cell: n.Cell, handler: n.Handler) -> Iterator[str]:
@@ -59,7 +118,7 @@ def _handler(program: Program, cell: n.Cell, handler: n.Handler) -> Iterator[str
     returns = f" -> {type_text(handler.returns)}" if handler.returns is not None else ""
     who = f" [{', '.join(handler.annotations)}]" if handler.annotations else ""
     yield f"```soma\non {handler.name}({params_text(handler.params)}){returns}{who}\n```"
-    yield comment_above(handler.span.source, handler.span.start)
+    yield _comment(handler)
     yield "\n".join(f"- {_text(effect)}" for effect in effects(program, cell, handler))
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from html import escape
@@ -22,7 +23,7 @@ _ANCHOR = re.compile(r"&lt;a id=&quot;([\w-]+)&quot;&gt;&lt;/a&gt;")
 
 _PICTURE = re.compile(r"!\[[^\]]*\]\(([^):]+)\)")
 _LEADS = re.compile(r"[a-z]+:|#|[\w-]+\.html")
-_SECTION = re.compile(r'<h2 id="([^"]+)">(.*?)</h2>')
+_SECTION = re.compile(r'<h([23]) id="([^"]+)">(.*?)</h[23]>')
 _GROUP = re.compile(r"^\| \*\*(.+?)\*\* \|", re.MULTILINE)
 
 
@@ -30,7 +31,8 @@ _GROUP = re.compile(r"^\| \*\*(.+?)\*\* \|", re.MULTILINE)
 class Page:
     """A page to be: `name` is that of its file, without an ending. One whose text comes from others
     shows no `images`, which would be fetched from wherever they say. `folder` is that of its file,
-    and `group` the heading under which the list of pages has it."""
+    and `group` the heading under which the list of pages has it. `drawings` are SVG: each takes the
+    place of a paragraph that says `drawing` and its number."""
 
     name: str
     title: str
@@ -38,6 +40,7 @@ class Page:
     images: bool = True
     folder: Path | None = None
     group: str = ""
+    drawings: tuple[str, ...] = ()
 
 
 def write_site(pages: Sequence[Page], out: Path) -> None:
@@ -74,17 +77,23 @@ def _render(page: Page, names: set[str]) -> tuple[str, list[tuple[str, str, str]
     tokens = markdown.parse(page.markdown)
     found: list[tuple[str, str, str]] = []
     heading: list[int] | None = None  # its lines: they are no text of the section
+    anchors = Counter[str]()
     for index, token in enumerate(tokens):
         if token.type == "heading_open":
             title, heading = _plain(tokens[index + 1]), token.map
-            token.attrSet("id", _anchor(title))
+            anchor = _anchor(title)
+            anchors[anchor] += 1  # two cells may have handlers of one name
+            anchor += f"-{anchors[anchor] - 1}" * (anchors[anchor] > 1)
+            token.attrSet("id", anchor)
             heads = page.title if title == page.title else f"{page.title}: {title}"
-            found.append((f"{page.name}.html#{_anchor(title)}", heads, ""))
+            found.append((f"{page.name}.html#{anchor}", heads, ""))
         elif found and token.type in ("inline", "fence") and token.map != heading:
             address, heads, text = found[-1]
             found[-1] = (address, heads, f"{text} {_plain(token)}".strip())
         _mend_links(token.children or (), names)
     body = markdown.renderer.render(tokens, markdown.options, {})
+    for number, drawn in enumerate(page.drawings):
+        body = body.replace(f"<p>drawing {number}</p>", drawn)
     return _ANCHOR.sub(r'<a id="\1"></a>', body), found
 
 
@@ -140,7 +149,7 @@ def _whole(page: Page, pages: Sequence[Page], body: str) -> str:
 def _contents(body: str) -> str:
     """Links to the sections of a page, for wide screens."""
     parts = _SECTION.findall(body)
-    links = "".join(f'<a href="#{anchor}">{title}</a>' for anchor, title in parts)
+    links = "".join(f'<a class=h{depth} href="#{to}">{title}</a>' for depth, to, title in parts)
     heading = "<h2>On this page</h2>"
     return f"<aside>{heading}{links}</aside>" if len(parts) > 1 else ""
 

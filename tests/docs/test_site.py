@@ -14,13 +14,20 @@ from somac.documenting.site import read_pages, write_site
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = """// A shop with `prices`.
 cell Shop {
-    memory { orders: Map<String, Int> [persistent] }
-    state order { initial: open  open -> paid }
+    memory {
+        // Cents | by id.
+        orders: Map<String, Int> [persistent]
+    }
+    state order { initial: open  open -> paid  paid -> open { guard { _id != "x" } }  * -> lost }
+    after 3d in open { transition(_id, "lost") }
 
     // Takes <b>an</b> order. ![](http://localhost:1/x.png)
     on buy(id: String) { orders.set(id, 1) }
     on _hidden() { 1 }
 }
+
+// What is bought.
+cell type Line { sku: String, count: Int }
 """
 
 
@@ -32,6 +39,11 @@ def test_a_program_has_a_page(tmp_path: Path) -> None:
     assert "on buy(id: String)" in page
     assert "<li>writes orders</li>" in page
     assert "<td>open</td>\n<td>paid</td>" in page
+    assert re.findall(r"<text [^>]*>(\w+)", page) == ["open", "paid", "any", "lost"]
+    assert re.findall(r'<path class="([^"]*)"', page) == ["arrow", "arrow guarded", "arrow"]
+    assert "<td>Cents | by id.</td>" in page
+    assert "<code>after 3d in open</code>" in page
+    assert "What is bought.</p>\n<pre><code>cell type Line { sku: String, count: Int }" in page
     assert "&lt;b&gt;an&lt;/b&gt; order" in page
     assert "<img" not in page
     assert "_hidden" not in page
