@@ -32,6 +32,10 @@ def check_stray(context: Context) -> Iterator[Diagnostic]:
                         yield from _indexing(second)
             elif isinstance(block, n.Binary) and block.op in ("%", "*"):
                 yield from _text_with_number(block)
+            elif isinstance(block, n.Binary) and block.op == "-":
+                if block.span.source.text.startswith("--", block.left.span.end):
+                    message = "`--` is two minus signs, which take what follows"
+                    yield from said(block, message, block.left.span.end)
             elif isinstance(block, n.Binary) and block.op == "||":
                 yield from _default(block)
             elif isinstance(block, n.Call) and builtin and id(block) not in piped:

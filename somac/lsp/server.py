@@ -7,6 +7,7 @@ last study that could be made of a document.
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
 import threading
 from collections.abc import Iterator
@@ -344,5 +345,6 @@ def formatted(ls: SomaServer, params: lsp.DocumentFormattingParams) -> list[lsp.
 
 def serve() -> int:
     """Speaks with the editor until it ends the session."""
-    server.start_io()
+    # pygls closes what it writes to, and the command line flushes standard output at its end.
+    server.start_io(sys.stdin.buffer, open(os.dup(sys.stdout.fileno()), "wb"))  # noqa: SIM115
     return 0

@@ -122,6 +122,7 @@ async def editing(path: Path) -> AsyncIterator[Editor]:
     finally:
         client.exit(None)
         await client.stop()
+    assert client._server.returncode == 0
 
 
 def test_an_hour_in_an_editor(tmp_path: Path) -> None:

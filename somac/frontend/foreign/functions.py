@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from ..builtins import BUILTINS, HIGHER_ORDER
 from .base import path_of
+from .kinds import declared, parts_of
 from .members import ARGUMENT, NATIVE_METHODS, Members
 from .reading import Node
 from .reasons import ATOM, COMPARE, ELSE, PIPE, PREFIX, PRODUCT, SUM, Made, Unwritable
@@ -98,6 +99,8 @@ class Writer(Members):
 
     def _call(self, node: Node) -> Made:
         word, arguments = node.word, node.parts
+        if word in self.names.functions and any(a.kind == "named" for a in arguments):
+            return f"{word}({', '.join(self.in_order(word, arguments))})", ATOM
         if word in self.names.functions or self.names.declared(word, node.start):
             return f"{word}({', '.join(map(self.free, arguments))})", ATOM
         if made := self.called(node):
@@ -130,6 +133,17 @@ class Writer(Members):
             self.note(arguments[0], "how much is in a slot is `slot.len`")
             return f"{self.free(arguments[0])}.len", ATOM
         return f"{word}({', '.join(map(self.given, arguments))})", ATOM
+
+    def in_order(self, handler: str, arguments: Sequence[Node]) -> list[str]:
+        """Arguments with names in the order of the parameters, with defaults for those between."""
+        head = re.search(rf"\bon\s+{handler}\s*\(([^()]*)\)", self.text)
+        known = [declared(part) for part in parts_of(head[1] if head else "")]
+        named = {a.word: self.free(a) for a in arguments if a.kind == "named"}
+        made = [self.free(a) for a in arguments if a.kind != "named"]
+        for name, _, default in filter(None, known[len(made) :]):
+            if named:
+                made.append(named.pop(name, default or "()"))
+        return made if not named else [*map(self.free, arguments)]
 
     def given(self, node: Node) -> str:
         """An argument. A slot is no value: what is in it is one."""

@@ -186,6 +186,10 @@ def _through(
         if names[0] == "_":
             return names[1], whole, []
         first, second = (names[1], names[0]) if source.word == "each_with_index" else names[:2]
+        if source.kind == "call" and len(source.parts) == 2:  # `enumerate(xs, 1)`
+            low = writer.free(source.parts[1])
+            item = f"let {second} = {whole}.get({first} - {low})"
+            return first, f"range({low}, len({whole}) + {low})", [item]
         return first, f"range(0, len({whole}))", [f"let {second} = {whole}.get({first})"]
     if names[0] == "_":
         return names[1], f"{whole}.values", []
@@ -200,6 +204,13 @@ def opening(lines: Lines, head: int) -> Habit | None:
     source = reader.expression()
     name = reader.take().word if reader.has("as") else "held"
     reader.take(":")
+    if source.word == "open" and source.parts:
+        block, path = lines.block(reader.place - 1, head), Writer(lines.text).free(source.parts[0])
+        body = indented(lines.inside(block), lines.margin(head))
+        body = re.sub(rf"\b{name}\.write\(", lambda _: f"write_file({path}, ", body)
+        body = re.sub(rf"\b{name}\b(?:\.read\(\))?", lambda _: f"read_file({path})", body)
+        reason = "files are read and written at once: `read_file(path)`, `write_file(path, text)`"
+        return habit(lines, head, reason, Edit(lines.start(head), block.closes, body))
     made = f"let {name} = {lines.text[source.start : source.end]}"
     reason = "there is nothing to close: files are read at once, by `read_file(path)`"
     return habit(lines, head, reason, Edit(lines.start(head), reader.last, made))

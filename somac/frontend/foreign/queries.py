@@ -25,6 +25,11 @@ _BEGINS = re.compile(
 _TRANSACTION = re.compile(
     r"(?:BEGIN|COMMIT|START TRANSACTION)(?: TRANSACTION| WORK)?;?|\w+\.commit\(\);?"
 )
+_IF = re.compile(r"\bIF\b[^{}]*?\bEND IF;?")
+_WORDS = {
+    **{"IF": "if", "THEN": "{", "ELSIF": "} else if", "ELSE": "} else {", "RETURN": "return"},
+    **{"END IF": "}", "END IF;": "}", ";": ""},
+}
 _CLAUSES = frozenset(
     ["from", "where", "group", "order", "having", "limit", "offset", "set", "values", "join", "on"]
 )
@@ -50,6 +55,9 @@ def query(text: str, position: int) -> Iterator[Habit]:
         start = lines.start(begin)
         yield Habit(start, start + len(row), reason, (Edit(start, start + len(row)),))
         return
+    for found_if in _IF.finditer(text):
+        if found_if.start() <= position < found_if.end():
+            yield _procedure(found_if)
     while begin and _goes_on(lines, begin):
         begin = lines.line_start(begin - 1)
     for head in range(begin, lines.line_stop(place)):
@@ -62,9 +70,18 @@ def query(text: str, position: int) -> Iterator[Habit]:
             return
 
 
+def _procedure(found: re.Match[str]) -> Habit:
+    """`IF c THEN RETURN a; ELSE … END IF;`"""
+    made = re.sub(r"END IF;?|;|\b[A-Z]+\b", lambda word: _WORDS.get(word[0], word[0]), found[0])
+    reason = "a condition is `if c { … } else { … }`, in small letters"
+    return Habit(*found.span(), reason, (Edit(*found.span(), made),))
+
+
 def _goes_on(lines: Lines, place: int) -> bool:
     """Whether the first word of a line continues a statement of SQL."""
-    return lines.word(place).lower() in _GOES_ON or lines.word(place - 1) == ","
+    word, following = lines.word(place), lines.word(place + 1)
+    variable = word.islower() and (lines.first(place + 1) or following in (".", "=", "+=", "|>"))
+    return (word.lower() in _GOES_ON and not variable) or lines.word(place - 1) == ","
 
 
 def _bare(lines: Lines, head: int) -> Habit | None:

@@ -23,7 +23,7 @@ _FIELDS = "what a cell remembers stands in its `memory { name: Type }`"
 RECORD = "a record is a `cell type` with its fields: `name: Type`"
 _FIRST = {"Int": "0", "Float": "0.0", "String": '""', "Bool": "false"}
 _ASSIGNS = ("=", "+=", "-=", "*=", "/=", "++", "--")
-_PROPERTIES = re.compile(r"\s*(\[[a-z_(), 0-9.]+\])\s*\Z")
+_PROPERTIES = re.compile(r"(?<=[\s>])(\[[a-z][^\[\]]*\])\s*\Z")
 _PROPERTY_BEFORE = re.compile(
     r"@?(persistent|ephemeral|consistent|eventual|local|immutable|versioned|encrypted)\s+(?=\w)"
 )

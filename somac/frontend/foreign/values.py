@@ -60,13 +60,15 @@ def indexing(t: Tokens, i: int) -> Habit | None:
 
 def returning(t: Tokens, i: int) -> Habit | None:
     """`return` without a value, or with several"""
-    comma = t.clause_stop(i + 1, frozenset([","])) if t.word(i) == "return" else i
+    if t.word(i) != "return":
+        return None
+    comma = t.clause_stop(i + 1, frozenset([","]))
     if t.word(comma) == "," and comma + 1 < t.line_stop(i):
         stop = t.clause_stop(comma, frozenset([";"]))
         made = t.replace(i + 1, stop, f"[{t.source(i + 1, stop)}]")
         return t.habit(comma, comma + 1, "several values are one List: `[a, b]`", made)
     ends = t.word(i + 1) == "}" or (i + 1 < len(t) and t.lines[i + 1] != t.lines[i])
-    if t.word(i) != "return" or not ends:
+    if not ends:
         return None
     reason = "`return` needs a value: `return ()`"
     return t.habit(i, i + 1, reason, t.replace(i, i + 1, "return ()"))._replace(keeps=True)

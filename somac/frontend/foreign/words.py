@@ -40,7 +40,9 @@ WORDS: dict[str, Word] = {
     **dict.fromkeys(("switch", "case", "when"), Word("match", _MATCH)),
 }
 
-BINDERS = frozenset(["const", "var", "val", "final", "auto", "mut", "my", "local", "dim", "Dim"])
+BINDERS = frozenset(
+    ["const", "var", "val", "final", "auto", "mut", "my", "local", "dim", "Dim", "DECLARE"]
+)
 """Words before a new variable."""
 
 FUNCTIONS = frozenset(["def", "func", "fn", "fun", "function", "sub", "proc", "method", "handler"])
