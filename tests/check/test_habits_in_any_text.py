@@ -56,6 +56,7 @@ def test_any_text_has_its_answer(seed: int) -> None:
         'let x = {\n"a": 1\n}\n)\n',
         "select x into y",
         "insert from y",
+        "cell A { on f() { SELECT COUNT(*'FROM users; } }",
         "cell A { on f() { x" + ".c" * 2000,
     ],
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import islice
 
 from ..edits import Edit, apply_edits
@@ -85,8 +86,9 @@ def imported(text: str, position: int) -> Iterator[Habit]:
     """`import math` in a handler, where it reads as two names."""
     lines = Lines(text)
     head = lines.line_start(min(lines.at(position), len(lines.tokens) - 1))
-    if lines.word(head) in ("import", "from") and (found := _imported(lines, head)):
-        yield found
+    with suppress(Unreadable):
+        if lines.word(head) in ("import", "from") and (found := _imported(lines, head)):
+            yield found
 
 
 def _heads(lines: Lines, place: int, here: bool) -> Iterator[int]:

@@ -63,7 +63,7 @@ def query(text: str, position: int) -> Iterator[Habit]:
     for head in range(begin, lines.line_stop(place)):
         try:
             found = _bare(lines, head) or _given(lines, head)
-        except (Unreadable, Unwritable, RecursionError, LookupError, ValueError):
+        except (Unreadable, Unwritable, RecursionError, LookupError, ValueError, StopIteration):
             return
         if found is not None:
             yield found
