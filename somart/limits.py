@@ -106,9 +106,10 @@ VERSIONS_PER_SLOT = 10_000
 VERSIONS_TRIMMED = 100
 """In a cluster so many previous values go at once, as each time all keys are looked at."""
 
-COLLECT_AFTER = (10_000, 20, 20)
+COLLECT_AFTER = (10_000, 4, 100)
 """A server's thresholds for the collection of cyclic garbage (objects, collections, collections):
-more than requests under way hold at a time; all objects are looked at once in four million."""
+more than requests under way hold at a time; all objects are looked at once in four million.
+The second kind goes through what has stayed of the first: more of it would be a long pause."""
 
 FAILED_RANGES = 64
 """Failed commits remembered for transactions that had read their effects."""

@@ -19,6 +19,8 @@ RECURSION_LIMIT = 220_000
 """Frames that such a stack holds."""
 _SHARE = 16
 """Where `ulimit` bounds the address space, the stack takes one part in so many."""
+_M_ARENA_MAX = -8
+"""The option of `mallopt` for the number of heaps."""
 
 
 def stack_bytes() -> int:
@@ -47,6 +49,8 @@ def deep_thread(body: Callable[[], None]) -> None:
                 with suppress(BlockingIOError):  # full: then there is something to wake up from
                     waker.send(b"\0")
 
+        if resource.getrlimit(resource.RLIMIT_AS)[0] != resource.RLIM_INFINITY:
+            _share_one_heap()
         before = threading.stack_size(stack_bytes())
         try:
             thread = threading.Thread(target=whole, name="soma")
@@ -56,6 +60,14 @@ def deep_thread(body: Callable[[], None]) -> None:
         while not ended.is_set():
             woken.recv(64)
         thread.join()
+
+
+def _share_one_heap() -> None:
+    """Else glibc reserves 64 MiB of address space for each thread, and hardly uses them."""
+    with suppress(ImportError, OSError, AttributeError):  # other libraries do not
+        import ctypes
+
+        ctypes.CDLL(None).mallopt(_M_ARENA_MAX, 1)
 
 
 @contextmanager

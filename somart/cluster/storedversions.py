@@ -20,7 +20,8 @@ from typing import Any, Protocol
 from weakref import WeakSet
 
 from .. import limits
-from ..memory.ondisk import Items, Kept
+from ..memory.kept import Kept
+from ..memory.ondisk import Items
 from ..memory.table import Entry, Key
 from ..merge import Stamp
 from .hashing import SEGMENTS, segment_of

@@ -10,13 +10,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from ..errors import SomaError
 from ..memory.cache import size_of
-from ..memory.ondisk import Items, Kept
 
 if TYPE_CHECKING:
+    from ..memory.kept import Kept
+    from ..memory.ondisk import Items
     from ..memory.table import Key, Table
 
 Run = Callable[[str, Sequence[Any]], list[tuple[Any, ...]]]
@@ -92,6 +94,13 @@ class SqlRows:
 
     # --- rows ------------------------------------------------------------------------------------
 
+    @cached_property
+    def _kept(self) -> type[Kept]:
+        """Imported with the first row, see there."""
+        from ..memory.kept import Kept
+
+        return Kept
+
     def read(self, key: Key) -> Kept | None:
         """See `Rows`."""
         try:
@@ -101,16 +110,16 @@ class SqlRows:
         if not found:
             return None
         value, tag, written, expires = found[0]
-        return Kept(self._reveal(key, tag, value), written, expires, size_of(tag, value))
+        return self._kept(self._reveal(key, tag, value), written, expires, size_of(tag, value))
 
     def some(self, keys: Sequence[Key]) -> Items:
         """See `Rows`."""
         return self._items(self._run(f"{self._some}({', '.join('?' * len(keys))})", keys))
 
     def _items(self, rows: list[tuple[Any, ...]]) -> Items:
-        reveal = self._reveal
+        kept, reveal = self._kept, self._reveal
         return [
-            (key, Kept(reveal(key, tag, value), written, expires, size_of(tag, value)))
+            (key, kept(reveal(key, tag, value), written, expires, size_of(tag, value)))
             for key, value, tag, written, expires in rows
         ]
 

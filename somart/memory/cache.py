@@ -66,14 +66,17 @@ class Cache:
         for table in self._tables:
             table.measure()
         most = self.bound * 3 // 4
-        self._whole = sum(one.size for one in self._tables)
+        self.add_up()
         for table in sorted(self._tables, key=lambda one: one.size, reverse=True):
             if self._whole <= most:
                 break
             if table.movable and table.size:
                 move(table)
-                self._whole = sum(one.size for one in self._tables)
         self.make_room()
+
+    def add_up(self) -> None:
+        """The tables that lie in memory whole have other sizes now."""
+        self._whole = sum(one.size for one in self._tables)
 
     # --- rows of tables on disk ------------------------------------------------------------------
 

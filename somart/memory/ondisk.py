@@ -21,6 +21,7 @@ from .. import limits
 from ..errors import STORAGE, SomaError
 from .cache import Cache, Unstored, size_of
 from .codec import encode
+from .kept import Kept
 from .table import Entry, Key, hidden
 
 Items = list[tuple[Key, Any]]
@@ -35,19 +36,6 @@ _FIRST_PAGE = 8
 
 _END: Any = object()
 _ALL = 1 << 62
-
-
-class Kept(Entry):
-    """An entry in memory that is on disk, too. `size` is what it takes here, in bytes."""
-
-    __slots__ = ("size",)
-
-    def __init__(self, value: Any, written: int, expires: int, size: int) -> None:
-        self.value = value
-        self.written = written
-        self.expires = expires
-        self.revision = 1
-        self.size = size
 
 
 class Rows(Protocol):

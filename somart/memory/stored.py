@@ -16,10 +16,10 @@ from .. import limits
 from ..errors import SomaError
 from .cache import Cache, Unstored, size_of
 from .codec import encode
-from .ondisk import OnDisk, Rows
 from .table import Entry, Key, Table
 
 if TYPE_CHECKING:
+    from .ondisk import OnDisk, Rows
     from .properties import SlotRules
     from .table import Loader
 
@@ -58,7 +58,7 @@ class StoredTable(Table):
         self._since = revision
         self.load_from(rows, lambda: _all(rows, revision, breathe))
         if self.movable and rows.more_than(limits.ROWS_PER_TURN):
-            self._move(rows, OnDisk(rows, self._cache, {}, revision=revision))
+            self._move(rows, self._open(rows, {}, revision))
         else:
             self.ready()
 
@@ -106,14 +106,15 @@ class StoredTable(Table):
             return
         room = self._cache.spare(self)
         if self._rest is None and rows.more_than(room // _LEAST):
-            self._move(rows, OnDisk(rows, self._cache, {}, revision=self._since))
+            self._move(rows, self._open(rows, {}, self._since))
             return
         while self._loader is not None:
             super()._load(limits.ROWS_PER_TURN if most is None else most)
             self.measure()
+            self._cache.add_up()
             if self.size > room:
                 entries, self._entries = self._entries, {}
-                disk = OnDisk(rows, self._cache, entries, self._usual, revision=self._since)
+                disk = self._open(rows, entries, self._since)
                 self._move(rows, disk)
             if most is not None:
                 return
@@ -125,8 +126,21 @@ class StoredTable(Table):
         assert rows is not None, "a table that is not stored is not movable"
         tickets = {**unstored, **dict.fromkeys(self.dead, 0)}
         self._entries = {}
-        disk = OnDisk(rows, self._cache, entries, self._usual, tickets, numbers, revision)
+        disk = self._open(rows, entries, revision, tickets, numbers)
         self._move(rows, disk, same=numbers is not None)
+
+    def _open(
+        self,
+        rows: Rows,
+        entries: dict[Key, Entry],
+        revision: int,
+        unstored: Unstored | None = None,
+        numbers: tuple[int, int] | None = None,
+    ) -> OnDisk:
+        from .ondisk import OnDisk  # only here: see `kept.py`
+
+        self._cache.add_up()  # else its rows would count twice, and half of all would go at once
+        return OnDisk(rows, self._cache, entries, self._usual, unstored, numbers, revision)
 
     def _move(self, rows: Rows, disk: OnDisk, same: bool = False) -> None:
         """`same`: those who watch have seen all of these rows."""

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 from ..memory.cache import size_of
 from ..memory.codec import decode
-from ..memory.ondisk import Items, Kept
+from ..memory.kept import Kept
+from ..memory.ondisk import Items
 from ..memory.table import Key, hidden
 
 if TYPE_CHECKING:

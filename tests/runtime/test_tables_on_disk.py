@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
@@ -263,6 +264,24 @@ def revision(table: OnDisk, key: str) -> int:
     """What `Table.revision` gives."""
     entry = table.entry(key)
     return 0 if entry is None else entry.revision
+
+
+def test_rows_in_the_cache_are_no_work_for_the_collector_of_garbage() -> None:
+    """It would stop the node to go through all of them."""
+    written = Written(9_000)
+    written.write("a0", 1)
+    written.store(1)
+    assert not gc.is_tracked(written.table.entry("a0"))
+    assert written.table.cached > 0
+
+
+def test_a_table_that_goes_to_disk_keeps_its_rows_in_the_cache() -> None:
+    """To let them go all at once would stop the node."""
+    node = Node(100_000)
+    table = node.slot("plain").table
+    while table.resident:
+        node.commit("commit", [("plain", "set", (str(table.total()), 1))])
+    assert table._disk.cached > 70_000  # type: ignore[attr-defined]
 
 
 def test_a_large_slot_gets_an_end_for_its_entries(tmp_path: Path) -> None:
