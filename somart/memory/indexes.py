@@ -49,6 +49,11 @@ _PLAIN = (str, int, bool, type(None))
 Form = tuple[str, Sequence[int | None], bool]
 """The SQL of a question, which of its values it takes (None for `ABSENT`), and `Range.by_key`."""
 
+_FIELDS = 200
+"""Of so many fields the sorts are known one by one: rows may have any keys."""
+_FURTHER = "*"
+"""Stands for all other fields."""
+
 _INCLUSIVE = {"==": "==", "<": "<=", "<=": "<=", ">": ">=", ">=": ">="}
 
 
@@ -117,6 +122,8 @@ class Indexes:
         self._forms: dict[Any, Form | None] = {}
         """What answers each kind of question, as long as the columns have these sorts."""
         self._sorts: dict[str, int] = {}
+        self._shapes: set[tuple[Any, ...]] = set()
+        """Fields with the kinds of their values, of rows that would add nothing to the sorts."""
         self._memory: apsw.Connection | None = None
         self._file: IndexFile | None = None
         """Where they lie, if that is on disk."""
@@ -183,6 +190,7 @@ class Indexes:
             self.table.journal.users.remove(self.keep)
         self._memory, self._file, self._sorts = None, None, {}
         self._last, self._whole, self._forms = None, False, {}
+        self._shapes = set()
 
     def _give_up(self) -> None:
         self.forget()
@@ -250,6 +258,8 @@ class Indexes:
 
     def _steps_of_row(self, key: Key, old: Entry | None, new: Entry | None) -> list[Step]:
         steps: list[Step] = []
+        if new is not None:
+            self._see_fields(new.value)
         for tree in self._numbered:
             if old is not None and new is not None and tree.untouched(old.value, new.value):
                 continue
@@ -282,6 +292,8 @@ class Indexes:
 
     def _add(self, rows: list[tuple[Key, Entry]]) -> None:
         assert self._memory is not None
+        for _, entry in rows:
+            self._see_fields(entry.value)
         initial, states = self.initial, {}
         if self.machine is not None:
             moved = self.machine.entries([key for key, _ in rows])
@@ -292,6 +304,24 @@ class Indexes:
                 for key, entry in rows
             ]
             self._memory.executemany(tree.insert, placed)
+
+    def _see_fields(self, row: Value) -> None:
+        """Notes the sorts of fields that are in no index: a question may compare them, too, and
+        must not leave out a row for which that is an error."""
+        if row.__class__ is not dict:
+            return
+        shape = (*row, *map(type, row.values()))
+        if shape in self._shapes:
+            return
+        if len(self._shapes) < _FIELDS and len(row) <= _FIELDS:
+            self._shapes.add(shape)
+        sorts = self._sorts
+        for field, value in row.items():
+            name = field if field in sorts or len(sorts) < _FIELDS else _FURTHER
+            sort = place(value)[1] & ~(ROUGH | NUMERAL)  # these matter only to places
+            if sort & ~sorts.get(name, 0) and field not in self._columns:
+                sorts[name] = sorts.get(name, 0) | sort
+                self._forms = {}
 
     def _places(self, tree: Tree, key: Key, row: Value, state: str) -> tuple[Place, ...]:
         found, sorts = [], self._sorts
@@ -408,16 +438,12 @@ class Indexes:
 
     def regular(self, conditions: Sequence[Condition]) -> bool:
         """Whether no row is an error for one of these, nor any that it leaves out."""
-        sorts = self._sorts
-        return all(comparable(sorts.get(c.column, 0), c.op, c.value) for c in conditions)
+        sorts, further = self._sorts, self._sorts.get(_FURTHER, 0)
+        return all(comparable(sorts.get(c.column, further), c.op, c.value) for c in conditions)
 
     def sorts(self, column: str) -> int:
         """The sorts of values that a column has, or has had."""
         return self._sorts.get(column, 0)
-
-    def all_sorts(self) -> dict[str, int]:
-        """Those of each column, as they are now."""
-        return dict(self._sorts)
 
     def sortable(self, column: str) -> bool:
         """Whether an index has the order of `sort_by`."""

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 DATA = "soma.db"
 PREFIX = "soma.index-"
-_FORMAT = 1
+_FORMAT = 2
 """Of what stands in an index; another one whenever a value gets another place."""
 _BOOT = Path("/proc/sys/kernel/random/boot_id")
 

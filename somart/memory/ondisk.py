@@ -216,7 +216,14 @@ class OnDisk:
 
     def items(self, after: Key | None, most: int | None, backwards: bool) -> Items:
         """See `Table.items`."""
-        return self._visible(self._rows.page, after, most, backwards)
+        return self._visible(self._page, after, most, backwards)
+
+    def _page(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
+        """Rows with their revisions, by which a transaction notices that they have changed."""
+        page = self._rows.page(after, most, backwards, now)
+        for key, kept in page:
+            kept.revision = self._stamps[_bucket(key)]
+        return page
 
     def _visible(self, fetch: Fetch, after: Key | None, most: int | None, backwards: bool) -> Items:
         found: Items = []

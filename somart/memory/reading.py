@@ -50,11 +50,15 @@ class PartRead:
         self._found = found
         self._conditions = conditions
         self._versions = indexes.versions()
-        self._sorts = indexes.all_sorts()
+        self._sorts = self._asked_sorts()
         self.keys: list[tuple[Key, int]] = []
         """Those that were looked at, with their revisions."""
         self.most = 0
         """How many were asked for: there may have been no more."""
+
+    def _asked_sorts(self) -> list[int]:
+        columns = (self._found.order[0], *(condition.column for condition in self._conditions))
+        return [self._indexes.sorts(column) for column in columns]
 
     def see(self, keys: Iterable[Key]) -> None:
         """These are looked at."""
@@ -68,7 +72,7 @@ class PartRead:
             return True
         if not indexes.ready() or not indexes.regular(self._conditions):
             return False
-        if indexes.all_sorts() != self._sorts:  # places may not have the order of values any more
+        if self._asked_sorts() != self._sorts:  # places may not have the order of values any more
             return False
         revision, keys = indexes.table.revision, indexes.keys(self._found, self.most)
         return keys is not None and [(key, revision(key)) for key in keys] == self.keys

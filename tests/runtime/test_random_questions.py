@@ -152,6 +152,15 @@ SOME = {f"k{number}": {"a": number, "b": 1, "c": "x"} for number in range(4)}
     [((1, "x"), [("move", "k7", "old")], ("put", "k7", {"a": 0}))],
     0,
 ).via("an entity that the transaction has moved gets its row from another one")
+@example(
+    ['filter(r => r.c <= t && r.b == n) |> sort_by("b") |> take(1)'],
+    SOME,
+    [((1, "x"), [], ("put", "k7", {"b": 2, "c": 1.0}))] * 2,
+    limits.CACHE_BYTES,
+).via("a field that is in no index makes a row an error")
+@example(["take(1)"], SOME, [((1, "x"), [], ("put", "k0", {"a": 9}))], 0).via(
+    "a row of a page on disk changes"
+)
 def test_random_pipelines_answer_as_without_indexes(
     asked: list[str], rows: dict[str, Any], played: list[Any], cache: int
 ) -> None:
