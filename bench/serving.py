@@ -50,8 +50,8 @@ class Server:
         self.per_second: list[float] = []
         self.p99: list[float] = []
 
-    def wait_until_it_listens(self) -> None:
-        deadline = time.monotonic() + START_SECONDS
+    def wait_until_it_listens(self, seconds: float = START_SECONDS) -> None:
+        deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
             with socket.socket() as probe:
                 if probe.connect_ex(("127.0.0.1", self.port)) == 0:
@@ -79,12 +79,12 @@ def running(name: str, script: str, *args: str) -> AbstractContextManager[Server
 
 
 @contextmanager
-def started(name: str, command: list[str]) -> Iterator[Server]:
+def started(name: str, command: list[str], patience: float = START_SECONDS) -> Iterator[Server]:
     """A server for the time of a measurement; it is ended by its own process id."""
     port = free_port()
     server = Server(name, [str(port) if word == "PORT" else word for word in command], port)
     try:
-        server.wait_until_it_listens()
+        server.wait_until_it_listens(patience)
         yield server
     finally:
         server.process.terminate()

@@ -139,7 +139,7 @@ class Copy:
         revision: int | None = None,
     ) -> None:
         self._engine = engine
-        self.parts = [_copy_of(table, shared) for table in _by_name(engine)]
+        self.parts = _parts_of(engine, shared)
         self.counters = [p.table.name for p in self.parts if p.table.name.endswith(_COUNTER)]
         self.ticket = engine.last_ticket
         """What must be durable before any of it may be told."""
@@ -192,8 +192,25 @@ class Copy:
                 yield _line([number, key, None, "", GONE, expires, packed(deleted)])
 
 
-def _by_name(engine: StandaloneEngine) -> list[Table]:
-    return sorted(engine.stored(), key=lambda table: table.name)
+def _parts_of(engine: StandaloneEngine, shared: Shared | None) -> list[Part]:
+    """All tables by name. Histories are copied as their rows will be, so pages are left out."""
+    tables = sorted(engine.stored(), key=lambda table: table.name)
+    parts = {table: _copy_of(table, shared) for table in tables}
+    for beside in (table.beside for table in tables if table.beside is not None):
+        del parts[beside.pages]
+        part, newer = parts[beside.rows], engine.unwritten(beside)
+        if part.rows is None:
+            part.entries.update(newer)
+        else:
+            part.rows = _laid_over(part.rows, newer)
+    return list(parts.values())
+
+
+def _laid_over(
+    rows: Iterable[tuple[Key, Entry]], newer: Mapping[Key, Entry]
+) -> Iterator[tuple[Key, Entry]]:
+    yield from ((key, entry) for key, entry in rows if key not in newer)
+    yield from newer.items()
 
 
 def _copy_of(table: Table, shared: Shared | None) -> Part:

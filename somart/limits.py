@@ -257,6 +257,23 @@ LATE_COUNTED = 10_000
 LATE_SHOWN = 5
 """Late entities that are counted and named: a look at them must not hold up calls."""
 
+BACKLOG_LEAST = 4
+"""From so many transitions on a group of commits stores them as one row, not one for each."""
+
+BACKLOG_STEPS = 500_000
+BACKLOG_ENTITIES = 120_000
+BACKLOG_MS = 300_000
+"""After so many transitions, entities or ms, histories that wait are written into their rows: that
+bounds their memory, and what a start after a crash has to read."""
+
+BACKLOG_ENTITIES_ON_DISK = 20_000
+"""The same where memory is so short that the histories lie on disk."""
+
+BACKLOG_PACE = 2
+BACKLOG_FEW = 16
+"""Then a group writes so many of these rows for each of its own transitions, and a few more; and it
+deletes a few rows of groups that nobody needs. So no write takes long."""
+
 RECOUNT_MS = 600_000
 """The states of a lifecycle on disk are read for those who wait longest no more often than this."""
 

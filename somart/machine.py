@@ -7,7 +7,7 @@ from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, overload
 
 from .census import Newcomers
-from .chronicle import HISTORY, Chronicle, rules_for
+from .chronicle import Chronicle
 from .errors import illegal_transition, type_error
 from .memory.properties import SlotRules
 from .memory.table import Entry, Table
@@ -40,11 +40,7 @@ class Machine:
         """When entities came into the states that an `after` watches (`stays.py`)."""
         if self.since is not None:
             self.since.looked_through = True
-        past = engine.table(name + HISTORY, rules_for(cell.app.persistent))
-        settings = cell.app.spec.manifest.history
-        if not self.table.agreed:  # the log of strong memory knows single rows
-            self.table.beside = past
-        self.past = Chronicle(past, cell.soma_path, settings)
+        self.past = Chronicle(engine, self.table, cell.soma_path, cell.app.spec.manifest.history)
         self.census = Recount(
             self.table, engine.clock, decl.initial, decl.states, decl.final, self.past.by_hand
         )
@@ -130,7 +126,7 @@ class Machine:
                 f'transition("{instance}") refused'
             )
         now = self.cell.app.engine.clock()
-        entry = self.past.entry(transaction, self.table, instance, names["_to"], now)
+        entry = self.past.entry(transaction, instance, names["_to"], now)
         transaction.write(self.table, instance, entry)
         if names["_to"] in self._timed:
             self.arrived(instance, names["_to"])

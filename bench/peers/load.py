@@ -1,16 +1,20 @@
 """A closed-loop load generator: keep-alive clients on raw sockets, in a process of its own.
 
 `load.py PORT CLIENTS SECONDS KIND` prints one JSON object: requests, errors, seconds, p50 and p99
-in milliseconds. KIND is `add` or `put` (durable, ever new values).
+in milliseconds. KIND is `add`, `put` (durable, ever new values), or `spread`: the same with any of
+100,000 keys.
 """
 
 from __future__ import annotations
 
 import json
+import random
 import select
 import socket
 import sys
 import time
+
+SPREAD = 100_000
 
 
 class Client:
@@ -46,9 +50,11 @@ class Client:
         self.count += 1
         if self.kind == "put":
             body = b'{"k": "c%d-%d", "v": %d}' % (self.number, self.count % 50, self.count)
+        elif self.kind == "spread":
+            body = b'{"k": "e%d", "v": 1}' % random.randrange(SPREAD)
         else:
             body = b'{"a": %d, "b": 2}' % self.count
-        path = self.kind.encode()
+        path = b"add" if self.kind == "add" else b"put"
         self.sent = now
         self.socket.send(
             b"POST /%b HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"

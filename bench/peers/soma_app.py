@@ -1,9 +1,11 @@
 """The programs under test, as the compiler would write them; `ungrouped` commits one by one,
 `moves` and `forgets` move entities along their lifecycle, with and without a history; with
-`shared-` before it they are those of a cluster."""
+`eventual-` or `strong-` before it they are those of a cluster."""
 
 from __future__ import annotations
 
+import math
+import os
 import sys
 from pathlib import Path
 
@@ -19,6 +21,7 @@ from somart import (
     StandaloneEngine,
     Value,
     handler,
+    limits,
     ops,
 )
 from somart.engines.base import DURABLE
@@ -61,14 +64,15 @@ class Bench(Cell):
         return {"ok": True}
 
 
-SHARED = sys.argv[1:] != [] and sys.argv[1].startswith("shared-")
+CONSISTENCY, _, KIND = "".join(sys.argv[1:2]).rpartition("-")
+SHARED = bool(CONSISTENCY)
 
 
 class Lamps(Cell):
     """cell Lamps"""
 
     soma_name = "Lamps"
-    soma_scale = ScaleSpec(replicas=3, consistency="eventual") if SHARED else None
+    soma_scale = ScaleSpec(replicas=3, consistency=CONSISTENCY) if SHARED else None
     store = SlotDecl("store", "Map<String, Int>", (Prop("persistent"),))
     lamp = MachineDecl("lamp", "dark", (Arrow("dark", "lit"), Arrow("lit", "dark")), shared=SHARED)
 
@@ -77,11 +81,18 @@ class Lamps(Cell):
         self.transition(k, "dark" if self.get_status(k) == "lit" else "lit")
         return {"ok": True}
 
+    @handler("put_all", "keys")
+    def put_all(self, keys: Value) -> Value:
+        for key in keys:
+            self.put(key, 1)
+        return {"ok": True}
+
 
 if __name__ == "__main__":
-    kind = sys.argv[1].removeprefix("shared-")
-    program = ProgramSpec("bench", (Bench,), app_class=UngroupedApp if kind == "ungrouped" else App)
-    if kind in ("moves", "forgets"):
-        manifest = ManifestSpec(history={"keep": 0} if kind == "forgets" else {})
+    program = ProgramSpec("bench", (Bench,), app_class=UngroupedApp if KIND == "ungrouped" else App)
+    if KIND in ("moves", "forgets"):
+        manifest = ManifestSpec(history={"keep": 0} if KIND == "forgets" else {})
         program = ProgramSpec("bench", (Lamps,), manifest=manifest)
+    if os.environ.get("COUNTED"):  # under valgrind a few calls take minutes, and any disk is slow
+        limits.INLINE_COMMIT_SECONDS = limits.BACKLOG_MS = limits.SWEEP_SECONDS = math.inf
     sys.exit(main(program, sys.argv[2:]))

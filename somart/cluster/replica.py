@@ -284,8 +284,7 @@ class Replica:
         if merged.value is not ABSENT:
             after = Entry(merged.value, write.written, write.expires)
             if write.past and table.beside is not None and merged.version == theirs:
-                along = Entry(write.past, write.written, write.ends)
-                after = Moved(merged.value, write.written, along)
+                after = Moved(merged.value, write.written, write.past, write.ends)
         changes[place] = Change(table, versions, write.key, after, merged.version, write.expires)
 
     def _over(self, write: Write, held: Version | None, theirs: Version) -> bool:

@@ -41,6 +41,9 @@ class Commit:
 class Holder(Protocol):
     """Who has the commits in memory, and the database that they go to."""
 
+    def complete(self, group: list[Commit]) -> None:
+        """These commits are about to be written together: adds to them what goes along."""
+
     def write(self, changes: Changes) -> None:
         """Stores all of it or, raising SomaError, nothing. It may be called in another thread."""
 
@@ -94,6 +97,7 @@ class Commits:
         """Begins to write the oldest commits, and gives their rows."""
         group = self.writing = self.waiting[: limits.BATCH_TRANSACTIONS]
         self.waiting = self.waiting[limits.BATCH_TRANSACTIONS :]
+        self._holder.complete(group)
         return rows_of(group)
 
     def write(self, changes: Changes) -> SomaError | None:

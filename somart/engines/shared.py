@@ -43,7 +43,7 @@ from .commits import Told
 from .remote import Elsewhere, Remote
 from .stamped import Inventory, Kept, adopt, check_of, give_text_keys, stamps_row
 from .standalone import StandaloneEngine
-from .undoing import Undo, put_along
+from .undoing import Undo
 from .versioning import Steps, Versioning
 
 if TYPE_CHECKING:
@@ -381,12 +381,11 @@ class Shared:
         table, _, key, entry, version, _ = change
         assert version is not None
         row = None if table.rules.encrypted else changes.get((table.name, key))
-        past = entry.along if entry.__class__ is Moved else None
+        if entry.__class__ is Moved:
+            wire, past, ends = to_wire(version), entry.past, entry.ends
+            return Write(table.name, key, wire, "string", entry.value, entry.written, 0, past, ends)
         if row is None:
-            return write_from(table.name, key, version, entry, 0, past)
-        if past is not None:
-            value, ends = past.value, past.expires
-            return Write(table.name, key, to_wire(version), row[2], row[1], row[3], 0, value, ends)
+            return write_from(table.name, key, version, entry)
         return Write(table.name, key, to_wire(version), row[2], row[1], row[3], row[4])
 
     def apply(self, changes: Sequence[Change], rows: SystemRows) -> int:
@@ -406,9 +405,6 @@ class Shared:
             else:
                 entry.revision = revision
                 undo.append((table, key, table.put(key, entry), entry))
-        for table, _, key, entry, _, _ in changes:
-            if entry.__class__ is Moved:
-                put_along(table, key, entry, undo)
         return self._finish(stored, changes, rows, undo)
 
     def _stage(self, change: Change, stored: Changes) -> None:
@@ -421,7 +417,7 @@ class Shared:
             row: Row = None if entry is None else database.row(table, key, entry)
             stored[table.name, key] = row
             if entry.__class__ is Moved:
-                self._local.store_along(table, key, entry, stored)
+                self._local.mind_damage(table)
 
     def record(self, rows: SystemRows) -> int:
         """Stores rows of system tables, in order with the commits; gives the ticket."""

@@ -20,13 +20,13 @@ from ..memory.codec import check_key
 from ..memory.indexfile import Journal
 from ..memory.properties import SlotRules
 from ..memory.stored import StoredTable
-from ..memory.table import Entry, Key, Moved, Table
+from ..memory.table import Beside, Entry, Key, Table, Written
 from ..transaction import Transaction
 from .base import DURABLE, Conflict
 from .commits import Commit, Commits
 from .condition import damaged_error
 from .disk import Disk, LocalDisk
-from .undoing import Ordered, Places, Undo, put_along, put_back
+from .undoing import Ordered, Places, Undo, put_back
 
 if TYPE_CHECKING:
     from .database import Changes, DatabaseFactory, Row, Storage
@@ -79,6 +79,8 @@ class StandaloneEngine:
         self._tables: dict[str, Table] = {}
         self._own: dict[str, Table] = {}
         self._ahead: dict[Table, Ahead] = {}
+        self._besides: list[Beside] = []
+        self._closing = False
         self.revision = 1
         """Counts the commits of this process."""
         self.tell: Callable[[str], None] = _nobody
@@ -204,6 +206,7 @@ class StandaloneEngine:
         except SomaError:
             self.close_database()
             raise
+        self._besides = [table.beside for table in durable if table.beside is not None]
         for table in durable:
             if table.log and not table.textual:
                 table.textual = not self.database.numbered(table)
@@ -231,6 +234,9 @@ class StandaloneEngine:
             with suppress(SomaError):
                 while table.load_some(limits.ROWS_PER_TURN):
                     await trio.lowlevel.checkpoint()
+        for beside in self._besides:
+            with suppress(SomaError):
+                beside.ready()
         self._look_at_disk()
 
     # --- the disk --------------------------------------------------------------------------------
@@ -273,28 +279,25 @@ class StandaloneEngine:
             if not table.rules.persistent:
                 continue
             name = table.name
-            if name in damaged:  # it would take the commits of others along
-                raise damaged_error(name)
+            if damaged:
+                self.mind_damage(table)
             for key in table.dead:
                 changes[name, key] = None
             for key, entry in pending.data.items():
                 if not (table.log or key.isascii()):
                     check_key(key)
                 changes[name, key] = None if entry is None else database.row(table, key, entry)
-                if entry.__class__ is Moved:
-                    self.store_along(table, key, entry, changes)
             table.dead = []
         return changes
 
-    def store_along(self, table: Table, key: Key, moved: Moved, changes: Changes) -> None:
-        """Adds the row of what an entry takes along. Raises SomaError when its table is damaged."""
-        database, beside, along = self.database, table.beside, moved.along
-        assert database is not None
-        assert beside is not None
-        assert along is not None
-        if beside.name in database.condition.damaged:
-            raise damaged_error(beside.name)
-        changes[beside.name, key] = database.row(beside, key, along)
+    def mind_damage(self, table: Table) -> None:
+        """Raises SomaError for a table that cannot be written, or whose histories cannot: that
+        would take the commits of others along."""
+        assert self.database is not None
+        beside = table.beside
+        for one in (table,) if beside is None else (table, beside.rows, beside.pages):
+            if one.name in self.database.condition.damaged:
+                raise damaged_error(one.name)
 
     def apply(self, transaction: Transaction) -> Undo:
         """Changes the tables in memory."""
@@ -310,8 +313,6 @@ class StandaloneEngine:
                 else:
                     entry.revision = revision
                     undo.append((table, key, table.put(key, entry), entry))
-                    if entry.__class__ is Moved:
-                        put_along(table, key, entry, undo)
         if transaction.uses is not None:
             places.update((place, before) for place, (before, _) in transaction.uses.items())
         return Ordered(undo, places) if places else undo
@@ -412,6 +413,32 @@ class StandaloneEngine:
         if commits.failed:
             commits.check(ticket)
 
+    def complete(self, group: list[Commit]) -> None:
+        """See `Holder.complete`: the histories of entities."""
+        for beside in self._besides:
+            assert self.database is not None
+            damaged = self.database.condition.damaged
+            if beside.rows.name not in damaged and beside.pages.name not in damaged:
+                writes = beside.writes([commit.undo for commit in group], self._closing)
+                self._add(group[-1], writes)
+
+    def _add(self, commit: Commit, writes: list[Written]) -> None:
+        """Makes these a part of a commit that is being written."""
+        assert self.database is not None
+        row, changes, undo = self.database.row, commit.changes, commit.undo
+        for table, key, entry in writes:
+            changes[table.name, key] = None if entry is None else row(table, key, entry)
+            before = table.drop(key) if entry is None else table.put(key, entry)
+            undo.append((table, key, before, entry))
+            if self.cache.large and isinstance(table, StoredTable):
+                table.queued(key, commit.ticket)
+        self.cache.wrote(len(writes), self._move_to_disk)
+
+    def unwritten(self, beside: Beside) -> dict[Key, Entry]:
+        """For backups: the histories that are in no row yet."""
+        commits = (*self.commits.writing, *self.commits.waiting)
+        return beside.unwritten(commit.undo for commit in commits)
+
     def write(self, changes: Changes) -> None:
         """See `Holder.write`."""
         assert self.database is not None
@@ -419,6 +446,8 @@ class StandaloneEngine:
 
     def written(self, group: list[Commit]) -> None:
         """See `Holder.written`."""
+        for beside in self._besides:
+            beside.settled(stored=True)
         if self.cache.large:
             self._tell_stored(group)
         if self._journal is not None:
@@ -428,6 +457,8 @@ class StandaloneEngine:
         """See `Holder.lost`."""
         for commit in reversed(commits):
             put_back(commit.undo)
+        for beside in self._besides:
+            beside.settled(stored=False)
         if self.cache.large:
             self.revision += 1
             for table in self._on_disk():
@@ -448,6 +479,11 @@ class StandaloneEngine:
         """Writes what waits and gives up the data directory."""
         if self.database is not None:
             self.flush()
+            if any(beside.waits for beside in self._besides):
+                self._closing = True
+                self.enqueue({}, [], unnoticed=True)
+                self.flush()
+                self._closing = False
             self.close_database()
             for table in self._tables.values():
                 if self._journal is not None and table.indexes is not None:

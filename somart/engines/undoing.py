@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..memory.eviction import Order
-from ..memory.table import Entry, Key, Moved, Table
+from ..memory.table import Entry, Key, Table
 from .base import DURABLE
 
 Undo = list[tuple[Table, Key, Entry | None, Entry | None]]
@@ -19,15 +19,6 @@ class Ordered(list[tuple[Table, Key, Entry | None, Entry | None]]):
     def __init__(self, undo: Undo, places: Places) -> None:
         super().__init__(undo)
         self.places = places
-
-
-def put_along(table: Table, key: Key, moved: Moved, undo: Undo) -> None:
-    """Puts what an entry has taken along beside its table."""
-    beside, along = table.beside, moved.along
-    assert beside is not None
-    assert along is not None
-    moved.along, along.revision = None, moved.revision
-    undo.append((beside, key, beside.put(key, along), along))
 
 
 def put_back(undo: Undo) -> None:

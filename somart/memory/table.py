@@ -62,18 +62,60 @@ class Added(Entry):
 
 
 class Moved(Entry):
-    """An entry that takes another one along to the table `beside` its own, under the same key: an
-    engine writes both in one go, and nodes replicate both as one. Once that is done, `along` is
-    None."""
+    """The state of an entity with its history, `past`: nodes replicate both as one, and who is
+    `beside` its table stores the history in the same write. Once that has a row, `past` is empty.
 
-    __slots__ = ("along",)
+    `ends` is when the history expires, `lines` how many it has (0: nobody has counted), `news`
+    those that the commit has added (empty: all of them).
+    """
 
-    def __init__(self, value: Any, written: int, along: Entry) -> None:
+    __slots__ = ("ends", "lines", "news", "past")
+
+    def __init__(
+        self, value: Any, written: int, past: str, ends: int, lines: int = 0, news: str = ""
+    ) -> None:
         self.value = value
         self.written = written
         self.expires = 0
         self.revision = 1
-        self.along: Entry | None = along
+        self.past = past
+        self.ends = ends
+        self.lines = lines
+        self.news = news
+
+
+Written = tuple["Table", Key, Entry | None]
+"""An entry for a table, or None for a key that goes."""
+Applied = Iterable[tuple["Table", Key, Entry | None, Entry | None]]
+"""What a commit has changed: table, key, the entry before, the entry after."""
+
+
+class Beside(Protocol):
+    """Keeps the histories of a table whose entries are `Moved`, in two tables of its own."""
+
+    rows: Table
+    pages: Table
+
+    @property
+    def waits(self) -> bool:
+        """Whether there is something to write, even if no entity moves."""
+
+    def ready(self) -> None:
+        """Loads what `entry` and `writes` need. Raises SomaError when that is damaged."""
+
+    def entry(self, key: Key) -> Entry | None:
+        """The history of an entity, as its row has it or will."""
+
+    def unwritten(self, applied: Iterable[Applied]) -> dict[Key, Entry]:
+        """The histories that `rows` does not have yet, with those of commits that are not
+        stored."""
+
+    def writes(self, applied: Iterable[Applied], last: bool) -> list[Written]:
+        """What has to be stored in one write with these commits; after the `last` one nothing
+        `waits`."""
+
+    def settled(self, stored: bool) -> None:
+        """That write has succeeded, or has failed and was taken back."""
 
 
 def _unmoved(_count: int) -> None:
@@ -151,8 +193,8 @@ class Table:
         """Whether all replicas have to change it alike: what is over goes by transactions."""
         self.going_back = False
         """Whether its watchers are being told that all is as it is stored, since a write failed."""
-        self.beside: Table | None = None
-        """What its entries take along lies there: they are `Moved`."""
+        self.beside: Beside | None = None
+        """Who stores the histories of its entries, which are `Moved`."""
         self._bind()
         self.order = self._new_order()
         """Who makes room for others; None when nothing is evicted."""
