@@ -30,6 +30,7 @@ from .cluster.bus import Bus
 from .cluster.clocks import SystemClock
 from .cluster.copying import backup_of
 from .cluster.handshake import Hello
+from .cluster.hearsay import ask_for_troubles
 from .cluster.joining import BootError
 from .cluster.links import Links
 from .cluster.messages import Command, Done, Status
@@ -46,14 +47,17 @@ from .idempotency import Answers
 from .machine import forgotten_machines
 from .options import DEFAULT_HOST, MAX_PORT, ServeOptions, make_parser, options_of
 from .reviewing import DROP, LIST, RETRY, drop, overview, try_again
+from .serve.console import Console
 from .serve.http import HttpServer
 from .serve.log import LogFile, ServerLog, printable
 from .serve.loglines import INFO, WARNING
+from .serve.neighbours import Ask
 from .serve.routing import start_hook
 from .serve.site import JOIN_SECONDS, Site, SiteOptions, Standing, served_cell
 from .stopping import Signals, Stopper, deep_thread, recursion_limit
 from .telemetry import telemetry_of
 from .timers import run_timers
+from .troubles import TROUBLES
 
 if TYPE_CHECKING:
     from .cell import Cell
@@ -202,6 +206,8 @@ class Node:
         self._begins_anew = False
         self._engine: StandaloneEngine
         self._app: App | None = None
+        self._console: Console
+        self._ask_member: Ask
 
     def _join(self, stopper: Stopper) -> ClusterNode | None:
         """What makes this process a node of a cluster, if it is to be one."""
@@ -282,6 +288,9 @@ class Node:
         self._log.node = self._name()
         bus = self._bus(app, bus_listeners)
         site = self._site(app)
+        self._console = site.console
+        if self._member is not None:
+            site.console.neighbours.ask = self._ask_member
         server = HttpServer(site, self._options.limits)
         self._banner(app)
         self._log.line(bus_line)
@@ -457,6 +466,7 @@ class Node:
         app.links = Links(
             app, me, config=config, protection=protection, rng=rng, log=self._log.line
         )
+        self._ask_member = partial(ask_for_troubles, protection, config)
         member = self._member
         if member is not None:
             member.attach(addresses, app.events)
@@ -483,6 +493,8 @@ class Node:
 
     async def _obey(self, app: App, wanted: Command) -> Done | Status:
         """Carries out the command of an operator."""
+        if wanted.name == TROUBLES:
+            return Status(self._console.troubles())
         if wanted.name == LIST:
             return Status(json.dumps(overview(app)))
         if wanted.name in (RETRY, DROP):

@@ -16,6 +16,7 @@ from .errors import SomaError
 from .outbox import mark_of
 from .steering import PAUSED
 from .tallies import Name, Recent, to_wall
+from .troubles import Report, faults, is_timer, pressing, report_of
 
 if TYPE_CHECKING:
     from .app import App
@@ -29,18 +30,27 @@ BAD, WARN, OK = "bad", "warn", "ok"
 _FAR = ("suspect", "dead")
 
 
-def state_of(app: App, cluster: Mapping[str, Any], unready: str | None) -> Json:
+def state_of(
+    app: App,
+    cluster: Mapping[str, Any],
+    unready: str | None,
+    others: Mapping[str, Report | None] | None = None,
+    build: str = "",
+) -> Json:
     """Everything but single entities. `cluster` is `/__soma/cluster`; `unready` says why the node
-    is not ready, None if it is."""
+    is not ready, None if it is; `others` is what the other nodes have answered."""
+    heard = {node: report for node, report in (others or {}).items() if report is not None}
+    reports = {**heard, str(cluster.get("node")): report_of(app, build, unready)}
+    members = cluster.get("members", [])
     now = app.engine.clock()
     recent = app.tallies.recent()
     lifecycles = lifecycles_of(app, starting=unready == "")
     paused = _readable(_paused(app))
     attention = [
-        *_nodes_behind(cluster, now),
+        *_nodes_behind(members, heard, now),
         *_late(lifecycles),
         *_readable(_stopped_calls(app)),
-        *_errors(app, recent, now),
+        *_errors(app, reports, len(members) > 1),
         *map(_left_paused, paused),
     ]
     attention.sort(key=lambda item: (item["level"] != BAD, item["since"] or 0))
@@ -60,8 +70,9 @@ def state_of(app: App, cluster: Mapping[str, Any], unready: str | None) -> Json:
         "stored": {"waiting": stored_calls(app)},
         "phase": cluster.get("phase"),
         "leader": cluster.get("leader"),
-        "nodes": cluster.get("members", []),
-        "changes": _changes(app),
+        "nodes": [_node(member, reports.get(member["id"])) for member in members],
+        "unheard": sorted((others or {}).keys() - heard.keys()),
+        "changes": _changes(app, reports),
     }
 
 
@@ -179,12 +190,6 @@ def _late(lifecycles: list[Json]) -> Iterator[Json]:
 # --- calls ---------------------------------------------------------------------------------------
 
 
-def is_timer(app: App, name: Name) -> bool:
-    """Whether a timer is counted under that name, and no handler."""
-    cell = app.cells.get(name.cell)
-    return cell is not None and any(info.title == name.handler for info in cell.soma_timers)
-
-
 def _calls(app: App, name: Name, seen: Recent) -> Json:
     tally = app.tallies.handlers[name]
     return {
@@ -196,33 +201,23 @@ def _calls(app: App, name: Name, seen: Recent) -> Json:
     }
 
 
-def _errors(app: App, recent: Mapping[Name, Recent], now: int) -> Iterator[Json]:
-    """Errors by handler and line: those of a timer until it has succeeded again, others for some
-    minutes. That a program refuses something is worth a word only when it happens often."""
+def _errors(app: App, reports: Mapping[str, Report], many: bool) -> Iterator[Json]:
+    """Errors by handler and line; with the nodes that have them, if there are `many`."""
     told = {(row["cell"], row["handler"]) for t in app.troubled.values() for row in t.rows.values()}
-    for place, errors in app.tallies.errors.items():
-        if place.name in told:
-            continue  # as a call that was given up
-        timer = is_timer(app, place.name)
-        if timer and not app.tallies.handlers[place.name].ill:
-            continue
-        seen = recent[place.name]
-        if not timer and now - errors.last > limits.ATTENTION_MS:
-            continue
-        if errors.refusal and not timer:
-            often = seen.refused >= limits.REFUSALS_LEAST
-            if not often or seen.refused < seen.calls * limits.REFUSALS_SHARE:
-                continue
-        yield {
-            "kind": "timer" if timer else "errors",
-            "level": WARN if errors.refusal and not timer else BAD,
-            **place.name._asdict(),
-            "at": place.at,
-            "message": errors.message,
-            "count": errors.count,
-            "since": errors.first,
-            "last": errors.last,
-        }
+    for one, nodes in pressing(reports):
+        if (one.cell, one.handler) not in told:  # as a call that was given up
+            yield {
+                "kind": "timer" if one.timer else "errors",
+                "level": WARN if one.refusal and not one.timer else BAD,
+                "cell": one.cell,
+                "handler": one.handler,
+                "at": one.at,
+                "message": one.message,
+                "count": one.number,
+                "since": one.since,
+                "last": one.last,
+                "nodes": nodes if many else [],
+            }
 
 
 def _stopped_calls(app: App) -> Iterator[Json]:
@@ -283,31 +278,37 @@ def _left_paused(paused: Json) -> Json:
 # --- nodes and news ------------------------------------------------------------------------------
 
 
-def _nodes_behind(cluster: Mapping[str, Any], now: int) -> Iterator[Json]:
-    for member in cluster.get("members", []):
+def _node(member: Json, report: Report | None) -> Json:
+    return member if report is None else {**member, "build": report.build}
+
+
+def _nodes_behind(members: list[Json], heard: Mapping[str, Report], now: int) -> Iterator[Json]:
+    for member in members:
+        report = heard.get(member["id"])
+        why = None if report is None else report.unready
         lag = member.get("lag_ms") or 0
         away = member.get("status") in _FAR
-        if away or lag > limits.LAG_SHOWN_MS:
+        if away or why or lag > limits.LAG_SHOWN_MS:
             yield {
                 "kind": "node",
                 "level": BAD if away else WARN,
                 "node": member["id"],
                 "status": member["status"],
+                "unready": why or None,
                 "count": member.get("outbox") or 0,
                 "since": now - lag if lag else member.get("last_sync"),
             }
 
 
-def _changes(app: App) -> list[Json]:
+def _changes(app: App, reports: Mapping[str, Report]) -> list[Json]:
     """What has happened, the newest first: to the node, by hand, and the first of each error."""
     news = _readable(app.news.steps())
     found: list[Json] = [{"at": step.at, "what": step.state} for step in news]
     for deed in _readable(app.steering.deeds()):
         step, what = deed.step, f"{deed.kind} {deed.cell}: {deed.what}"
         found.append({"at": step.at, "what": f"{what} {step.state} by {step.by or 'an operator'}"})
-    for place, errors in app.tallies.errors.items():
-        if not errors.refusal:
-            name = f"{place.name.cell}.{place.name.handler}"
-            found.append({"at": errors.first, "what": f"{name} began to fail: {errors.message}"})
+    for one in faults(reports):
+        what = f"{one.cell}.{one.handler} began to fail: {one.message}"
+        found.append({"at": one.since, "what": what})
     found.sort(key=lambda item: -item["at"])
     return found[: limits.CHANGES_SHOWN]

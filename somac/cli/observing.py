@@ -112,11 +112,12 @@ def _need(item: Json) -> str:
             where = f"{item['lifecycle']} '{item['state']}'"
             return f"{item['count']} in {where} for longer than usual, {since}: {some}"
         case "node":
-            return f"node {item['node']}: {item['status']}, {since}"
+            return f"node {item['node']}: {item.get('unready') or item['status']}, {since}"
         case "paused":
             return f"{item['of']} {item['cell']}: {item['what']} paused by {item['by']}, {since}"
         case kind:
             at = f" at {item['at']}" if item.get("at") else ""
+            at += f" on {', '.join(item['nodes'])}" if item.get("nodes") else ""
             what = "stored call " if kind == "call" else ""
             name = f"{what}{item['cell']}.{item['handler']}{at}"
             return f"{name}: {_errors(item['count'])}, {since}: {item['message']}"

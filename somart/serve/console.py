@@ -17,15 +17,18 @@ from urllib.parse import urlsplit
 import trio
 
 from ..errors import SomaError, as_soma_error
+from ..news import build_of
 from ..overview import lifecycles_of, state_of
 from ..portrait import portrait
 from ..reviewing import drop, try_again
 from ..spec import Access, HandlerInfo
 from ..steering import AGAIN, DROPPED, QUEUE, TIMER, move
+from ..troubles import as_text, report_of
 from ..values.jsontext import to_json
 from .bodies import decode_percent
 from .gate import NOBODY, Caller, Gate
 from .message import Refused, Request, Response
+from .neighbours import Neighbours
 from .origins import Origins, is_forwarded
 from .page import console_page
 from .proofs import proofs_line
@@ -70,6 +73,8 @@ class Console:
         self._unready = unready
         self._everywhere = everywhere
         self._proofs = proofs_line(app.spec)
+        self._build = build_of(app.spec)
+        self.neighbours = Neighbours()
         self._watchers = 0
         self._latest = (0.0, "")
         self.stopping = False
@@ -84,6 +89,8 @@ class Console:
         if name == ACT:
             return await self._act(request, sender)
         self._admit(name, request, local, sender)
+        if name in (PAGE, STATE):
+            await self._hear(hurried=name == PAGE)
         if name == STATE:
             return _answer(self.state())
         if name == EVENTS:
@@ -97,10 +104,19 @@ class Console:
         """The state of the node as JSON, made anew twice a second at most."""
         now = monotonic()
         if now - self._latest[0] > _SECONDS / 2:
-            found = state_of(self._app, self._cluster(), self._unready())
+            others = self.neighbours.reports
+            found = state_of(self._app, self._cluster(), self._unready(), others, self._build)
             found["proofs"] = self._proofs
             self._latest = now, to_json(found)
         return self._latest[1]
+
+    def troubles(self) -> str:
+        """What this node reports to the page of another one."""
+        return as_text(report_of(self._app, self._build, self._unready()))
+
+    async def _hear(self, hurried: bool = False) -> None:
+        if await self.neighbours.hear(self._cluster, hurried):
+            self._latest = (0.0, "")
 
     # --- who may look ----------------------------------------------------------------------------
 
@@ -139,7 +155,9 @@ class Console:
             self._watchers += 1
             try:
                 while _on_trio() and not self.stopping:
-                    await trio.sleep(_SECONDS)
+                    due = trio.current_time() + _SECONDS
+                    await self._hear()
+                    await trio.sleep_until(due)
                     await send(_part(f"data: {self.state()}\n\n"))
             finally:
                 self._watchers -= 1

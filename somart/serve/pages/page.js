@@ -121,7 +121,7 @@ function problem(one) {
   }
   if (one.kind === "node") {
     const waiting = one.count ? `; ${number(one.count)} writes wait for it` : "";
-    const how = one.level === "bad" ? " cannot be reached" : " is behind";
+    const how = one.level === "bad" ? " cannot be reached" : one.unready ? ` does not serve: ${one.unready}` : " is behind";
     return [tag(one.level, "node"), h("span", null, h("b", null, one.node), how + waiting), dim(since)];
   }
   if (one.kind === "paused") {
@@ -141,7 +141,8 @@ function problem(one) {
   const word = one.kind === "timer" ? "timer" : "errors";
   const said = one.level === "bad" ? " fails: " : " refuses: ";
   return [tag(one.level, word), h("span", null, code(`${one.cell}.${title(one.handler)}`), said,
-    h("b", null, one.message), place, one.kind === "timer" ? [" ", brake(one.cell, "timer", one.handler)] : ""),
+    h("b", null, one.message), place, one.nodes.length ? ` on ${one.nodes.join(", ")}` : "",
+    one.kind === "timer" ? [" ", brake(one.cell, "timer", one.handler)] : ""),
   dim(one.count === 1 ? since.replace("since", "at") : `${number(one.count)} times ${since}`)];
 }
 
@@ -217,8 +218,10 @@ function call(one) {
 }
 
 function node(one) {
+  const builds = new Set(state.nodes.map(other => other.build).filter(Boolean));
   const here = one.status === "alive", level = here ? "ok" : one.status === "left" ? "warn" : "bad";
-  return h("tr", null, h("td", null, code(one.id), one.id === state.leader ? dim(" leader") : ""),
+  return h("tr", null, h("td", null, code(one.id), one.id === state.leader ? dim(" leader") : "",
+    builds.size > 1 && one.build ? dim(` build ${one.build}`) : ""),
     h("td", null, tag(level, here ? one.ring : one.status)),
     h("td", { class: "n" }, number(one.outbox || 0)),
     h("td", { class: "hide" }, one.lag_ms ? span(one.lag_ms) : ""));
@@ -250,10 +253,11 @@ function draw() {
   put("verdict", h("strong", null, `${SIGNS[verdict.level]} ${verdict.word}.`), ` ${verdict.text}`);
   put("todo", h("h2", null, `Needs attention (${count})`), count
     ? h("ul", { class: "todo" }, attention.map(one => h("li", null, problem(one))))
-    : h("p", { class: "dim" }, "Nothing."));
+    : h("p", { class: "dim" }, "Nothing."),
+  state.unheard.length ? h("p", { class: "dim" }, `Errors on ${state.unheard.join(", ")} are not known here.`) : null);
   put("lives", state.lifecycles.map(lifecycle));
   const columns = ["handler", "per s", "p50", "p99", "refused", "failed"];
-  put("calls", h("h2", null, "Calls, last 5 min"), h("div", { class: "wide", tabindex: 0, role: "region",
+  put("calls", h("h2", null, "Calls, last 5 min", state.nodes.length > 1 ? dim(` on ${state.node}`) : ""), h("div", { class: "wide", tabindex: 0, role: "region",
     "aria-label": "Calls by handler" }, h("table", null, h("thead", null, h("tr", null, columns.map((word, at) =>
     h("th", { class: at === 4 ? "n hide" : at ? "n" : null }, word)))),
   h("tbody", null, [...state.calls].sort((a, b) => b.rate - a.rate).map(call)))),
