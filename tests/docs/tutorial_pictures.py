@@ -3,7 +3,8 @@
     python tests/docs/tutorial_pictures.py [OUT]
 
 In `docs/getting-started.md` a picture is a link to the page that it shows, and shows it as it is at
-that point of the tutorial. `OUT` is the folder for the pictures, else the one in which they lie.
+that point of the tutorial, once the words that its description quotes are there.
+`OUT` is the folder for the pictures, else the one in which they lie.
 """
 
 from __future__ import annotations
@@ -21,16 +22,18 @@ from playwright.sync_api import Browser  # noqa: E402
 from test_docs import ROOT, SHELLS, Shell, fences, pattern, steps  # noqa: E402
 
 PAGE = ROOT / "docs" / "getting-started.md"
-PICTURE = re.compile(r"^\[!\[[^\]]*\]\((pictures/[\w.-]+)\)\]\((http[^)]+)\)$", re.MULTILINE)
+PICTURE = re.compile(r"^\[!\[([^\]]*)\]\((pictures/[\w.-]+)\)\]\((http[^)]+)\)$", re.MULTILINE)
 SIZE = {"width": 900, "height": 520}
 LARGEST = 60_000  # bytes
 
 
-def picture(browser: Browser, shell: Shell, address: str, file: Path) -> None:
+def picture(browser: Browser, shell: Shell, about: str, address: str, file: Path) -> None:
     """A page as it is now, with the ports that the tutorial names."""
     page = browser.new_page(viewport=SIZE)  # type: ignore[arg-type]
     page.goto(shell.ported(address), wait_until="load")
     page.get_by_role("heading").first.wait_for()
+    for words in re.findall(r'"([^"]+)"', about):
+        page.get_by_text(words).first.wait_for()
     for shown, real in shell.ports.items():  # a reader has the ports of the tutorial
         page.evaluate(
             "([real, shown]) => { const walk = document.createTreeWalker(document.body, 4);"
@@ -47,22 +50,22 @@ def picture(browser: Browser, shell: Shell, address: str, file: Path) -> None:
 
 def main(out: Path) -> None:
     text = PAGE.read_text("utf-8")
-    pictures = [(text.count("\n", 0, m.start()) + 1, m[1], m[2]) for m in PICTURE.finditer(text)]
+    pictures = [(text.count("\n", 0, m.start()) + 1, *m.groups()) for m in PICTURE.finditer(text)]
     with tempfile.TemporaryDirectory() as folder, opened_browser() as browser:
         shell = Shell(Path(folder))
         try:
             for block in fences(PAGE):
                 while pictures and pictures[0][0] < block.line:
-                    _, name, address = pictures.pop(0)
-                    picture(browser, shell, address, out / Path(name).name)
+                    _, about, name, address = pictures.pop(0)
+                    picture(browser, shell, about, address, out / Path(name).name)
                 if block.kind == "soma" and block.title:
                     (Path(folder) / block.title).write_text(shell.ported(block.body), "utf-8")
                 for command, expected in steps(block.body) if block.kind in SHELLS else ():
                     printed = shell.run(command, block.kind == "terminal")
                     matches = pattern(shell.ported(expected)).fullmatch(printed.rstrip("\n"))
                     assert matches, f"{PAGE.name}:{block.line}: $ {command}\n{printed}"
-            for _, name, address in pictures:
-                picture(browser, shell, address, out / Path(name).name)
+            for _, about, name, address in pictures:
+                picture(browser, shell, about, address, out / Path(name).name)
         finally:
             shell.stop()
 
