@@ -7,35 +7,24 @@ from collections.abc import Iterator
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.names import misspelt
-from ..frontend.program import sections
-from ..frontend.walk import walk
+from ..frontend.printer import expr_text
 from .context import Context, advice
+from .kinds import Kinds
 
 
 def check_fields(context: Context) -> Iterator[Diagnostic]:
-    """Advice on misspelt fields of parameters that are records."""
+    """Advice on misspelt fields of records: of parameters, of what slots hold, of their items."""
     records = context.program.records
-    if not records:
-        return
-    for cell in context.program.all_cells:
-        for handler in sections(cell, n.Handler):
-            typed = {p.name: records[p.type.name] for p in handler.params if p.type.name in records}
-            if typed:
-                yield from _misspelt(handler, typed)
-
-
-def _misspelt(handler: n.Handler, typed: dict[str, n.RecordFields]) -> Iterator[Diagnostic]:
-    nodes = list(walk(handler.body))
-    bound = {node.name for node in nodes if isinstance(node, n.Let | n.Assign | n.For | n.Binding)}
-    bound |= {node.param for node in nodes if isinstance(node, n.Lambda)}
-    for node in nodes:
-        if not isinstance(node, n.Field) or not isinstance(node.target, n.Name):
-            continue
-        name = node.target.name
-        if name in bound or name not in typed:
-            continue
-        known = [field.name for field in typed[name].fields]
-        near = None if node.name in known else misspelt(node.name, known)
-        if near is not None:
-            message = f"'{name}' has no field '{node.name}' (did you mean '{near}'?)"
-            yield advice("A341", message, node, f"write `{name}.{near}`")
+    for body in context.bodies if records else ():
+        kinds = Kinds(context, body)
+        for node in context.resolution.nodes(body):
+            if not isinstance(node, n.Field):
+                continue
+            declared = kinds.of(node.target).declared
+            record = records.get(declared.name) if declared else None
+            known = [field.name for field in record.fields] if record else []
+            near = None if node.name in known else misspelt(node.name, known)
+            if near is not None:
+                name = expr_text(node.target)
+                message = f"'{name}' has no field '{node.name}' (did you mean '{near}'?)"
+                yield advice("A341", message, node, f"write `{name}.{near}`")

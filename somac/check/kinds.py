@@ -126,6 +126,8 @@ class Kinds:
             operation = OPERATIONS.get(node.name)
             if node.name == "get":
                 return self._held(found[1].type)._replace(missing=True)
+            if node.name == "values":
+                return Kind("List", declared=found[1].type)
             result = operation.result if operation is not None else None
             return Kind("Int" if result == "Nat" else result or "")
         if node.name in ("len", "length"):

@@ -14,7 +14,7 @@ from ..resolve.bodies import Body
 from .context import Context, advice
 from .kinds import NUMBERS, Kinds
 
-_DIVISOR = re.compile(r"(\)*) ?//(=?) ?([1-9][0-9]*|([a-z_]\w*)|len\((\w+)\))[ \t]*(?:\n|\Z)")
+_DIVISOR = r"(\)*) ?//(=?) ?([1-9][0-9]*|([a-z_]\w*)|len\((\w+)\))(?=[ \t]*(?:\n|\Z)| [+*] | if )"
 
 
 def check_signs(context: Context) -> Iterator[Diagnostic]:
@@ -24,7 +24,7 @@ def check_signs(context: Context) -> Iterator[Diagnostic]:
         written = span.source.text[span.start : span.end]
         if "${" in written:
             yield from _dollars(context, body)
-        if _DIVISOR.search(written):
+        if "//" in written and re.search(_DIVISOR, written):
             yield from _quotients(context, body)
 
 
@@ -48,9 +48,9 @@ def _quotients(context: Context, body: Body) -> Iterator[Diagnostic]:
     """A comment that is a number or a variable, behind what has no other reason for one."""
     kinds = Kinds(context, body)
     variables = {var.name for var in context.resolution.scopes(body).all_variables}
-    told: set[int] = set()
+    divided, told = re.compile(_DIVISOR), set[int]()
     for node in context.nodes(body.root):
-        found = _DIVISOR.match(node.span.source.text, node.span.end)
+        found = divided.match(node.span.source.text, node.span.end)
         if found is None or found.end() in told or not isinstance(node, n.Expr):
             continue
         told.add(found.end())

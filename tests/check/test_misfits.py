@@ -11,7 +11,8 @@ from somac.manifest import Manifest
 
 def advised(body: str) -> list[tuple[str, str | None]]:
     program = load_text(
-        "cell A { memory { on_sale: Map<String, Bool> users: Map<String, Map> }\n"
+        "cell type User { age: Int, town: String }\n"
+        "cell A { memory { on_sale: Map<String, Bool> users: Map<String, User> }\n"
         f"on f(name: String, n: Int, xs: List<Int>, any: Any) {{\n{body}\n}} }}"
     ).program
     assert program is not None
@@ -29,6 +30,8 @@ def advised(body: str) -> list[tuple[str, str | None]]:
         ('for x in xs { print("no. " + x) }', "A342", "to_string(x)"),
         ("let u = users.get(name)\n!u", "A342", "u == ()"),
         ("let u = users.get(name)\nu?.age ?? 0", "A347", "(u ?? map()).age"),
+        ("users.get(name).twon", "A341", "users.get(name).town"),
+        ("for u in users.values { print(u.twon) }", "A341", "u.town"),
         ("if n > 0 { push(xs, n) }\nxs", "A342", "xs = push(xs, n)"),
     ],
 )

@@ -33,6 +33,7 @@ _GIVES = {
             "distinct",
             "uniq",
             "reverse",
+            "reversed",
             "take",
             "limit",
             "skip",

@@ -54,7 +54,7 @@ def demanding(t: Tokens, i: int) -> Habit | None:
     if t.word(i) != "assert" or not first_in_line(t, i):
         return None
     comma = t.clause_stop(i + 1, frozenset([","]))
-    stop = t.clause_stop(comma, frozenset())
+    stop = t.clause_stop(comma, frozenset()) if t.word(comma) == "," else comma
     why = t.source(comma + 1, stop) if t.word(comma) == "," else '"failed"'
     text = f"require {t.source(i + 1, comma)} else {why}"
     reason = 'a handler demands something with `require condition else "why"`'
