@@ -214,8 +214,8 @@ def _function(lines: Lines, head: int) -> Habit | None:
     if name.kind != "name" or apart or name.word in FUNCTIONS:
         return None
     close = lines.partner(opener)
-    if lines.word(place) == "on" and lines.word(close + 1) == "[":
-        return _tried(lines, close + 1)  # properties, no type of a result
+    if lines.word(close + 1) == "[" and (stored := _tried(lines, close + 1)):
+        return stored
     after, result = _result(lines, close + 1)
     if lines.word(after) not in ("{", ":", "=", "=>", "do", ",") and not lines.first(after):
         return None
@@ -225,8 +225,7 @@ def _function(lines: Lines, head: int) -> Habit | None:
         text[lines.tokens[opener].end : lines.start(close)], lines.word(place) == "func"
     )
     wanted = name.word[:1].lower() + name.word[1:]
-    arrow = f" -> {result}" if result and result not in ("Any", "()") else ""
-    made = f"on {wanted}({', '.join(listed)}){arrow}"
+    made = f"on {wanted}({', '.join(listed)}){result}"
     start = lines.start(head)
     edits = [Edit(start, lines.tokens[after - 1].end, made), *_braces(lines, after, head)]
     if lines.word(opener + 1) == "{" == lines.word(after):  # `on add({ a, b }: Map) {`
@@ -304,7 +303,8 @@ def _bare_function(lines: Lines, head: int, place: int) -> Habit | None:
 
 
 def _result(lines: Lines, place: int) -> tuple[int, str]:
-    """What a function gives, and the token that begins its block."""
+    """The token that begins the block of a function, and what stands before it here: the type of
+    its result, and its properties."""
     first = place
     marked = lines.word(place) in ("->", ":") and not lines.first(place + 1)
     place += marked
@@ -316,13 +316,17 @@ def _result(lines: Lines, place: int) -> tuple[int, str]:
     if marked and place == begin and lines.word(place) == "{" and lines.word(first) == "->":
         return place, ""
     said = lines.text[lines.start(begin) : lines.tokens[place - 1].end] if place > begin else ""
+    properties = re.search(r"(?:\A|(?<=[\w>?]) )(\[[a-z].*\])\Z", said)
+    said = said[: properties.start()] if properties else said
     said = re.sub(
         r"\bthrows?\s+[\w.]+|\b(?:public|private|internal|external|view|pure|payable|returns|override|const|async|noexcept|virtual|where.*)\b",
         "",
         said,
     )
     said = re.sub(r"^\s*\(([^,]*)\)\s*$", r"\1", said).strip()
-    return place, type_here(said).replace("Any", "") if said else ""
+    kind = type_here(said)
+    arrow = f" -> {kind}" * (kind not in ("Any", "Any?", "()"))
+    return place, arrow + (f" {properties[1]}" if properties else "")
 
 
 def _parameters(text: str, go: bool) -> list[str]:
