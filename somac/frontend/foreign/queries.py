@@ -194,7 +194,7 @@ class _Statement:
         """The key, if the condition names one row by it."""
         where = self.clauses.get("where", [])
         single = where[1:2] == ["="] and len(_split(where, "and", "or")) == 1
-        named = single and (self.plain or where[0] in ("id", "key"))
+        named = single and (where[0] in ("id", "key") or (self.plain and not where[2].isdigit()))
         return self.value(where[2:]) if named and self.table in self.writer.names.slots else None
 
     def select(self) -> str:
