@@ -16,11 +16,10 @@ from .sumtypes import states
 def check_compared(context: Context) -> Iterator[Diagnostic]:
     """Advice on texts that a state is compared with, and that are none."""
     for body in context.bodies:
-        owner = context.resolution.machine_cell(body.cell)
-        if owner is None:
+        owner, nodes = context.resolution.machine_cell(body.cell), context.resolution.nodes(body)
+        if owner is None or not any(map(_is_state, nodes)):
             continue
         known = set(chain.from_iterable(map(states, sections(owner, n.Machine))))
-        nodes = context.resolution.nodes(body)
         asked = _variables(nodes)
         for text, node in chain.from_iterable(_compared(node, asked) for node in nodes):
             if text not in known:

@@ -15,6 +15,7 @@ from .stray import said
 
 _FIELDS = frozenset(["len", "length", "first", "last", "keys", "values"])
 _LETTERS = frozenset(["c", "ch", "char", "character", "letter", "digit"])
+_JUDGED = frozenset([n.Field, n.Unary, n.Binary, n.Block, n.For, n.While])
 _SIZED = ("String", "List", "Map")
 _NEW_VALUES = frozenset(["push", "with", "without", "merge", "sort", "sort_by", "reverse"])
 """Builtins whose namesakes change their first argument elsewhere."""
@@ -27,6 +28,8 @@ def check_misfits(context: Context) -> Iterator[Diagnostic]:
             continue
         kinds = Kinds(context, body)
         for node in context.nodes(body.root):
+            if type(node) not in _JUDGED:
+                continue
             if isinstance(node, n.Field):
                 yield from _property(node, kinds)
             elif isinstance(node, n.Unary) and node.op == "!":
