@@ -20,16 +20,16 @@ from figures import Figure, print_table
 from serving import TICKS, cpu_seconds
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler
-from somart.cluster.bus import Bus
-from somart.cluster.channel import Channel, dial
-from somart.cluster.clocks import SystemClock
-from somart.cluster.config import ClusterConfig
-from somart.cluster.frames import Received
-from somart.cluster.handshake import Hello
-from somart.cluster.links import Links
-from somart.cluster.messages import Alive, Handled, Heartbeat, Message, Signal
-from somart.cluster.outputs import Output, Send
-from somart.cluster.protection import Protection
+from somart.cluster.bus.bus import Bus
+from somart.cluster.bus.channel import Channel, dial
+from somart.cluster.bus.links import Links
+from somart.wire.clocks import SystemClock
+from somart.wire.config import ClusterConfig
+from somart.wire.frames import Received
+from somart.wire.handshake import Hello
+from somart.wire.messages import Alive, Handled, Heartbeat, Message, Signal
+from somart.wire.outputs import Output, Send
+from somart.wire.protection import Protection
 
 SECRET = b"the secret of this benchmark"
 CONFIG = ClusterConfig()

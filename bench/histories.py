@@ -27,7 +27,7 @@ from figures import Figure, print_table
 from peers.load import SPREAD, Client
 from serving import CLIENTS, PEERS, Server, interleave, running, started, table
 
-from somart.chronicle import KEEP
+from somart.program.chronicle import KEEP
 
 GOAL = 0.9
 WHERE = {"": "one node", "eventual-": "eventual", "strong-": "strong"}

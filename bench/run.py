@@ -77,7 +77,7 @@ def summary(n: int) -> list[int]:
 def pure_code() -> list[Figure]:
     """Generated code against hand-written Python, called as one cell's handler calls another."""
     from somac.cli.pipeline import compile_in_memory, read_runnable
-    from somart.app import App
+    from somart.running.app import App
 
     unit = read_runnable(str(HERE / "pure.cell"))
     if unit is None:

@@ -2,7 +2,8 @@
 
 Pure: from two compiled programs to findings. What breaks leaves stored data unread or read wrongly;
 what asks for a stop is safe as long as no node of the old version runs beside one of the new; the
-rest can be rolled out node by node, and back (`somart.cluster.identity` decides that on the bus).
+rest can be rolled out node by node, and back (`somart.cluster.members.identity` decides that
+on the bus).
 """
 
 from __future__ import annotations
@@ -11,12 +12,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
-from somart.cluster.identity import difference, digests_of
+from somart.cluster.members.identity import difference, digests_of
 from somart.memory.properties import rules_of
 
 if TYPE_CHECKING:
-    from somart.cell import Cell
-    from somart.spec import ProgramSpec
+    from somart.program.cell import Cell
+    from somart.program.spec import ProgramSpec
 
 Weight = Literal["breaks", "stop", "adds"]
 

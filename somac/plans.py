@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from somart.limits import INDEXED_ROWS
-from somart.questions import STATE_OF, is_state
+from somart.program.questions import STATE_OF, is_state
 
 from .frontend import nodes as n
 from .frontend.frozen import Frozen

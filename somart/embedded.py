@@ -19,9 +19,9 @@ from .values.from_python import to_python
 if TYPE_CHECKING:
     from contextlib import AbstractAsyncContextManager
 
-    from .app import App
     from .door.contract import Contract
-    from .spec import HandlerInfo, ProgramSpec
+    from .program.spec import HandlerInfo, ProgramSpec
+    from .running.app import App
 
 GRACE_SECONDS = 30.0
 """For calls under way when the app closes: as long as a handler may wait for another server."""
@@ -153,7 +153,7 @@ def open_app(spec: ProgramSpec, data: str | Path | None, *, timers: bool = False
     process uses the data.
     """
     from .engines.standalone import StandaloneEngine
-    from .running import running
+    from .inside import running
 
     engine = StandaloneEngine(data, cache=spec.manifest.cache or limits.CACHE_BYTES)
     return EmbeddedApp(spec, running(spec, engine, timers))

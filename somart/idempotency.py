@@ -19,19 +19,19 @@ from collections.abc import Callable, Sequence
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any
 
-from .cluster.placement import ANSWERS, strong_tables_of
 from .errors import SomaError
 from .memory.properties import SlotRules, rules_of
 from .memory.table import Entry, Table
+from .program.transaction import CURRENT, SESSION, Transaction
+from .replica.placement import ANSWERS, strong_tables_of
 from .serve.message import Refused, Request, Response
 from .serve.replies import reply
-from .transaction import CURRENT, SESSION, Transaction
 from .values import Value
 from .values.jsontext import to_json
 
 if TYPE_CHECKING:
     from .engines.base import Engine
-    from .spec import ProgramSpec
+    from .program.spec import ProgramSpec
 
 HEADER = b"idempotency-key"
 NEAR = f"{ANSWERS}.near"

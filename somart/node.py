@@ -18,35 +18,32 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from .app import App
 from .auth.credentials import Credentials, credentials_of
 from .auth.secrets import MissingSecret
-from .backup import BackupError
 from .certificate import mismatch
 from .cluster.alone import Alone
 from .cluster.assembly import Addresses
+from .cluster.backup import BackupError
 from .cluster.boot import ClusterNode, in_cluster
-from .cluster.bus import Bus
-from .cluster.clocks import SystemClock
+from .cluster.bus.bus import Bus
+from .cluster.bus.links import Links
 from .cluster.copying import backup_of
-from .cluster.handshake import Hello
 from .cluster.hearsay import ask_for_troubles
 from .cluster.joining import BootError
-from .cluster.links import Links
-from .cluster.messages import Command, Done, Status
-from .cluster.options import BUS_OFFSET, join_address
-from .cluster.protection import ProtectionError, protection_of, require_protection
 from .cluster.recovering import RECOVER, begin_anew, keep, refusal
 from .collecting import rare_collections
-from .dispatch import Dispatcher
 from .engines.base import Engine
 from .engines.condition import no_room
 from .engines.standalone import StandaloneEngine
 from .errors import SomaError
 from .idempotency import Answers
-from .machine import forgotten_machines
 from .options import DEFAULT_HOST, MAX_PORT, ServeOptions, make_parser, options_of
-from .reviewing import DROP, LIST, RETRY, drop, overview, try_again
+from .program.machine import forgotten_machines
+from .running.app import App
+from .running.dispatch import Dispatcher
+from .running.reviewing import DROP, LIST, RETRY, drop, overview, try_again
+from .running.timers import run_timers
+from .running.troubles import TROUBLES
 from .serve.console import Console
 from .serve.http import HttpServer
 from .serve.log import LogFile, ServerLog, printable
@@ -56,12 +53,15 @@ from .serve.routing import start_hook
 from .serve.site import JOIN_SECONDS, Site, SiteOptions, Standing, served_cell
 from .stopping import Signals, Stopper, deep_thread, recursion_limit
 from .telemetry import telemetry_of
-from .timers import run_timers
-from .troubles import TROUBLES
+from .wire.clocks import SystemClock
+from .wire.handshake import Hello
+from .wire.messages import Command, Done, Status
+from .wire.options import BUS_OFFSET, join_address
+from .wire.protection import ProtectionError, protection_of, require_protection
 
 if TYPE_CHECKING:
-    from .cell import Cell
-    from .spec import ProgramSpec
+    from .program.cell import Cell
+    from .program.spec import ProgramSpec
 
 VERSION = "0.1.0"
 

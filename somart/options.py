@@ -10,13 +10,13 @@ from pathlib import Path
 from typing import TypeVar
 
 from . import limits
-from .cluster.options import ClusterOptions, add_cluster_arguments, cluster_options_of
 from .engines.etcd.settings import EtcdOptions, etcd_options_of
 from .printable import printable
+from .program.spec import ManifestSpec, ServeSpec
 from .serve.limits import DEFAULT_LIMITS, ServeLimits
 from .serve.loglines import FORMATS, TEXT
 from .sizes import EXAMPLE, bytes_of
-from .spec import ManifestSpec, ServeSpec
+from .wire.options import ClusterOptions, add_cluster_arguments, cluster_options_of
 
 T = TypeVar("T")
 

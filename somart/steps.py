@@ -17,8 +17,8 @@ from .ticks import TICK
 from .values import Value
 
 if TYPE_CHECKING:
-    from .app import App
-    from .cell import Cell
+    from .program.cell import Cell
+    from .running.app import App
 
 
 class Steps:

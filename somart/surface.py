@@ -1,9 +1,6 @@
 """The names that `somart` offers to generated packages and to programs in Python."""
 
 from . import native, ops, std
-from .app import App
-from .calendars import Calendar
-from .cell import Cell, after, every, handler, invariant, test_assert, test_property
 from .engines.standalone import StandaloneEngine
 from .errors import (
     FAILURES,
@@ -18,12 +15,13 @@ from .errors import (
     unsupported,
     wrong_arity,
 )
-from .machine import Machine, MachineDecl
 from .memory.shared import SharedSlot
 from .memory.slot import Slot, SlotDecl
 from .ops import fail, failed, succeeded
-from .python import call_python
-from .spec import (
+from .program.calendars import Calendar
+from .program.cell import Cell, after, every, handler, invariant, test_assert, test_property
+from .program.machine import Machine, MachineDecl
+from .program.spec import (
     Arrow,
     EtcdSpec,
     HandlerInfo,
@@ -42,7 +40,9 @@ from .spec import (
     TestProperty,
     TimerInfo,
 )
-from .transaction import Mark, current_app
+from .program.transaction import Mark, current_app
+from .python import call_python
+from .running.app import App
 from .values import Lambda, Value, Variant
 
 __all__ = [

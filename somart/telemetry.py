@@ -11,17 +11,17 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from . import traces
 from .printable import printable
+from .program import traces
+from .program.tallies import BOUNDS
+from .program.traces import Recorder, Span, Trace
 from .serve.metrics import COUNTER, GAUGE, Family, Sample
-from .tallies import BOUNDS
-from .traces import Recorder, Span, Trace
 
 if TYPE_CHECKING:
     from opentelemetry.sdk.resources import Resource
     from opentelemetry.trace import Span as SdkSpan
 
-    from .spec import ProgramSpec
+    from .program.spec import ProgramSpec
 
 _ENDPOINTS = tuple(f"OTEL_EXPORTER_OTLP_{signal}ENDPOINT" for signal in ("", "TRACES_", "METRICS_"))
 _INTERVAL = "OTEL_METRIC_EXPORT_INTERVAL"

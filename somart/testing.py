@@ -12,15 +12,15 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from .dispatch import Dispatcher
 from .embedded import EmbeddedApp
 from .errors import SomaError
+from .running.dispatch import Dispatcher
+from .running.timers import Schedule, act, begin, judge, schedule_of
 from .std.clock import ClockTape
-from .timers import Schedule, act, begin, judge, schedule_of
 
 if TYPE_CHECKING:
-    from .app import App
-    from .spec import ProgramSpec
+    from .program.spec import ProgramSpec
+    from .running.app import App
 
 
 class TestApp(EmbeddedApp):
@@ -84,7 +84,7 @@ class TestClock:
     async def running(self, spec: ProgramSpec, data: str | Path | None) -> AsyncIterator[App]:
         """The life of a program that goes by this clock."""
         from .engines.standalone import StandaloneEngine
-        from .running import LOG, running
+        from .inside import LOG, running
 
         engine = StandaloneEngine(data, clock=self._wall)
         with ClockTape(self._wall).running():

@@ -11,15 +11,15 @@ from time import perf_counter
 from typing import TYPE_CHECKING, Any, TextIO
 
 from . import limits, ops
-from .app import App
 from .engines.standalone import StandaloneEngine
 from .errors import SomaError, type_error
-from .spec import ProgramSpec, TestAssert, TestProperty
+from .program.spec import ProgramSpec, TestAssert, TestProperty
+from .running.app import App
 from .std.randomness import generator
 from .values import Value, text
 
 if TYPE_CHECKING:
-    from .cell import Cell
+    from .program.cell import Cell
 
 _COMPARE: dict[str, Callable[[Value, Value], Value]] = {
     "==": ops.eq,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from types import TracebackType
 from typing import NamedTuple
 
-from .spec import SourceMap
+from .program.spec import SourceMap
 
 
 class Location(NamedTuple):

@@ -209,11 +209,11 @@ async def run_bus(ports: list[int], clients: int, seconds: float) -> Tally:
     """A link for each client; a signal is answered when its handler's commit is durable."""
     import trio
 
-    from somart.cluster.channel import dial
-    from somart.cluster.config import ClusterConfig
-    from somart.cluster.handshake import Hello
-    from somart.cluster.messages import Handled, Signal
-    from somart.cluster.protection import Protection
+    from somart.cluster.bus.channel import dial
+    from somart.wire.config import ClusterConfig
+    from somart.wire.handshake import Hello
+    from somart.wire.messages import Handled, Signal
+    from somart.wire.protection import Protection
 
     config = ClusterConfig()
     tally = Tally(seconds)

@@ -26,8 +26,8 @@ from somart import (
 )
 from somart.engines.base import DURABLE
 from somart.node import main
-from somart.spec import ScaleSpec
-from somart.transaction import Transaction
+from somart.program.spec import ScaleSpec
+from somart.program.transaction import Transaction
 
 
 class Ungrouped(StandaloneEngine):

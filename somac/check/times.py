@@ -75,7 +75,7 @@ def _calendar(calendar: n.Calendar) -> Iterator[Diagnostic]:
             calendar,
             "write a day from 1 to 31, or `last`",
         )
-    from somart.zones import UnknownZone, zone_of  # only here: most programs name no zone
+    from somart.program.zones import UnknownZone, zone_of  # only here: most programs name no zone
 
     try:
         zone_of(calendar.zone)

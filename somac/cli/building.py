@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Any
 
-from somart.spec import PYTHON_FOLDER
+from somart.program.spec import PYTHON_FOLDER
 
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program
@@ -93,7 +93,7 @@ def _files(
 
 def _verified(unit: Unit) -> dict[str, Any]:
     """What the verifier finds, for the certificate. A build does not fail by it; `verify` does."""
-    from somart.capabilities import delivers
+    from somart.promises.capabilities import delivers
 
     from ..verify import verify
     from ..verify.data import summary

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 from somart.door.contract import Contracts, Unfit
 from somart.door.requests import COMMAND_LINE, request_value, with_request
-from somart.entry import Entry, choose_entry, parse_argument
 from somart.errors import no_handler, wrong_arity
-from somart.interior import first_inside
+from somart.running.entry import Entry, choose_entry, parse_argument
+from somart.running.interior import first_inside
 from somart.values.jsontext import InvalidJSON
 
 from ..frontend import nodes as n
@@ -21,7 +21,7 @@ from ..frontend.program import Program, handlers_of, sections
 
 if TYPE_CHECKING:
     from somart.errors import SomaError
-    from somart.spec import ProgramSpec
+    from somart.program.spec import ProgramSpec
     from somart.values import Value
 
 FAILED = 1

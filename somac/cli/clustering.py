@@ -11,8 +11,8 @@ from .dialling import Door, with_bus
 from .terminal import report, say
 
 if TYPE_CHECKING:
-    from somart.cluster.channel import Channel
-    from somart.cluster.messages import Message
+    from somart.cluster.bus.channel import Channel
+    from somart.wire.messages import Message
 
 ANSWER_SECONDS = 10.0
 LEAVE_SECONDS = 200.0
@@ -23,7 +23,7 @@ _HEAD = ("node", "status", "bus", "ring", "share", "unsent", "lag", "last sync")
 
 def show_status(door: Door, as_json: bool) -> int:
     """Prints the cluster as the node at that bus or HTTP address sees it."""
-    from somart.cluster.messages import Status
+    from somart.wire.messages import Status
 
     answers: list[Status] = []
 
@@ -42,7 +42,7 @@ def show_status(door: Door, as_json: bool) -> int:
 
 def command(door: Door, name: str, member: str = "") -> int:
     """Has a node carry out a command of an operator; prints what has become of it."""
-    from somart.cluster.messages import Command, Done
+    from somart.wire.messages import Command, Done
 
     answers: list[Done] = []
     seconds = LEAVE_SECONDS if name in ("leave", "recover") else ANSWER_SECONDS

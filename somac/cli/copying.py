@@ -11,8 +11,8 @@ from .dialling import Door, with_bus
 from .terminal import report, say
 
 if TYPE_CHECKING:
-    from somart.cluster.channel import Channel
-    from somart.cluster.messages import Message
+    from somart.cluster.bus.channel import Channel
+    from somart.wire.messages import Message
 
 AHEAD = 8
 """Pieces that are asked for before the first of them has come."""
@@ -20,7 +20,7 @@ AHEAD = 8
 
 def back_up(door: Door, output: str) -> int:
     """Writes what the node at that bus or HTTP address holds to a file, all of it or nothing."""
-    from somart.backup import BackupError, verify
+    from somart.cluster.backup import BackupError, verify
     from somart.files import private, sync_folder
 
     target = Path(output)
@@ -60,7 +60,7 @@ class _Writer:
 
     async def use(self, channel: Channel) -> None:
         from somart.cluster.copying import BACKUP
-        from somart.cluster.messages import Chunk, Command, Done
+        from somart.wire.messages import Chunk, Command, Done
 
         async def receive(batch: Sequence[tuple[Message, int]]) -> None:
             for message, _ in batch:
@@ -87,7 +87,7 @@ def _write_all(file: int, data: bytes) -> None:
 
 def restore_data(file: str, data: str) -> int:
     """Makes a fresh data directory of a backup."""
-    from somart.backup import BackupError, restore
+    from somart.cluster.backup import BackupError, restore
     from somart.errors import SomaError
 
     try:

@@ -11,9 +11,9 @@ from .process import INTERRUPTED, nobody_reads
 from .terminal import report
 
 if TYPE_CHECKING:
-    from somart.cluster.channel import Channel
-    from somart.cluster.handshake import Role
-    from somart.cluster.protection import Protection
+    from somart.cluster.bus.channel import Channel
+    from somart.wire.handshake import Role
+    from somart.wire.protection import Protection
 
 MISUSE = 2
 TLS_OPTIONS = "TLS needs all of --tls-cert, --tls-key and --tls-ca"
@@ -36,9 +36,9 @@ def with_bus(door: Door, role: Role, use: Callable[[Channel], Awaitable[None]]) 
     """Uses a link with a node until that ends or Ctrl-C; gives the exit code."""
     import trio
 
-    from somart.cluster.channel import LinkError
-    from somart.cluster.options import split_address
-    from somart.cluster.protection import ProtectionError
+    from somart.cluster.bus.channel import LinkError
+    from somart.wire.options import split_address
+    from somart.wire.protection import ProtectionError
 
     if split_address(door.address) is None:
         report(f"'{door.address}' is no address: HOST:PORT")
@@ -76,9 +76,9 @@ def _secret(file: Path) -> bytes:
 
 
 def _protection(secret: bytes | None, tls: Tls) -> Protection:
-    from somart.cluster.options import TlsFiles
-    from somart.cluster.protection import Protection
-    from somart.cluster.protection import Tls as MutualTls
+    from somart.wire.options import TlsFiles
+    from somart.wire.protection import Protection
+    from somart.wire.protection import Tls as MutualTls
 
     files = [Path(file) for file in tls if file is not None]
     return Protection(secret, MutualTls(TlsFiles(*files)) if files else None)
@@ -86,10 +86,10 @@ def _protection(secret: bytes | None, tls: Tls) -> Protection:
 
 async def _dial(address: str, role: Role, protection: Protection) -> Channel:
     """At the address, or the bus above it when a web server answers there. Raises LinkError."""
-    from somart.cluster.channel import LinkError, dial
-    from somart.cluster.config import ClusterConfig
-    from somart.cluster.handshake import Hello
-    from somart.cluster.options import bus_above
+    from somart.cluster.bus.channel import LinkError, dial
+    from somart.wire.config import ClusterConfig
+    from somart.wire.handshake import Hello
+    from somart.wire.options import bus_above
 
     me, config = Hello(role, f"somac {role}"), ClusterConfig()
     try:

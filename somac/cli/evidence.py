@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from somart.spec import Evidence
+from somart.program.spec import Evidence
 
 from ..check.budget import declared_bytes, handler_peaks, peak_of
 from ..describe import promise_texts

@@ -25,7 +25,7 @@ from .terminal import remark_way_out, report, report_diagnostics, say
 
 if TYPE_CHECKING:
     from somart.engines.standalone import StandaloneEngine
-    from somart.spec import ProgramSpec
+    from somart.program.spec import ProgramSpec
 
 BINDING = re.compile(r"\s*(?:let\s+)?([a-z_]\w*)\s*(=|[-+*/]=)(?![=>])", re.ASCII)
 CELL = re.compile(r"\s*cell\s+(?:[a-z]+\s+)?([A-Za-z_]\w*)")
@@ -136,8 +136,8 @@ class Session:
         return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
     def _call(self, spec: ProgramSpec, names: list[str]) -> None:
-        from somart.app import App
         from somart.errors import SomaError
+        from somart.running.app import App
         from somart.values import text
 
         app = (spec.app_class or App)(spec, self.engine)

@@ -13,7 +13,7 @@ from .terminal import report, say
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from somart.spec import ProgramSpec
+    from somart.program.spec import ProgramSpec
 
     from ..migration import Finding
 

@@ -12,7 +12,7 @@ from .checking import explained
 from .terminal import progress, report_diagnostics
 
 if TYPE_CHECKING:
-    from somart.spec import ProgramSpec
+    from somart.program.spec import ProgramSpec
 
     from ..manifest import Manifest
 

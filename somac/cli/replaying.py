@@ -25,9 +25,9 @@ from .running import LOG_SUFFIX
 from .terminal import remark, report, say
 
 if TYPE_CHECKING:
-    from somart.app import App
-    from somart.entry import Entry
-    from somart.tape import Taken, Tape
+    from somart.program.tape import Taken, Tape
+    from somart.running.app import App
+    from somart.running.entry import Entry
     from somart.values import Value
 
 VERSION = 1
@@ -88,8 +88,8 @@ def _replay(path: str, log: str | None, at: int | None) -> int:
     except BadLog as error:
         report(str(error))
         return 1
-    from somart.app import App
     from somart.engines.standalone import StandaloneEngine
+    from somart.running.app import App
 
     spec = compile_in_memory(unit)
     with (spec.app_class or App)(spec, StandaloneEngine(None)) as app:
@@ -139,7 +139,7 @@ def _recorded(data: Any) -> Recorded:
 
 def _again(app: App, number: int, call: Recorded) -> bool:
     """Runs one call, tells of it, and whether it went as before. Its prints are swallowed."""
-    from somart.tape import Tape
+    from somart.program.tape import Tape
 
     tape = Tape(call.nondet)
     with _muted(), tape.running():
@@ -165,7 +165,7 @@ def _muted() -> Iterator[None]:
 
 def _result(app: App, call: Recorded) -> str:
     from somart.errors import SomaError
-    from somart.interior import call_at
+    from somart.running.interior import call_at
     from somart.values.jsontext import to_json
 
     try:

@@ -1,8 +1,8 @@
 """Goes through a story of replicas in running programs, for the tests of `verify --emit-tests`.
 
 Each replica is an app of its own. This runtime's cluster is not what is tested: what reaches a
-replica, and when, the story says; which of two writes a replica keeps, `somart.merge` decides, as
-in every cluster.
+replica, and when, the story says; which of two writes a replica keeps, `promises.merge` decides,
+as in every cluster.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING, Any
 from .walking import Steps, compiled, find_machine, take
 
 if TYPE_CHECKING:
-    from somart.app import App
-    from somart.merge import Register, Stamp
-    from somart.spec import ProgramSpec
+    from somart.program.spec import ProgramSpec
+    from somart.promises.merge import Register, Stamp
+    from somart.running.app import App
 
 Happening = Sequence[Any]  # what happens, at which replica (from 1), and more
 DOWN = "(down)"
@@ -44,8 +44,8 @@ def settle(
     and ValueError when the program cannot be read, has no such machine, or when causal delivery
     would keep a write back.
     """
-    from somart.app import App
     from somart.engines.standalone import StandaloneEngine
+    from somart.running.app import App
 
     spec = compiled(program)
     with ExitStack() as stack:
@@ -79,7 +79,7 @@ class _Write:
 
 class _Replica:
     def __init__(self, app: App, machine: str, entity: str, number: int) -> None:
-        from somart.merge import BEGINNING
+        from somart.promises.merge import BEGINNING
 
         self.app = app
         self.entity = entity
@@ -106,7 +106,7 @@ class _Replica:
         trio.run(self.app.run, self.cell, True, step)
 
     def acknowledge(self, target: str, clock: int, takers: Any) -> _Write:
-        from somart.merge import Register, tick
+        from somart.promises.merge import Register, tick
 
         self.take(target, takers)
         self.stamp = tick(self.stamp, clock, self.name)
@@ -114,7 +114,7 @@ class _Replica:
         return _Write(self.name, Register(self.status, self.stamp), dict(self.delivered))
 
     def hear(self, write: _Write, causal: bool) -> None:
-        from somart.merge import Register, deliverable, latest
+        from somart.promises.merge import Register, deliverable, latest
 
         if causal and not deliverable(self.delivered, write.node, write.seen):
             raise ValueError(f"replica {self.name} must not be told of a write of {write.node} yet")

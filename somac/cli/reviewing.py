@@ -14,13 +14,13 @@ from .dialling import MISUSE, Door, with_bus
 from .terminal import report, say
 
 if TYPE_CHECKING:
-    from somart.cluster.channel import Channel
+    from somart.cluster.bus.channel import Channel
 
 
 def show_calls(door: Door, as_json: bool) -> int:
     """Prints the stored calls of the node at that bus or HTTP address."""
-    from somart.cluster.messages import Command, Status
-    from somart.reviewing import LIST
+    from somart.running.reviewing import LIST
+    from somart.wire.messages import Command, Status
 
     answers: list[Status] = []
 
@@ -42,7 +42,7 @@ def show_calls(door: Door, as_json: bool) -> int:
 
 def mend(door: Door, deed: str, key: str | None, all_of_them: bool) -> int:
     """Has one call tried again or dropped, or all that wait for a person."""
-    from somart.reviewing import DROP, RETRY
+    from somart.running.reviewing import DROP, RETRY
 
     if (key is None) != all_of_them:
         report("name one KEY of `soma calls list`, or say --all")

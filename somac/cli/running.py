@@ -17,9 +17,9 @@ from .process import INTERRUPTED, with_deep_stack
 from .terminal import remark, remark_way_out, report
 
 if TYPE_CHECKING:
-    from somart.app import App
-    from somart.entry import Entry
-    from somart.spec import ProgramSpec
+    from somart.program.spec import ProgramSpec
+    from somart.running.app import App
+    from somart.running.entry import Entry
     from somart.tests_runner import TestResult
     from somart.tracing import Location
 
@@ -93,7 +93,7 @@ def _run(path: str, args: list[str], signal: str | None, record: bool) -> int:
 def _tour(spec: ProgramSpec, tour: Tour) -> int:
     """`run` of a program with `interior` or `runtime` sections (core §5.2)."""
     from somart.errors import SomaError
-    from somart.interior import run_interior
+    from somart.running.interior import run_interior
 
     try:
         with _open_app(spec) as app:
@@ -135,8 +135,8 @@ def _written(result: TestResult, junit: Path | None) -> int:
 
 def _call(program: Program, spec: ProgramSpec, entry: Entry, log: Path | None) -> int:
     from somart.errors import SomaError
-    from somart.interior import call_at
-    from somart.tape import Tape
+    from somart.program.tape import Tape
+    from somart.running.interior import call_at
     from somart.tracing import locate
     from somart.values import text
 
@@ -167,8 +167,8 @@ def _tell_habit(program: Program, place: Location | None) -> None:
 
 
 def _open_app(spec: ProgramSpec) -> App:
-    from somart.app import App
     from somart.engines.standalone import StandaloneEngine
+    from somart.running.app import App
 
     return (spec.app_class or App)(spec, StandaloneEngine(DATA_DIR))
 

@@ -19,11 +19,11 @@ from .process import with_deep_stack
 from .terminal import progress, remark, report, say
 
 if TYPE_CHECKING:
-    from somart.cluster.config import ClusterConfig
+    from somart.program.spec import ProgramSpec
     from somart.simulate.clients import Entry
     from somart.simulate.lifecycle import AllRules, LifecycleRules
     from somart.simulate.simulation import Outcome, Settings
-    from somart.spec import ProgramSpec
+    from somart.wire.config import ClusterConfig
 
     from ..manifest import Manifest
 
@@ -97,8 +97,8 @@ def _simulate(wanted: Wanted) -> int:
 def _config(spec: ProgramSpec, settings: Settings) -> ClusterConfig:
     """The times of `[cluster]`, as `serve` has them; but a node that is to be taken out of the ring
     is so within the run. Raises ValueError for times that do not fit together."""
-    from somart.cluster.config import ClusterConfig
     from somart.simulate.faults import FORGET_MS
+    from somart.wire.config import ClusterConfig
 
     intervals = dict(spec.manifest.intervals)
     if "expel" in settings.faults:

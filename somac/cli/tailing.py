@@ -10,8 +10,8 @@ from .dialling import Door, Tls, with_bus
 from .terminal import remark, say
 
 if TYPE_CHECKING:
-    from somart.cluster.channel import Channel
-    from somart.cluster.messages import Traffic
+    from somart.cluster.bus.channel import Channel
+    from somart.wire.messages import Traffic
 
 
 def tail_bus(
@@ -29,7 +29,7 @@ def tail_bus(
 
 
 async def _watch(channel: Channel, address: str, json: bool) -> None:
-    from somart.cluster.messages import Message, Traffic
+    from somart.wire.messages import Message, Traffic
 
     remark(f"watching {channel.peer.id or address}")
 

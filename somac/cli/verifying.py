@@ -251,7 +251,7 @@ def _strictly(finding: Diagnostic) -> Diagnostic:
 
 def _delivers(capability: str) -> bool:
     """Asks the runtime; programs without `scale` never do, and never import it."""
-    from somart.capabilities import delivers
+    from somart.promises.capabilities import delivers
 
     return delivers(capability)
 

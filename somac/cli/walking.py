@@ -16,10 +16,10 @@ from .building import build_package
 from .pipeline import compile_in_memory, read_runnable
 
 if TYPE_CHECKING:
-    from somart.app import App
-    from somart.cell import Cell
-    from somart.machine import Machine
-    from somart.spec import ProgramSpec
+    from somart.program.cell import Cell
+    from somart.program.machine import Machine
+    from somart.program.spec import ProgramSpec
+    from somart.running.app import App
 
 Values = Sequence[Sequence[object]]  # per parameter, what to try
 Takers = Sequence[tuple[str, Values]]
@@ -52,8 +52,8 @@ def journey(program: Path | ProgramSpec, machine: str, entity: str, steps: Steps
     """The same, with who took each step."""
     import trio
 
-    from somart.app import App
     from somart.engines.standalone import StandaloneEngine
+    from somart.running.app import App
 
     with App(compiled(program), StandaloneEngine(None)) as app:
         cell, bound = find_machine(app, machine)

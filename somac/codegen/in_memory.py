@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, cast
 from .generate import Generated
 
 if TYPE_CHECKING:
-    from somart.spec import ProgramSpec
+    from somart.program.spec import ProgramSpec
 
 _NUMBERS = itertools.count(1)
 
 
 def load_in_memory(generated: Generated) -> ProgramSpec:
     """Compiles and runs the modules under a unique package name; the modules stay importable."""
-    from somart.spec import SourceMap
+    from somart.program.spec import SourceMap
 
     package = f"soma_program_{next(_NUMBERS)}"
     root = f"<{package}>"

@@ -17,7 +17,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from somart.certificate import CERTIFICATE, sealed
-from somart.spec import PYTHON_FOLDER
+from somart.program.spec import PYTHON_FOLDER
 
 from .. import __version__
 from .templates import render

@@ -362,7 +362,7 @@ class RoutineLowering(Matching):
         return False
 
     def _later(self, node: n.Later, dest: Dest) -> bool:
-        """Stores a call, or takes some back: `somart/outbox.py`."""
+        """Stores a call, or takes some back: `somart/program/outbox.py`."""
         values = self.operands([*node.args, *(o.value for o in node.options if o.word in _WHEN)])
         callee = self.routines.resolution.handler(self.routine.cell, node.name)
         if callee is None:

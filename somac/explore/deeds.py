@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from somart.door.requests import request_value
 from somart.door.types import StringType, records_of, type_of
-from somart.spec import HandlerInfo
+from somart.program.spec import HandlerInfo
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, slots_of
@@ -21,7 +21,7 @@ from .values import TEXTS, Values
 from .world import Deed, Look, Memory, Outcome, State, World
 
 if TYPE_CHECKING:
-    from somart.cell import Cell
+    from somart.program.cell import Cell
 
 VIA = "http"
 IDS_MAX = 3

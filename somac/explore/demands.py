@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from somart.errors import FAILURES, as_soma_error
 from somart.memory.slot import drive
 from somart.memory.table import Entry, Table
-from somart.transaction import CURRENT
+from somart.program.transaction import CURRENT
 from somart.values import text
 
 from ..frontend import nodes as n
@@ -31,8 +31,8 @@ from ..resolve.calls import literal_text
 from .values import TEXTS
 
 if TYPE_CHECKING:
-    from somart.cell import Cell
-    from somart.machine import Machine
+    from somart.program.cell import Cell
+    from somart.program.machine import Machine
 
     from .world import World
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from random import Random
 
 from somart.memory.table import Entry, Key, Table, hidden
-from somart.transaction import Transaction
+from somart.program.transaction import Transaction
 
 
 def line_after(table: Table, transaction: Transaction) -> list[Key]:

@@ -41,7 +41,7 @@ from .values import Values, has_limits, hints_of
 from .world import World
 
 if TYPE_CHECKING:
-    from somart.machine import Machine
+    from somart.program.machine import Machine
 
     from .parts import Part
     from .replicas import Replicas

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from somart.memory.properties import rules_of
 from somart.memory.table import Table
-from somart.transaction import CURRENT
+from somart.program.transaction import CURRENT
 
 from ..frontend import nodes as n
 from ..frontend.program import Program

@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from somart.cluster.versions import ABSENT, NEVER, Version, increment, merge
-from somart.cluster.versions import State as Kept
-from somart.machine import SINCE
 from somart.memory.table import Added, Entry
-from somart.merge import Stamp, tick
+from somart.program.machine import SINCE
+from somart.promises.merge import Stamp, tick
+from somart.replica.versions import ABSENT, NEVER, Version, increment, merge
+from somart.replica.versions import State as Kept
 
 from .deeds import Deeds
 from .demands import Demand
@@ -25,8 +25,8 @@ from .search import Broken, Budget, Findings
 from .world import Deed, Place, State, World
 
 if TYPE_CHECKING:
-    from somart.cell import Cell
-    from somart.spec import ProgramSpec
+    from somart.program.cell import Cell
+    from somart.program.spec import ProgramSpec
 
 NODES = ("n1", "n2")
 RECORDS_MAX = 1_000_000

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from somart.errors import FINAL
-from somart.machine import Machine
+from somart.program.machine import Machine
 
 from ..verify.kripke import Kripke
 from .deeds import Deeds

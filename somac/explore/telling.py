@@ -6,7 +6,7 @@ import json
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-from somart.spec import SourceMap
+from somart.program.spec import SourceMap
 from somart.tracing import locate
 
 from ..frontend.program import Program, handlers_of

@@ -8,11 +8,11 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from somart.memory.table import Entry, Key, Table
-from somart.outbox import ANSWER, CALL, StoredCall, error_of, stored_call
-from somart.retries import FAILED
-from somart.spec import TimerInfo
-from somart.stays import Stay
-from somart.transaction import CURRENT
+from somart.program.outbox import ANSWER, CALL, StoredCall, error_of, stored_call
+from somart.program.retries import FAILED
+from somart.program.spec import TimerInfo
+from somart.program.transaction import CURRENT
+from somart.running.stays import Stay
 
 from ..frontend import nodes as n
 from ..frontend.frozen import Frozen
@@ -22,7 +22,7 @@ from .happening import Happening
 from .world import BEGINNING, Deed, Look, Outcome, World
 
 if TYPE_CHECKING:
-    from somart.cell import Cell
+    from somart.program.cell import Cell
 
 WAITS_MAX = 3
 LONG = 400 * 86_400_000 - 1000

@@ -25,13 +25,13 @@ from contextlib import asynccontextmanager
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from somart.app import App
 from somart.engines.standalone import StandaloneEngine
 from somart.errors import INTERNAL, SomaError, as_soma_error
 from somart.memory.slot import drive
 from somart.memory.table import Entry, Key, Table, hidden
+from somart.program.transaction import CURRENT, Transaction
+from somart.running.app import App
 from somart.steps import Steps, within_async
-from somart.transaction import CURRENT, Transaction
 
 from ..frontend.frozen import Frozen
 from .evicting import line_after, line_up
@@ -40,7 +40,7 @@ from .outside import Luck
 from .patience import SECONDS, Endless, Patience
 
 if TYPE_CHECKING:
-    from somart.spec import ProgramSpec
+    from somart.program.spec import ProgramSpec
 
 State = frozenset[int]
 BEGINNING = 1_767_225_600_000

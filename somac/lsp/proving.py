@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from somart.capabilities import delivers
+from somart.promises.capabilities import delivers
 
 from ..frontend.diagnostics import Severity
 from ..manifest import load_manifest

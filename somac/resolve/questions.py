@@ -22,7 +22,7 @@ from .meanings import BuiltinCall, FoundSlot, Resolution, resolve
 from .scopes import Scopes
 
 if TYPE_CHECKING:
-    from somart.questions import Columns
+    from somart.program.questions import Columns
 
 INDEXED = "indexed"
 """The property of a slot that declares an index."""
@@ -30,8 +30,8 @@ INDEXED = "indexed"
 EQUAL = "=="
 RANGES = ("<", "<=", ">", ">=")
 STATE_OF = "state of "
-"""As in `somart/questions.py`, whose import takes longer than to check a program; a test holds them
-together."""
+"""As in `somart/program/questions.py`, whose import takes longer than to check a program; a test
+holds them together."""
 
 _FILTERS = frozenset({"filter", "find", "any", "count"})
 _FEW = frozenset({"find", "any"})
@@ -63,7 +63,7 @@ class Question(Frozen):
     @property
     def columns(self) -> Columns:
         """Those of the index that answers it."""
-        from somart.questions import serving
+        from somart.program.questions import serving
 
         return serving((asked.column, asked.op) for asked in self.conditions)
 
@@ -85,7 +85,7 @@ class First(Frozen):
     @property
     def columns(self) -> Columns:
         """Those of the index that answers it."""
-        from somart.questions import serving
+        from somart.program.questions import serving
 
         return serving(((asked.column, asked.op) for asked in self.conditions), self.order)
 
@@ -165,7 +165,7 @@ def index_of(asked: Asking) -> Columns:
     to be equal to something, else one of its own."""
     if not isinstance(asked, Question):
         return asked.columns
-    from somart.questions import nearest
+    from somart.program.questions import nearest
 
     return nearest([(one.column, one.op) for one in asked.conditions], declared(asked.slot[1]))
 

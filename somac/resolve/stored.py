@@ -13,7 +13,7 @@ from .meanings import Resolution, resolve
 
 DONE, FAILED = "_done", "_failed"
 """What the names of the handlers end in that are told of an answer, and of the last error: as
-`somart/retries.py` has them, which `check` does not load."""
+`somart/program/retries.py` has them, which `check` does not load."""
 
 OUTSIDE = "outside"
 """The word of handlers that run in no transaction."""

@@ -15,7 +15,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, cast
 
-from somart.merge import BEGINNING, Register, Stamp, deliverable, latest, moved, tick
+from somart.promises.merge import BEGINNING, Register, Stamp, deliverable, latest, moved, tick
 
 from .ctl import parse
 from .explorer import Trace, Unfolded, unfold

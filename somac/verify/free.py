@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-from somart.merge import tick
+from somart.promises.merge import tick
 
 from .kripke import Kripke
 from .remembering import Memory

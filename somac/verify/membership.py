@@ -3,7 +3,7 @@
 Two or three nodes start, join, crash and come back; links between them are cut and heal; nodes
 write and catch up; under `eventual` and `causal`, whoever has been gone for long is forgotten until
 it is heard of again. Which state a node is in, and whether it acknowledges, is decided by
-`somart.cluster.phase`, the runtime's own code. Nodes reach each other over others, too. A crash
+`somart.promises.phase`, the runtime's own code. Nodes reach each other over others, too. A crash
 cuts all links of a node. Writes are those of one node that is watched, each in turn; under `strong`
 all count as one log, and a write waits for a majority that has all before it: consensus keeps that.
 """
@@ -15,7 +15,7 @@ from functools import cached_property, lru_cache
 from itertools import combinations
 from typing import NamedTuple
 
-from somart.cluster.phase import (
+from somart.promises.phase import (
     DISTRIBUTED,
     PHASES,
     SINGLE,

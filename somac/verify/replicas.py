@@ -1,7 +1,7 @@
 """A lifecycle on several replicas, as finite systems for the explorer to walk.
 
-Both systems begin in every state in which all replicas agree, and decide by `somart.merge`, the
-runtime's own code. Messages arrive in any order, at any time, again, or not yet. A link that is cut
+Both systems begin in every state in which all replicas agree, and decide by the runtime's own code,
+`promises.merge`. Messages arrive in any order, at any time, again, or not yet. A link that is cut
 keeps them back until it heals: of two replicas their only link may be cut, of three one replica's
 links. One replica may crash once; what it has stored survives, and it rejoins with that. A client
 may read on any replica: under `causal` with what it has seen before as a token, under `strong`
@@ -18,7 +18,7 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
-from somart.merge import (
+from somart.promises.merge import (
     BEGINNING,
     Register,
     Stamp,

@@ -19,7 +19,7 @@ from .progress import converging
 from .remembering import Memory
 
 FILE = Path(__file__).with_name("models.json")
-_RULES = ("somart/cluster/phase.py", "somart/merge.py")
+_RULES = ("somart/promises/phase.py", "somart/promises/merge.py")
 _MODELS = (
     *("checker", "ctl", "endless", "evidence", "explorer", "fairness", "free", "kripke"),
     *("membership", "product", "replicas"),

@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Any, Protocol
 
-from somart.merge import tick
+from somart.promises.merge import tick
 
 from ..frontend.frozen import Frozen
 from .explorer import Trace

@@ -2,7 +2,7 @@
 
 The systems of `replicas` are examined with two and three replicas. What they cannot do is proved of
 the protocol model, within its bounds. A line passes when the runtime delivers the consistency that
-the model is of (`somart.capabilities`); else it says that this is not enforced.
+the model is of (`somart.promises.capabilities`); else it says that this is not enforced.
 """
 
 from __future__ import annotations

@@ -13,10 +13,10 @@ from .. import limits
 from ..errors import SomaError
 
 if TYPE_CHECKING:
-    from ..app import App
     from ..embedded import EmbeddedApp
+    from ..program.spec import ProgramSpec
+    from ..running.app import App
     from ..serve.site import Site
-    from ..spec import ProgramSpec
     from .messages import Receive, Scope, Send
 
 ONE_PROCESS = "one process uses a data directory: start the server with one worker"
@@ -114,7 +114,7 @@ class AsgiApp:
         """Runs in the loop of the program."""
         from ..engines.standalone import StandaloneEngine
         from ..idempotency import Answers
-        from ..running import running
+        from ..inside import running
         from .hosted import site_of
 
         folder = Path(environment.get("SOMA_DATA") or ".soma_data")

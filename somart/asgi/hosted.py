@@ -10,17 +10,17 @@ from ..auth.secrets import MissingSecret
 from ..cluster.alone import Alone
 from ..cluster.assembly import Addresses
 from ..errors import SomaError
+from ..inside import LOG
 from ..options import limits_of
-from ..running import LOG
+from ..program.spec import served_cell
 from ..serve.log import ServerLog
 from ..serve.site import Site, SiteOptions
-from ..spec import served_cell
 
 if TYPE_CHECKING:
-    from ..app import App
     from ..engines.standalone import StandaloneEngine
     from ..idempotency import Answers
-    from ..spec import ProgramSpec
+    from ..program.spec import ProgramSpec
+    from ..running.app import App
 
 
 class _Log(ServerLog):

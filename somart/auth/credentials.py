@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from ..files import make_folder, write_whole
-from ..spec import ManifestSpec, ProgramSpec
+from ..program.spec import ManifestSpec, ProgramSpec
 from .keys import Keys, keys_in_file, parse_keys
 from .secrets import MissingSecret, file_of, secret_of
 from .sessions import LIFETIME, Sessions

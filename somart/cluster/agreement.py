@@ -10,8 +10,16 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 
 from ..consensus.service import Failure, Service
-from .phase import PARTITIONED, SINGLE, acknowledges, may_cease, needed, phase, still_behind
-from .placement import STRONG
+from ..promises.phase import (
+    PARTITIONED,
+    SINGLE,
+    acknowledges,
+    may_cease,
+    needed,
+    phase,
+    still_behind,
+)
+from ..replica.placement import STRONG
 
 LOOK_MS = 50
 """The pause between two looks at which voters can be reached."""

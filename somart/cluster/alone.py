@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from .members import ALIVE, READY
-from .phase import SINGLE
+from ..promises.phase import SINGLE
+from .members.table import ALIVE, READY
 
 if TYPE_CHECKING:
     from collections.abc import Callable

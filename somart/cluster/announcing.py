@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from .members import Change, Joined, Refuted, Returned, Suspected
+from .members.table import Change, Joined, Refuted, Returned, Suspected
 
 LASTING_MS = 5_000
 """Only a node that is not ready for so long says why in the log: most reasons pass sooner."""

@@ -14,23 +14,23 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from ..consensus.core import RaftConfig
+from ..wire.clocks import Clock
+from ..wire.config import ClusterConfig
 from .carrying import Carrying
-from .clocks import Clock
-from .config import ClusterConfig
-from .core import ClusterCore
 from .driver import Driver
 from .feed import Feed
 from .hosts import Host
 from .leadership import Leadership
-from .members import first_record
-from .membership import Membership
-from .records import stored_cluster, stored_members, stored_record
+from .members.membership import Membership
+from .members.table import first_record
+from .replication.core import ClusterCore
+from .replication.records import stored_cluster, stored_members, stored_record
 
 if TYPE_CHECKING:
     from ..consensus.service import ServiceConfig
     from ..engines.cluster import ClusterEngine
-    from ..events import EventHub
-    from ..spec import ProgramSpec
+    from ..program.events import EventHub
+    from ..program.spec import ProgramSpec
 
 
 @dataclass(frozen=True, slots=True)

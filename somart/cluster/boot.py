@@ -15,25 +15,25 @@ from ..engines.disk import LocalDisk
 from ..errors import SomaError
 from ..files import make_folder, write_whole
 from ..printable import printable
+from ..wire.clocks import Clock, SystemClock
+from ..wire.handshake import Hello
+from ..wire.messages import Command, Done
+from ..wire.outputs import Send
 from .announcing import Announcer, Readiness, StampsAhead
 from .assembly import Addresses, Assembled, Setting, voters_of
-from .belonging import Belonging
 from .carrying import Carrying
-from .clocks import Clock, SystemClock
-from .core import ClusterCore
-from .doubles import is_double
 from .driver import Driver
-from .handshake import Hello
-from .identity import digests_of, is_stranger
 from .joining import BootError, prepare, replicas_of
 from .leadership import Leadership
 from .leaving import Leaving
-from .members import JOINING, REMOVED, Change, Superseded
-from .messages import Command, Done
-from .origins import member_of
-from .outputs import Send
+from .members.belonging import Belonging
+from .members.doubles import is_double
+from .members.identity import digests_of, is_stranger
+from .members.table import JOINING, REMOVED, Change, Superseded
+from .replication.core import ClusterCore
+from .replication.origins import member_of
+from .replication.status import group_of
 from .returning import Returning
-from .status import group_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -41,10 +41,10 @@ if TYPE_CHECKING:
     from ..consensus.messages import ServiceMessage
     from ..consensus.service import Service
     from ..engines.etcd.engine import Etcd
-    from ..events import EventHub
     from ..options import ServeOptions
-    from ..spec import ProgramSpec
-    from .bus import Bus
+    from ..program.events import EventHub
+    from ..program.spec import ProgramSpec
+    from .bus.bus import Bus
 
 READY_POLL_SECONDS = 0.02
 

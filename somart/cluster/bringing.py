@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 
 import apsw
 
+from ..replica.placement import placements_of, strong_tables_of
 from ..ticks import DUE
-from .members import JOINING
-from .messages import MemberState
-from .placement import placements_of, strong_tables_of
+from ..wire.messages import MemberState
+from .members.table import JOINING
 
 if TYPE_CHECKING:
-    from ..spec import ProgramSpec
+    from ..program.spec import ProgramSpec
 
 DATABASE = "soma.db"
 _SYSTEM = ("#cluster.", "#raft.")

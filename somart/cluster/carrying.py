@@ -17,11 +17,11 @@ from typing import TYPE_CHECKING
 
 from .. import limits
 from ..engines.cluster import ClusterEngine
-from .core import ClusterCore
-from .placement import STRONG
+from ..replica.placement import STRONG
+from .replication.core import ClusterCore
 
 if TYPE_CHECKING:
-    from ..cell import Cell
+    from ..program.cell import Cell
 
 
 class Carrying:

@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from ..backup import Copy
 from ..engines.cluster import ClusterEngine
 from ..engines.remote import answered
 from ..engines.standalone import StandaloneEngine
-from .messages import BACKUP as BACKUP
+from ..wire.messages import BACKUP as BACKUP
+from .backup import Copy
 
 if TYPE_CHECKING:
     from ..engines.base import Engine
-    from ..spec import ProgramSpec
-    from .ids import Ids
+    from ..program.spec import ProgramSpec
+    from ..replica.ids import Ids
 
 KEEPER_SECONDS = 3.0
 """How long the keeper of the ids may take to hand out a block."""

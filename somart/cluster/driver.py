@@ -17,16 +17,16 @@ from ..consensus.service import Service, ServiceConfig
 from ..consensus.state import State
 from ..consensus.storage import Changes, Loaded, load, write_applied, write_snapshot
 from ..engines.cluster import ClusterEngine
+from ..wire.clocks import Clock
+from ..wire.handshake import Hello
+from ..wire.messages import Message, Signal
+from ..wire.outputs import Note, Output, Send
 from .agreement import Agreement
-from .clocks import Clock
-from .core import ClusterCore
 from .feed import Feed
-from .handshake import Hello
 from .hosts import Host
-from .members import READY
-from .messages import Message, Signal
-from .origins import member_of
-from .outputs import Note, Output, Send
+from .members.table import READY
+from .replication.core import ClusterCore
+from .replication.origins import member_of
 from .voting import Voting
 
 AUTOPILOT_MS = 500

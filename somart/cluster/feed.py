@@ -9,10 +9,10 @@ node that ran the handler has died since.
 from __future__ import annotations
 
 from ..consensus.proposal import Emitted
-from ..events import Event, EventHub
+from ..program.events import Event, EventHub
 from ..values import jsontext
-from .core import ClusterCore
-from .messages import Signal
+from ..wire.messages import Signal
+from .replication.core import ClusterCore
 
 
 class Feed:

@@ -5,13 +5,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..troubles import TROUBLES
-from .channel import LinkError, dial
-from .config import ClusterConfig
-from .handshake import Hello
-from .messages import Command, Message, Status
-from .options import split_address
-from .protection import Protection, is_loopback
+from ..running.troubles import TROUBLES
+from ..wire.config import ClusterConfig
+from ..wire.handshake import Hello
+from ..wire.messages import Command, Message, Status
+from ..wire.options import split_address
+from ..wire.protection import Protection, is_loopback
+from .bus.channel import LinkError, dial
 
 
 async def ask_for_troubles(

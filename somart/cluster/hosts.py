@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Protocol
 
 from ..engines.ordering import Shell
-from .handshake import Hello
-from .members import Change
+from ..wire.handshake import Hello
+from .members.table import Change
 
 
 class CoreHost(Protocol):

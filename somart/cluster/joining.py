@@ -13,7 +13,7 @@ from .bringing import Brought
 
 if TYPE_CHECKING:
     from ..options import ServeOptions
-    from ..spec import ProgramSpec
+    from ..program.spec import ProgramSpec
 
 _CHOICES = "--merge takes them into the cluster, --discard-local sets them aside"
 _SEEDS = "leave --join out (or SOMA_SEEDS, or seeds in soma.toml)"

@@ -19,12 +19,12 @@ from typing import TYPE_CHECKING
 
 from .. import limits
 from ..engines.ordering import Order
-from ..timers import LATER, RUN, SKIP, Tick, Timer, Verdict
-from .clocks import Clock
-from .core import ClusterCore
+from ..running.timers import LATER, RUN, SKIP, Tick, Timer, Verdict
+from ..wire.clocks import Clock
+from .replication.core import ClusterCore
 
 if TYPE_CHECKING:
-    from ..spec import ScaleSpec, TimerInfo
+    from ..program.spec import ScaleSpec, TimerInfo
 
 CATCH_UP_MS = 60_000
 """How far back a new leader makes up for ticks that nobody has run. It always makes up for the last

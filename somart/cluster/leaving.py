@@ -9,8 +9,8 @@ from collections.abc import Callable
 
 import trio
 
-from .departing import Departure, staying
 from .driver import Driver
+from .replication.departing import Departure, staying
 
 VOTE_SECONDS = 60.0
 """How long a node tries to give its vote back before it says that it stays."""

@@ -17,10 +17,10 @@ from typing import Any
 import trio
 import trio.lowlevel
 
-from ..backup import restore
 from ..engines.stamped import set_aside
 from ..files import private, sync_folder
-from .members import ALIVE
+from .backup import restore
+from .members.table import ALIVE
 
 RECOVER = "recover"
 """The name of the command."""

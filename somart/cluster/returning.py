@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from .clocks import Clock
-from .handshake import Hello
+from ..wire.clocks import Clock
+from ..wire.handshake import Hello
 
 if TYPE_CHECKING:
     from ..engines.strong import StrongTables

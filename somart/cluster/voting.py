@@ -14,10 +14,10 @@ from collections.abc import Callable
 from ..consensus.autopilot import Wanted, next_change
 from ..consensus.messages import Here
 from ..consensus.service import Service
-from .core import ClusterCore
-from .members import REMOVED
-from .origins import member_of
-from .outputs import Note, Output, Send
+from ..wire.outputs import Note, Output, Send
+from .members.table import REMOVED
+from .replication.core import ClusterCore
+from .replication.origins import member_of
 
 LATELY = 3
 """A voter that has answered within so many heartbeats is expected to go on answering."""

@@ -17,7 +17,7 @@ from msgspec import Struct
 from .. import limits
 from ..memory.spans import Span
 from ..memory.table import Entry
-from ..merge import moved
+from ..promises.merge import moved
 from .breathing import PART, in_parts
 from .proposal import APPENDED, Command, IdRange, Key, Proposal, Row, Spanning, TransactionId
 

@@ -27,7 +27,7 @@ from .types import (
 )
 
 if TYPE_CHECKING:
-    from ..spec import HandlerInfo, ProgramSpec
+    from ..program.spec import HandlerInfo, ProgramSpec
 
 _DECIMAL = re.compile(r"[+-]?[0-9]{1,30}")
 NOTHING = "nothing"

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from ..errors import wrong_arity
-from ..spec import HandlerInfo
+from ..program.spec import HandlerInfo
 from ..values import Value
 
 HTTP = "http"

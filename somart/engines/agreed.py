@@ -22,8 +22,8 @@ from ..errors import NO_QUORUM, SomaError
 from ..memory.places import ROUGH, place
 from ..memory.spans import Span
 from ..memory.table import Table
+from ..program.transaction import Transaction
 from ..ticks import TICK
-from ..transaction import Transaction
 from ..values.jsontext import to_json
 from .base import DURABLE, Conflict
 from .operations import Operation, after, error_of, too_many_rows

@@ -11,7 +11,7 @@ from typing import Protocol
 
 from ..memory.properties import SlotRules
 from ..memory.table import Key, Table
-from ..transaction import Transaction
+from ..program.transaction import Transaction
 
 DURABLE = 0
 """The ticket of a commit that has nothing to wait for."""

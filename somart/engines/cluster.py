@@ -18,13 +18,13 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from .. import limits
-from ..cluster.clocks import Clock, SystemClock
-from ..cluster.config import ClusterConfig
-from ..cluster.placement import strong_tables_of
 from ..memory.properties import SlotRules
 from ..memory.table import Table
-from ..spec import ProgramSpec
-from ..transaction import Transaction
+from ..program.spec import ProgramSpec
+from ..program.transaction import Transaction
+from ..replica.placement import strong_tables_of
+from ..wire.clocks import Clock, SystemClock
+from ..wire.config import ClusterConfig
 from .agreed import Agreed
 from .disk import Disk
 from .log import LogOrder

@@ -7,7 +7,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Protocol
 
 from .. import limits
-from ..cluster.clocks import Clock
 from ..consensus.breathing import PART
 from ..consensus.messages import ServiceMessage
 from ..consensus.proposal import Key, Row
@@ -15,6 +14,7 @@ from ..consensus.service import Done, Ready, Service
 from ..consensus.storage import system_tables, takes_long
 from ..memory.properties import SlotRules
 from ..memory.table import Entry, Table
+from ..wire.clocks import Clock
 from .operations import too_many_rows
 from .ordering import Fence, Make, Shell
 from .shared import Shared

@@ -9,7 +9,7 @@ from .. import limits
 from ..consensus.service import Failure, Oversized
 from ..errors import NO_QUORUM, UNKNOWN, SomaError, too_large, too_many_bytes
 from ..memory.table import Key, Table
-from ..transaction import Transaction
+from ..program.transaction import Transaction
 from .base import DURABLE, Busy
 
 

@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Protocol, TypeVar
 
-from ..cluster.messages import Write
-from ..cluster.replica import Replica, entry_of_write, from_wire, state_of
 from ..errors import SomaError
 from ..memory.table import Entry, Key, Table
-from ..merge import Stamp
-from ..transaction import Far, Transaction
+from ..program.transaction import Far, Transaction
+from ..promises.merge import Stamp
+from ..replica.replica import Replica, entry_of_write, from_wire, state_of
+from ..wire.messages import Write
 
 T = TypeVar("T")
 GotOne = Callable[[Write | SomaError | None], None]

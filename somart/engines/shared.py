@@ -11,16 +11,19 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from .. import limits
-from ..cluster.clocks import Clock
-from ..cluster.config import ClusterConfig
-from ..cluster.ids import TABLE as ID_TABLE
-from ..cluster.ids import Ids
-from ..cluster.messages import Write, size_of
-from ..cluster.own import TABLE as OWN_TABLE
-from ..cluster.own import OwnAdditions
-from ..cluster.placement import Placement, counters_of, placements_of
-from ..cluster.replica import NODE, Change, Replica, SystemRows, state_of, to_wire, write_from
-from ..cluster.versions import (
+from ..errors import SomaError, too_many_bytes
+from ..memory.codec import check_key
+from ..memory.table import Added, Entry, Key, Moved, Table
+from ..program.spec import ProgramSpec
+from ..program.transaction import Pending, Transaction
+from ..promises.merge import BEGINNING, Stamp
+from ..replica.ids import TABLE as ID_TABLE
+from ..replica.ids import Ids
+from ..replica.own import TABLE as OWN_TABLE
+from ..replica.own import OwnAdditions
+from ..replica.placement import Placement, counters_of, placements_of
+from ..replica.replica import NODE, Change, Replica, SystemRows, state_of, to_wire, write_from
+from ..replica.versions import (
     ABSENT,
     NEVER,
     Version,
@@ -31,13 +34,10 @@ from ..cluster.versions import (
     stamp_of_record,
     unpacked,
 )
-from ..cluster.versiontable import Held, Step, VersionTable
-from ..errors import SomaError, too_many_bytes
-from ..memory.codec import check_key
-from ..memory.table import Added, Entry, Key, Moved, Table
-from ..merge import BEGINNING, Stamp
-from ..spec import ProgramSpec
-from ..transaction import Pending, Transaction
+from ..replica.versiontable import Held, Step, VersionTable
+from ..wire.clocks import Clock
+from ..wire.config import ClusterConfig
+from ..wire.messages import Write, size_of
 from .base import DURABLE, Conflict
 from .commits import Told
 from .remote import Elsewhere, Remote

@@ -15,10 +15,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 from zlib import crc32
 
-from ..cluster.versions import Version, carried, packed, record_key
 from ..files import make_folder
 from ..memory.table import Entry, Key, Table
-from ..merge import BEGINNING, Stamp
+from ..promises.merge import BEGINNING, Stamp
+from ..replica.versions import Version, carried, packed, record_key
 
 if TYPE_CHECKING:
     from .database import Changes, Row, Storage

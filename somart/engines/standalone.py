@@ -21,7 +21,7 @@ from ..memory.indexfile import Journal
 from ..memory.properties import SlotRules
 from ..memory.stored import StoredTable
 from ..memory.table import Beside, Entry, Key, Table, Written
-from ..transaction import Transaction
+from ..program.transaction import Transaction
 from .base import DURABLE, Conflict
 from .commits import Commit, Commits
 from .condition import damaged_error
@@ -186,7 +186,7 @@ class StandaloneEngine:
 
     def _key_after(self, table: Table) -> Key:
         """A node of a cluster has used this data directory: go on as it does."""
-        from ..cluster.versions import later_record_key
+        from ..replica.versions import later_record_key
 
         table.next_key = later_record_key(str(table.next_key), self.clock())
         return table.next_key

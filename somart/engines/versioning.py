@@ -1,7 +1,7 @@
 """Where the versions of replicated tables lie: in memory while they are few, on disk when not.
 
 `{table}#stamps` is what every version of Soma reads and writes. A large table has a second copy of
-its versions, in the order that replication asks for (`cluster/storedversions.py`), written in the
+its versions, in the order that replication asks for (`replica/storedversions.py`), written in the
 same commits. That copy counts only while it bears the number of the node's last start: whoever has
 used the directory without keeping it has not renewed that mark, and then it is made anew.
 """
@@ -16,12 +16,12 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from .. import limits
-from ..cluster.hashing import SEGMENTS, segment_of
-from ..cluster.storedversions import VersionsOnDisk
-from ..cluster.versions import Version, packed, stamp_of_record, unpacked
-from ..cluster.versiontable import Held, Step, VersionsInMemory, VersionTable
 from ..errors import SomaError
 from ..memory.table import Entry, Key, Table
+from ..replica.storedversions import VersionsOnDisk
+from ..replica.versions import Version, packed, stamp_of_record, unpacked
+from ..replica.versiontable import Held, Step, VersionsInMemory, VersionTable
+from ..wire.hashing import SEGMENTS, segment_of
 from .stamped import GONE, Kept
 
 if TYPE_CHECKING:

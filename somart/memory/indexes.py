@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from .. import limits
 from ..errors import SomaError
-from ..questions import STATE, STATE_OF, Columns, Condition, is_state, nearest, serving
+from ..program.questions import STATE, STATE_OF, Columns, Condition, is_state, nearest, serving
 from ..values import Value
 from .indexfile import IndexFile, Step
 from .places import (

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 
-from ..questions import STATE, STATE_OF, is_state
+from ..program.questions import STATE, STATE_OF, is_state
 from ..values import Value, text
 from ..values.numbers import I64_MAX, I64_MIN, int_to_float, parse_float
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from ..spec import Prop
+from ..program.spec import Prop
 
 IMPLIES = {
     "immutable": ("consistent",),

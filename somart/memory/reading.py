@@ -13,11 +13,12 @@ from operator import itemgetter
 from types import FunctionType
 from typing import TYPE_CHECKING
 
-from .. import limits, tape
-from ..columns import ordered
+from .. import limits
 from ..errors import FAILURES
 from ..ops import truthy
-from ..questions import Asked, Condition
+from ..program import tape
+from ..program.columns import ordered
+from ..program.questions import Asked, Condition
 from ..values import Value
 from .indexes import Indexes, Range
 from .places import ABSENT, SORTS, comparable, place, place_in, sortable
@@ -25,7 +26,7 @@ from .spans import Bound, Span
 from .table import Entry, Key, Table, hidden
 
 if TYPE_CHECKING:
-    from ..transaction import Transaction
+    from ..program.transaction import Transaction
 
 Test = Callable[[Value], Value]
 """The function of a lambda; its results are conditions."""

@@ -10,14 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
-from ..questions import Asked
-from ..transaction import CURRENT
+from ..program.questions import Asked
+from ..program.transaction import CURRENT
 from ..values import Lambda, Value, text
 from .slot import Keys, Slot, SlotDecl, Values
 
 if TYPE_CHECKING:
-    from ..cell import Cell
-    from ..machine import Machine
+    from ..program.cell import Cell
+    from ..program.machine import Machine
 
 
 class SharedSlot:

@@ -8,7 +8,6 @@ from types import NoneType
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast, overload
 
 from .. import limits, ops
-from ..columns import first_ordered, ordered
 from ..errors import (
     FAILURES,
     UNDEFINED_FUNCTION,
@@ -16,9 +15,10 @@ from ..errors import (
     as_soma_error,
     require_failed,
 )
-from ..questions import Asked, Columns, is_state
-from ..spec import Prop
-from ..transaction import CURRENT, Pending, Transaction
+from ..program.columns import first_ordered, ordered
+from ..program.questions import Asked, Columns, is_state
+from ..program.spec import Prop
+from ..program.transaction import CURRENT, Pending, Transaction
 from ..values import Lambda, Value, text
 from ..values.jsontext import looks_like_json
 from ..values.numbers import as_int
@@ -30,8 +30,8 @@ from .reading import Reader
 from .table import Added, Entry, Table
 
 if TYPE_CHECKING:
-    from ..cell import Cell
-    from ..machine import Machine
+    from ..program.cell import Cell
+    from ..program.machine import Machine
     from .shared import SharedSlot
 
 S = TypeVar("S", "Slot", "SharedSlot")

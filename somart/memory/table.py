@@ -49,7 +49,7 @@ class Added(Entry):
     """An Int after an addition that other nodes may make, too: they are summed, not overwritten.
 
     `amount` is what the transaction has added, `default` what an absent key counts from, `base`
-    the state of the key that other nodes gave (`cluster.versions.State`), None if it was not asked.
+    the state of the key that other nodes gave (`replica.versions.State`), None if it was not asked.
     """
 
     __slots__ = ("amount", "base", "default")

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from ..values import Value
 
 if TYPE_CHECKING:
-    from ..cell import Cell
+    from ..program.cell import Cell
 
 __all__ = ["call_python"]
 

@@ -15,9 +15,9 @@ from ..door.contract import Contracts, Unfit
 from ..door.types import Mismatch, Type, type_of
 from ..errors import type_error
 from ..printable import printable
-from ..spec import HandlerInfo
-from ..tape import observe_async
-from ..transaction import check_final
+from ..program.spec import HandlerInfo
+from ..program.tape import observe_async
+from ..program.transaction import check_final
 from ..values import Lambda, Value
 from ..values.from_python import to_python
 from .functions import Failure, Wrong, perform
@@ -26,8 +26,8 @@ from .worker import Ended, Worker
 if TYPE_CHECKING:
     import trio
 
-    from ..app import App
-    from ..cell import Cell
+    from ..program.cell import Cell
+    from ..running.app import App
 
 Work = Callable[[Sequence[Value] | None], Any]
 """Calls a function; with None it only loads it."""

@@ -18,7 +18,7 @@ from .replies import error_reply, refusal_reply
 from .sse import LAST_ID, EventStream
 
 if TYPE_CHECKING:
-    from ..app import Ended
+    from ..running.app import Ended
     from .http import HttpServer
 
 _CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"

@@ -17,13 +17,13 @@ from urllib.parse import urlsplit
 import trio
 
 from ..errors import SomaError, as_soma_error
-from ..news import build_of
-from ..overview import lifecycles_of, state_of
-from ..portrait import portrait
-from ..reviewing import drop, try_again
-from ..spec import Access, HandlerInfo
-from ..steering import AGAIN, DROPPED, QUEUE, TIMER, move
-from ..troubles import as_text, report_of
+from ..program.spec import Access, HandlerInfo
+from ..running.news import build_of
+from ..running.overview import lifecycles_of, state_of
+from ..running.portrait import portrait
+from ..running.reviewing import drop, try_again
+from ..running.steering import AGAIN, DROPPED, QUEUE, TIMER, move
+from ..running.troubles import as_text, report_of
 from ..values.jsontext import to_json
 from .bodies import decode_percent
 from .gate import NOBODY, Caller, Gate
@@ -35,8 +35,8 @@ from .proofs import proofs_line
 from .replies import error_reply
 
 if TYPE_CHECKING:
-    from ..app import App
-    from ..cell import Cell
+    from ..program.cell import Cell
+    from ..running.app import App
 
 Json = dict[str, Any]
 

@@ -15,8 +15,8 @@ from typing import Any, NamedTuple
 from ..auth.credentials import Credentials
 from ..door.requests import HTTP
 from ..memory.table import Entry
-from ..spec import Access, HandlerInfo
-from ..transaction import SESSION
+from ..program.spec import Access, HandlerInfo
+from ..program.transaction import SESSION
 from ..values import Value
 from .asking import cookies_of, value_of
 from .message import Headers, Refused, Request, Response

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import trio
 
-from ..traces import Span
+from ..program.traces import Span
 from .connection import Connection
 from .limits import ServeLimits
 from .message import Request, Response, encode

@@ -12,13 +12,13 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TextIO
 
-from .. import traces
-from ..causes import CAUSE, ENTITY
 from ..printable import HIDDEN as HIDDEN
 from ..printable import SECRET
 from ..printable import SECRET_NAME as SECRET_NAME
 from ..printable import printable as printable
-from ..transaction import CURRENT
+from ..program import traces
+from ..program.causes import CAUSE, ENTITY
+from ..program.transaction import CURRENT
 from .loglines import ERROR, INFO, JSON, TEXT, UNNAMED, Fields, as_json, as_text, leveled
 
 _IN_QUERY = re.compile(rf"([?&][^=&]*(?:{SECRET})[^=&]*=)[^&]+", re.IGNORECASE)

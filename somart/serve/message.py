@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from .shortcuts import Shortcut
 
 if TYPE_CHECKING:
-    from ..traces import Span, Trace
+    from ..program.traces import Span, Trace
     from .hosting import Application
 
 JSON_TYPE = "application/json"

@@ -12,12 +12,12 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..overview import given_up, lifecycles_of, stored_calls
-from ..tallies import BOUNDS
+from ..program.tallies import BOUNDS
+from ..running.overview import given_up, lifecycles_of, stored_calls
 from .message import Response
 
 if TYPE_CHECKING:
-    from ..app import App
+    from ..running.app import App
 
 TEXT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 OPEN_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8"

@@ -8,7 +8,7 @@ from typing import Any
 
 import trio
 
-from ..troubles import Report, from_text
+from ..running.troubles import Report, from_text
 
 Ask = Callable[[str, str], Awaitable[str | None]]
 """From the id and the address of a member: its report as text, None if it gives none."""

@@ -25,7 +25,7 @@ from ..door.types import (
     type_of,
 )
 from ..door.types import StringType as String
-from ..spec import HandlerInfo, ManifestSpec
+from ..program.spec import HandlerInfo, ManifestSpec
 from ..values.binary import TYPE as BINARY
 from .message import JSON_TYPE
 

@@ -11,9 +11,9 @@ from hashlib import sha256
 from html import escape
 from pathlib import Path
 
-from ..cell import Cell
-from ..news import build_of
-from ..spec import ProgramSpec
+from ..program.cell import Cell
+from ..program.spec import ProgramSpec
+from ..running.news import build_of
 from .message import HTML_TYPE, Response
 from .proofs import data_block, drawing, proofs
 

@@ -12,10 +12,10 @@ from html import escape
 from math import cos, pi, sin
 from typing import Any
 
-from ..cell import Cell
 from ..certificate import CERTIFICATE
-from ..machine import MachineDecl
-from ..spec import Arrow, Evidence, ProgramSpec
+from ..program.cell import Cell
+from ..program.machine import MachineDecl
+from ..program.spec import Arrow, Evidence, ProgramSpec
 
 _PARTS = {
     "slots": "slots",

@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ..app import Ready
     from ..door.contract import Contract
+    from ..running.app import Ready
 
 
 class Shortcut:

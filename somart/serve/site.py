@@ -11,18 +11,19 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import trio
 
-from .. import calls, traces
 from ..auth.credentials import Credentials, credentials_of
-from ..causes import caused
 from ..door.contract import CATCH_ALL, Contracts, Unfit
 from ..door.requests import WEBSOCKET, with_request
 from ..errors import UNAVAILABLE, SomaError, as_soma_error
 from ..idempotency import HEADER, Answers
-from ..spec import HandlerInfo
-from ..spec import served_cell as served_cell
+from ..program import traces
+from ..program.causes import caused
+from ..program.spec import HandlerInfo
+from ..program.spec import served_cell as served_cell
+from ..program.transaction import CURRENT
+from ..running import calls
 from ..steps import within_async
 from ..tracing import locate
-from ..transaction import CURRENT
 from ..values import Value, text
 from ..values.jsontext import to_json
 from .console import Console
@@ -55,9 +56,9 @@ from .shortcuts import Shortcut
 from .static import StaticFolder
 
 if TYPE_CHECKING:
-    from ..app import App, Ended
-    from ..cell import Cell
-    from ..transaction import Transaction
+    from ..program.cell import Cell
+    from ..program.transaction import Transaction
+    from ..running.app import App, Ended
 
 
 _PLAIN = frozenset({"health", "ready", "cluster", "metrics", DOCUMENT, DOCS})

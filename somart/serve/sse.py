@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import trio
 
-from ..events import Event, Subscription
+from ..program.events import Event, Subscription
 from ..values.jsontext import json_or_text
 from .message import Response
 from .pipes import Disconnected, Line

@@ -22,10 +22,10 @@ from wsproto.events import Request as Handshake
 from wsproto.frame_protocol import CloseReason
 from wsproto.utilities import ProtocolError, RemoteProtocolError
 
-from .. import traces
 from ..door.contract import Unfit
 from ..errors import as_soma_error
-from ..events import Event
+from ..program import traces
+from ..program.events import Event
 from ..values.jsontext import json_or_text, to_json
 from .gate import Caller
 from .limits import ServeLimits

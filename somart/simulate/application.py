@@ -6,22 +6,22 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ..app import App
-from ..cluster.belonging import Belonging
-from ..dispatch import Duty
+from ..cluster.members.belonging import Belonging
 from ..engines.standalone import StandaloneEngine
 from ..errors import SomaError
-from ..spec import ProgramSpec
+from ..program.spec import ProgramSpec
+from ..running.app import App
+from ..running.dispatch import Duty
+from ..running.timers import Gate
 from ..std.clock import ClockTape
-from ..timers import Gate
 from ..values import Value
 from .drive import Drive
 from .history import ERROR, OK, RUNNING, UNKNOWN, Operation
 from .machine import Birth
 
 if TYPE_CHECKING:
-    from ..cluster.messages import Message
-    from ..cluster.outputs import Output
+    from ..wire.messages import Message
+    from ..wire.outputs import Output
 
 FOLDER = Path("data")
 

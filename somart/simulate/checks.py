@@ -6,11 +6,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 
-from ..cluster.replica import Replica, covers
-from ..cluster.ring import Ring
-from ..cluster.versions import ABSENT, State, Version, merge
-from ..cluster.versiontable import VersionTable
 from ..memory.table import Table
+from ..replica.replica import Replica, covers
+from ..replica.ring import Ring
+from ..replica.versions import ABSENT, State, Version, merge
+from ..replica.versiontable import VersionTable
 from .history import ERROR, OK, Operation, Written
 
 MOST = 5
@@ -148,7 +148,7 @@ def strange_values(processes: Sequence[Replicated], ledger: Ledger) -> list[str]
 
 def owners(processes: Sequence[Replicated], place: Place) -> list[Replicated]:
     """The processes that are to hold a key, of those that live."""
-    from ..cluster.hashing import segment_of
+    from ..wire.hashing import segment_of
 
     if not processes:
         return []

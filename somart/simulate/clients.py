@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from random import Random
 from typing import TYPE_CHECKING, Any, Protocol
 
-from ..app import App
-from ..dispatch import Dispatcher
-from ..spec import ProgramSpec
+from ..program.spec import ProgramSpec
+from ..running.app import App
+from ..running.dispatch import Dispatcher
 from ..values import Value
 from .arguments import Arguments, Pool
 from .history import ERROR, OK, RUNNING, UNKNOWN, Operation

@@ -8,7 +8,7 @@ _PER_MILLION = 1_000_000
 
 
 class NodeClock:
-    """A `cluster.clocks.Clock` under virtual time.
+    """A `wire.clocks.Clock` under virtual time.
 
     `skew` is by how many ms the wall clock is wrong at first; `drift` by how many millionths both
     clocks run too fast (quartz: up to about ±100; tests take more).

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from ..cell import Cell
-from ..cluster.members import REMOVED
-from ..transaction import CURRENT
+from ..cluster.members.table import REMOVED
+from ..program.cell import Cell
+from ..program.transaction import CURRENT
 from . import checks
 from .clients import Clients
 from .history import RUNNING

@@ -6,7 +6,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from ..transaction import Transaction
+from ..program.transaction import Transaction
 from ..values import Value, text
 
 OK = "ok"

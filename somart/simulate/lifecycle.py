@@ -10,13 +10,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from ..app import App
-from ..cell import Cell
 from ..errors import FAILURES
 from ..memory.properties import PLAIN
 from ..memory.slot import Slot, drive
 from ..memory.table import Entry, Key, Table
-from ..transaction import CURRENT, Transaction
+from ..program.cell import Cell
+from ..program.transaction import CURRENT, Transaction
+from ..running.app import App
 from .machine import Machine
 
 Report = Callable[[str, str], None]

@@ -11,12 +11,12 @@ from pathlib import Path
 from random import Random
 from typing import Any, Protocol
 
-from ..cluster.belonging import Belonging
-from ..cluster.config import ClusterConfig
-from ..cluster.handshake import Hello
-from ..cluster.messages import Message
-from ..cluster.outputs import Dial, Drop, Note, Output, Send, Undial
+from ..cluster.members.belonging import Belonging
 from ..errors import SomaError
+from ..wire.config import ClusterConfig
+from ..wire.handshake import Hello
+from ..wire.messages import Message
+from ..wire.outputs import Dial, Drop, Note, Output, Send, Undial
 from .clocks import NodeClock
 from .disk import Disk
 from .network import Dialler, Network

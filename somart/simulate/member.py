@@ -8,26 +8,26 @@ from typing import Any
 from zlib import crc32
 
 from .. import limits
-from ..app import App
 from ..cluster.assembly import Addresses, Assembled, Setting
-from ..cluster.departing import Departure, staying
-from ..cluster.handshake import Hello
-from ..cluster.members import Change
-from ..cluster.messages import Message
-from ..cluster.outputs import Output
-from ..cluster.ring import Ring
-from ..cluster.versions import ABSENT
-from ..cluster.versiontable import VersionTable
+from ..cluster.members.table import Change
+from ..cluster.replication.departing import Departure, staying
 from ..consensus.messages import ServiceMessage
 from ..consensus.service import ServiceConfig
-from ..dispatch import Duty
 from ..engines.base import Conflict
 from ..engines.cluster import ClusterEngine
 from ..engines.shared import Shared
 from ..memory.table import Table
-from ..spec import ProgramSpec
-from ..timers import Gate
-from ..transaction import Transaction
+from ..program.spec import ProgramSpec
+from ..program.transaction import Transaction
+from ..replica.ring import Ring
+from ..replica.versions import ABSENT
+from ..replica.versiontable import VersionTable
+from ..running.app import App
+from ..running.dispatch import Duty
+from ..running.timers import Gate
+from ..wire.handshake import Hello
+from ..wire.messages import Message
+from ..wire.outputs import Output
 from .application import FOLDER, Application
 from .drive import Drive
 from .history import RUNNING, Written

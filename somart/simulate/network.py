@@ -15,9 +15,9 @@ from functools import partial
 from random import Random
 from typing import Protocol
 
-from ..cluster.config import ClusterConfig
-from ..cluster.handshake import Hello
-from ..cluster.messages import Message, decode, encode
+from ..wire.config import ClusterConfig
+from ..wire.handshake import Hello
+from ..wire.messages import Message, decode, encode
 from .world import Timer, World
 
 Pair = tuple[str, str]

@@ -5,9 +5,9 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-from ..app import App
-from ..tape import Tape
-from ..timers import Gate, Schedule, Timer, Verdict, act, begin, judge, schedule_of
+from ..program.tape import Tape
+from ..running.app import App
+from ..running.timers import Gate, Schedule, Timer, Verdict, act, begin, judge, schedule_of
 from . import world
 from .machine import Machine
 

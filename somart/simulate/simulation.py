@@ -11,7 +11,7 @@ from typing import Protocol
 import trio
 
 from ..auth.passwords import QUICK
-from ..cluster.config import ClusterConfig
+from ..wire.config import ClusterConfig
 from . import faults as weather
 from .faults import Fault
 from .history import Operation

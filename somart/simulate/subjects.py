@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-from ..spec import ProgramSpec
+from ..program.spec import ProgramSpec
 from .application import Application
 from .clients import Clients, Entry
 from .cluster_checks import ClusterClients

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..outbox import CALL_KEY
+from ..program.outbox import CALL_KEY
 from ..values.kinds import Value
 
 

@@ -6,8 +6,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from ..tape import Tape, observe
-from ..transaction import waiting
+from ..program.tape import Tape, observe
+from ..program.transaction import waiting
 from ..values.kinds import Value
 from ..values.numbers import as_int
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from ..errors import type_error
-from ..transaction import check_final
+from ..program.transaction import check_final
 from ..values.kinds import Value
 from ..values.text import text
 from .csvtext import csv_of, decoded, rows_of

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..errors import type_error
-from ..transaction import check_final, waiting
+from ..program.transaction import check_final, waiting
 from ..values.jsontext import from_json, json_or_text
 from ..values.kinds import Value
 from .http_exchange import HTTPFailure, Request, fetch

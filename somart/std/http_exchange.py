@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
-from .. import traces
-from ..calls import HEADER, header_for
+from ..program import traces
+from ..running.calls import HEADER, header_for
 from .sockets import ConnectionFailed, open_tcp
 
 if TYPE_CHECKING:

@@ -8,8 +8,9 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
-from .. import limits, traces
-from ..calls import HEADER, header_for
+from .. import limits
+from ..program import traces
+from ..running.calls import HEADER, header_for
 
 if TYPE_CHECKING:
     import ssl

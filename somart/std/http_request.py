@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .. import limits
 from ..errors import type_error
-from ..transaction import check_final, waiting
+from ..program.transaction import check_final, waiting
 from ..values.binary import TYPE as BINARY
 from ..values.jsontext import InvalidJSON, parse_json, to_json
 from ..values.kinds import Value

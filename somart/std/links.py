@@ -2,7 +2,7 @@
 
 They live as long as the event loop; what arrives calls handlers of the app, each call its own
 transaction. A WebSocket is dropped when the other side closes it or sends what is too long; links
-are mended (`somart/cluster/links.py`).
+are mended (`somart/cluster/bus/links.py`).
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ import sys
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
-from ..causes import BUS
 from ..errors import SomaError, type_error
-from ..transaction import check_final, current_app
+from ..program.causes import BUS
+from ..program.transaction import check_final, current_app
 from ..values.jsontext import from_json
 from ..values.kinds import Value
 from ..values.text import text
@@ -21,8 +21,8 @@ from .sockets import CONNECT_SECONDS, ConnectionFailed, WebSocket
 
 if TYPE_CHECKING:
 
-    from ..app import App
-    from ..cluster.links import Links
+    from ..cluster.bus.links import Links
+    from ..running.app import App
 
 _sockets: WeakKeyDictionary[App, WebSocket] = WeakKeyDictionary()
 """The WebSocket that `ws_send` of an app writes to: the one opened last."""
@@ -33,8 +33,8 @@ async def link(*args: Value) -> dict[str, Value]:
 
     The link is mended when it breaks, for as long as the event loop runs.
     """
-    from ..cluster.channel import LinkError
-    from ..cluster.options import split_address
+    from ..cluster.bus.channel import LinkError
+    from ..wire.options import split_address
 
     if not args or type(args[0]) is not str or split_address(args[0]) is None:
         raise type_error('connect("host:port")')
@@ -63,10 +63,10 @@ def _unprotected_links(app: App) -> Links:
     import random
     import secrets
 
-    from ..cluster.config import ClusterConfig
-    from ..cluster.handshake import Hello
-    from ..cluster.links import Links
-    from ..cluster.protection import Protection
+    from ..cluster.bus.links import Links
+    from ..wire.config import ClusterConfig
+    from ..wire.handshake import Hello
+    from ..wire.protection import Protection
 
     instance = f"{app.spec.name}-{secrets.token_hex(8)}"
     return Links(

@@ -6,9 +6,9 @@ import operator
 from collections.abc import Callable
 from typing import Any
 
-from ..columns import cell, key_for, number, ordered, total
 from ..errors import type_error
 from ..ops import div, trunc_div
+from ..program.columns import cell, key_for, number, ordered, total
 from ..values.kinds import Value, Variant
 from ..values.markup import escaped, is_markup, markup_of
 from ..values.numbers import as_float

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random as _random
 
-from ..tape import observe
+from ..program.tape import observe
 from ..values.kinds import Value
 from ..values.numbers import as_int
 

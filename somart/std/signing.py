@@ -15,8 +15,8 @@ from typing import TypeVar
 from ..auth import passwords
 from ..errors import type_error
 from ..memory.table import Entry
-from ..tape import observe
-from ..transaction import CURRENT, current_app
+from ..program.tape import observe
+from ..program.transaction import CURRENT, current_app
 from ..values.kinds import Value
 from .randomness import generator
 

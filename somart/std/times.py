@@ -6,8 +6,8 @@ from datetime import UTC, datetime, tzinfo
 from typing import NoReturn
 
 from ..errors import type_error
+from ..program.zones import UnknownZone, instant_of, milliseconds, moment, zone_of
 from ..values.kinds import Value
-from ..zones import UnknownZone, instant_of, milliseconds, moment, zone_of
 
 
 def format_time(*args: Value) -> str:

@@ -12,9 +12,9 @@ from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.app import App
 from somart.auth.credentials import credentials_of
 from somart.engines.standalone import StandaloneEngine
+from somart.running.app import App
 from somart.serve.log import ServerLog
 from somart.serve.message import Request
 from somart.serve.site import Site, SiteOptions, served_cell

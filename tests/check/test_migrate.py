@@ -10,8 +10,8 @@ import pytest
 from somac.cli import run_command
 from somac.cli.pipeline import compile_in_memory, read_runnable
 from somac.migration import Finding, compare
-from somart.cluster.identity import difference, digests_of
-from somart.spec import ProgramSpec
+from somart.cluster.members.identity import difference, digests_of
+from somart.program.spec import ProgramSpec
 
 OLD = """
 cell type Level { variants { Low High(Int) } }

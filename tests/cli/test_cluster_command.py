@@ -15,8 +15,8 @@ import pytest
 from somac.cli import dialling, run_command
 from somac.cli.clustering import verdict
 from somac.cli.process import BROKEN_PIPE
-from somart.cluster.handshake import Hello
-from somart.cluster.messages import Traffic
+from somart.wire.handshake import Hello
+from somart.wire.messages import Traffic
 
 PROGRAM = "cell Hello { on greet() { 1 } }"
 

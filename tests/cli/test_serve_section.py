@@ -14,7 +14,7 @@ from somac.cli.pipeline import compile_in_memory, read_runnable
 from somac.manifest import INTERVALS, parse_manifest
 from somart.cluster.assembly import raft_config
 from somart.options import make_parser, options_of
-from somart.spec import ManifestSpec, ServeSpec
+from somart.program.spec import ManifestSpec, ServeSpec
 
 CELL = "cell S { on echo(v: Map) { v } }\n"
 MANIFEST = """[package]

@@ -12,7 +12,7 @@ from somac.check import check
 from somac.cli.pipeline import compile_in_memory, read_runnable
 from somac.cli.starting import new_project, starters
 from somac.verify import verify
-from somart.capabilities import delivers
+from somart.promises.capabilities import delivers
 from somart.tests_runner import run_tests
 
 

@@ -16,7 +16,7 @@ from processes import Cluster, Node, build, until
 
 from somac.cli import run_command
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, SlotDecl, Value, handler
-from somart.backup import BackupError, Copy, restore, verify
+from somart.cluster.backup import BackupError, Copy, restore, verify
 from somart.engines.standalone import StandaloneEngine
 from somart.errors import SomaError
 
@@ -256,7 +256,7 @@ def test_a_restore_without_room_leaves_nothing(
     def refuse(*_: object) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr("somart.backup._Writer.end", refuse)
+    monkeypatch.setattr("somart.cluster.backup._Writer.end", refuse)
     (tmp_path / "there").mkdir()
     for name in ("there", "new"):
         with pytest.raises(OSError, match="No space left"):

@@ -12,7 +12,7 @@ import pytest
 from authority import Authority
 from processes import Cluster, until
 
-from somart.cluster.options import TlsFiles
+from somart.wire.options import TlsFiles
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.cluster import phase as rules
+from somart.promises import phase as rules
 
 LEVELS = ("strong", "causal", "eventual")
 

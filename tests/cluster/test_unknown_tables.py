@@ -10,7 +10,7 @@ import pytest
 from shells import Bystander
 
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, ScaleSpec, SlotDecl
-from somart.cluster.identity import difference, digests_of
+from somart.cluster.members.identity import difference, digests_of
 from somart.consensus.proposal import Key, Row
 from somart.consensus.service import Service
 from somart.engines.cluster import ClusterEngine

@@ -9,15 +9,15 @@ from typing import Any
 
 import trio
 
-from somart.cluster.bus import Bus
-from somart.cluster.channel import Channel, dial
-from somart.cluster.clocks import SystemClock
-from somart.cluster.config import ClusterConfig
-from somart.cluster.handshake import Hello
-from somart.cluster.links import Links
-from somart.cluster.messages import Message
-from somart.cluster.outputs import Dial, Output
-from somart.cluster.protection import Protection
+from somart.cluster.bus.bus import Bus
+from somart.cluster.bus.channel import Channel, dial
+from somart.cluster.bus.links import Links
+from somart.wire.clocks import SystemClock
+from somart.wire.config import ClusterConfig
+from somart.wire.handshake import Hello
+from somart.wire.messages import Message
+from somart.wire.outputs import Dial, Output
+from somart.wire.protection import Protection
 
 CONFIG = ClusterConfig(dial_first_ms=5, dial_most_ms=20, handshake_ms=2_000)
 SECRET = b"the secret of these tests"

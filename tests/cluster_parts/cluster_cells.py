@@ -9,12 +9,12 @@ from typing import Any
 from shells import Bystander
 
 from somart import App, Cell, MachineDecl, ProgramSpec, SlotDecl, handler, limits
-from somart.cluster.messages import Write
-from somart.cluster.replica import SystemRows
 from somart.engines.cluster import ClusterEngine
 from somart.engines.disk import Disk
-from somart.spec import Arrow, Prop, ScaleSpec
+from somart.program.spec import Arrow, Prop, ScaleSpec
+from somart.replica.replica import SystemRows
 from somart.values import Value
+from somart.wire.messages import Write
 
 
 class ManualClock:

@@ -18,17 +18,17 @@ from msgspec import msgpack
 from shells import Bystander
 
 from somart import App, SomaError
-from somart.cluster.config import ClusterConfig
-from somart.cluster.core import ClusterCore
-from somart.cluster.members import first_record
-from somart.cluster.membership import Membership
-from somart.cluster.messages import Message
-from somart.cluster.outputs import Dial, Drop, Note, Send, Undial
-from somart.cluster.records import stored_cluster, stored_members, stored_record
+from somart.cluster.members.membership import Membership
+from somart.cluster.members.table import first_record
+from somart.cluster.replication.core import ClusterCore
+from somart.cluster.replication.records import stored_cluster, stored_members, stored_record
 from somart.engines.cluster import ClusterEngine
 from somart.engines.disk import LocalDisk
+from somart.program.spec import ProgramSpec
 from somart.simulate.disk import Disk
-from somart.spec import ProgramSpec
+from somart.wire.config import ClusterConfig
+from somart.wire.messages import Message
+from somart.wire.outputs import Dial, Drop, Note, Send, Undial
 
 START = 1_700_000_000_000
 _encode = msgpack.Encoder().encode

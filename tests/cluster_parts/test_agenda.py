@@ -12,7 +12,7 @@ from core_network import cluster
 from hypothesis import given
 from hypothesis import strategies as st
 
-from somart.cluster.agenda import NEVER, Agenda
+from somart.wire.agenda import NEVER, Agenda
 
 
 @given(st.lists(st.tuples(st.integers(0, 9), st.booleans())), st.integers(0, 9))

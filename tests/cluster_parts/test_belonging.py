@@ -8,11 +8,11 @@ import pytest
 from msgspec.structs import replace
 from tiny_network import TinyNetwork, cluster
 
-from somart.cluster.config import ClusterConfig
-from somart.cluster.handshake import Hello
-from somart.cluster.members import first_record
-from somart.cluster.membership import Membership
-from somart.cluster.messages import Join, MemberState
+from somart.cluster.members.membership import Membership
+from somart.cluster.members.table import first_record
+from somart.wire.config import ClusterConfig
+from somart.wire.handshake import Hello
+from somart.wire.messages import Join, MemberState
 
 
 class _Still:

@@ -9,7 +9,7 @@ from core_network import cluster
 
 from somart import Cell, ProgramSpec, SlotDecl, handler
 from somart.errors import SomaError
-from somart.spec import Prop, ScaleSpec
+from somart.program.spec import Prop, ScaleSpec
 from somart.values import Value
 
 THREE = Prop("capacity", 3)

@@ -9,11 +9,11 @@ import trio
 import trio.testing
 from bus_parts import SECRET, Memo, connect, hello, ignore, run, running_bus, stranger, until
 
-from somart.cluster.channel import LinkError
-from somart.cluster.config import ClusterConfig
-from somart.cluster.messages import Alive, Batch, Heartbeat, Status
-from somart.cluster.outputs import Dial, Drop, Note, Send, Undial
-from somart.cluster.protection import is_loopback, require_protection
+from somart.cluster.bus.channel import LinkError
+from somart.wire.config import ClusterConfig
+from somart.wire.messages import Alive, Batch, Heartbeat, Status
+from somart.wire.outputs import Dial, Drop, Note, Send, Undial
+from somart.wire.protection import is_loopback, require_protection
 
 
 @pytest.mark.parametrize("secret", [None, SECRET])

@@ -13,12 +13,12 @@ import trio
 from bus_parts import CONFIG, SECRET, Running, connect, hello, run, running_bus, until
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler
-from somart.cluster.channel import LinkError
-from somart.cluster.handshake import Hello
-from somart.cluster.links import Doublets, Links
-from somart.cluster.messages import Handled, Message, Signal
-from somart.cluster.protection import Protection
+from somart.cluster.bus.channel import LinkError
+from somart.cluster.bus.links import Doublets, Links
 from somart.errors import SomaError, type_error
+from somart.wire.handshake import Hello
+from somart.wire.messages import Handled, Message, Signal
+from somart.wire.protection import Protection
 
 
 class Board(Cell):
@@ -438,7 +438,7 @@ def counts(done: list[Message]) -> tuple[int, int]:
 
 
 def test_what_is_not_for_a_link_closes_it() -> None:
-    from somart.cluster.messages import Heartbeat
+    from somart.wire.messages import Heartbeat
 
     async def test() -> None:
         async with program("b") as b:

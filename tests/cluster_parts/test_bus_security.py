@@ -27,14 +27,14 @@ from bus_parts import (
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.cluster.channel import LinkError
-from somart.cluster.config import ClusterConfig
-from somart.cluster.frames import HEADER, FrameWriter
-from somart.cluster.messages import Handled, Heartbeat
-from somart.cluster.options import TlsFiles
-from somart.cluster.outputs import Send
-from somart.cluster.protection import Protection, ProtectionError, Secrets, Tls
-from somart.cluster.quiet import INTERVAL_MS, LINES, Complaints
+from somart.cluster.bus.channel import LinkError
+from somart.wire.config import ClusterConfig
+from somart.wire.frames import HEADER, FrameWriter
+from somart.wire.messages import Handled, Heartbeat
+from somart.wire.options import TlsFiles
+from somart.wire.outputs import Send
+from somart.wire.protection import Protection, ProtectionError, Secrets, Tls
+from somart.wire.quiet import INTERVAL_MS, LINES, Complaints
 
 
 async def all_of(stream: trio.abc.ReceiveStream) -> bytes:

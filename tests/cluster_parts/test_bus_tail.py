@@ -8,8 +8,9 @@ import pytest
 import trio
 from bus_parts import SECRET, Memo, connect, hello, run, running_bus, until
 
-from somart.cluster.config import ClusterConfig
-from somart.cluster.messages import (
+from somart.consensus.messages import Append, Entry
+from somart.wire.config import ClusterConfig
+from somart.wire.messages import (
     Batch,
     Handled,
     Heartbeat,
@@ -20,9 +21,8 @@ from somart.cluster.messages import (
     Write,
     encode,
 )
-from somart.cluster.outputs import Send
-from somart.cluster.tail import CONCEALED, Watchers, summarise
-from somart.consensus.messages import Append, Entry
+from somart.wire.outputs import Send
+from somart.wire.tail import CONCEALED, Watchers, summarise
 
 VERSION = VersionWire((1, 0, "a"))
 

@@ -13,7 +13,7 @@ from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, StandaloneEngine
 from somart.engines.cluster import ClusterEngine
 from somart.engines.shared import describe_local_data
 from somart.engines.stamped import set_aside
-from somart.spec import Prop, ScaleSpec
+from somart.program.spec import Prop, ScaleSpec
 from somart.values import Value
 
 pytestmark = pytest.mark.slow

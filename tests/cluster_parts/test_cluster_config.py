@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from tiny_network import cluster
 
-from somart.cluster.config import ClusterConfig
-from somart.cluster.members import Died
+from somart.cluster.members.table import Died
 from somart.options import make_parser
+from somart.wire.config import ClusterConfig
 
 
 def test_scaling_keeps_counts_and_at_least_a_millisecond() -> None:

@@ -9,8 +9,8 @@ import trio
 from cluster_cells import ManualClock, Node
 
 from somart import SomaError
-from somart.cluster.messages import Write
-from somart.cluster.replica import SystemRows
+from somart.replica.replica import SystemRows
+from somart.wire.messages import Write
 
 
 def test_a_commit_makes_one_batch_with_one_stamp_and_a_row_of_the_core(tmp_path: Path) -> None:

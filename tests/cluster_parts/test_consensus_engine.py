@@ -17,7 +17,6 @@ from shells import Bystander, InGoodStanding
 
 from somart import App, Cell, ProgramSpec, SomaError, handler, limits
 from somart.cluster.assembly import Addresses, Assembled, Setting
-from somart.cluster.config import ClusterConfig
 from somart.consensus.core import HardState, Raft, RaftConfig
 from somart.consensus.log import Log
 from somart.consensus.messages import Configuration
@@ -28,10 +27,11 @@ from somart.engines.cluster import ClusterEngine
 from somart.engines.database import Changes, Database, storage_error
 from somart.engines.log import RETRY_STORE_MS
 from somart.errors import NO_QUORUM
-from somart.events import Event
-from somart.spec import ScaleSpec
-from somart.timers import TICK, Tick
+from somart.program.events import Event
+from somart.program.spec import ScaleSpec
+from somart.running.timers import TICK, Tick
 from somart.values import Value
+from somart.wire.config import ClusterConfig
 
 
 @handler("both", "key")

@@ -10,8 +10,8 @@ from cluster_cells import CAUSAL_SHOP
 from core_network import CoreNetwork, Host, cluster
 
 from somart import SomaError
-from somart.cluster.config import ClusterConfig
-from somart.cluster.messages import Message
+from somart.wire.config import ClusterConfig
+from somart.wire.messages import Message
 
 
 def causal(size: int, seed: int = 1, config: ClusterConfig | None = None) -> CoreNetwork:
@@ -227,6 +227,6 @@ def test_a_read_from_afar_waits_until_its_causes_are_here() -> None:
 
 
 def segment(key: str) -> int:
-    from somart.cluster.hashing import segment_of
+    from somart.wire.hashing import segment_of
 
     return segment_of(key)

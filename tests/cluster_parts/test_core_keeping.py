@@ -8,9 +8,9 @@ import pytest
 from cluster_cells import CAUSAL_SHOP, SHOP
 from core_network import CoreNetwork, Host, cluster
 
-from somart.cluster.config import ClusterConfig
-from somart.cluster.hashing import segment_of
-from somart.spec import ProgramSpec
+from somart.program.spec import ProgramSpec
+from somart.wire.config import ClusterConfig
+from somart.wire.hashing import segment_of
 
 STOCK = "Shop.stock"
 QUICK = replace(ClusterConfig(), tombstone_ms=5_000, forget_ms=60_000)

@@ -9,10 +9,10 @@ from dataclasses import replace
 import pytest
 from core_network import CoreNetwork, cluster
 
-from somart.cluster import handover, status
-from somart.cluster.config import ClusterConfig
-from somart.cluster.hashing import segment_of
-from somart.merge import BEGINNING
+from somart.cluster.replication import handover, status
+from somart.promises.merge import BEGINNING
+from somart.wire.config import ClusterConfig
+from somart.wire.hashing import segment_of
 
 STOCK = "Shop.stock"
 Forget = Callable[[str, list[str]], int]

@@ -6,8 +6,8 @@ import pytest
 from core_network import CoreNetwork, Host, cluster
 
 from somart import SomaError
-from somart.cluster.hashing import segment_of
-from somart.cluster.messages import GetReply, Message, Values, VersionWire, Write
+from somart.wire.hashing import segment_of
+from somart.wire.messages import GetReply, Message, Values, VersionWire, Write
 
 STOCK = "Shop.stock"
 

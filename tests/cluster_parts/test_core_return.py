@@ -8,13 +8,13 @@ import pytest
 from cluster_cells import BOARD, CAUSAL_SHOP, SHOP
 from core_network import CoreNetwork, Host, cluster
 
-from somart.cluster.config import ClusterConfig
-from somart.cluster.core import JOINED
-from somart.cluster.hashing import segment_of
-from somart.cluster.journal import STATE
-from somart.cluster.messages import VersionWire, Write
-from somart.cluster.replica import SystemRows
-from somart.spec import ProgramSpec
+from somart.cluster.replication.core import JOINED
+from somart.cluster.replication.journal import STATE
+from somart.program.spec import ProgramSpec
+from somart.replica.replica import SystemRows
+from somart.wire.config import ClusterConfig
+from somart.wire.hashing import segment_of
+from somart.wire.messages import VersionWire, Write
 
 QUICK = replace(ClusterConfig(), tombstone_ms=5_000, forget_ms=60_000)
 NOTES, STOCK = "Shop.notes", "Shop.stock"

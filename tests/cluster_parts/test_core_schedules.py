@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from core_network import cluster
 
-from somart.cluster.messages import TimerRan
-from somart.cluster.schedules import Schedules
+from somart.wire.messages import TimerRan
+from somart.wire.schedules import Schedules
 
 
 def test_exactly_one_node_leads_and_the_next_one_takes_over() -> None:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from core_network import CoreNetwork, cluster
 
-from somart.cluster.messages import Batch, Message
 from somart.memory.table import Entry
-from somart.transaction import Transaction
+from somart.program.transaction import Transaction
+from somart.wire.messages import Batch, Message
 
 
 def converge(net: CoreNetwork) -> None:

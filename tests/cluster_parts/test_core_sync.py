@@ -7,12 +7,12 @@ from dataclasses import replace
 import pytest
 from core_network import CoreNetwork, Host, cluster
 
-from somart.cluster.config import ClusterConfig
-from somart.cluster.digests import lacks
-from somart.cluster.messages import Message, VersionWire, Write
-from somart.cluster.versions import Version
+from somart.cluster.replication.digests import lacks
 from somart.memory.table import Entry
-from somart.merge import Stamp
+from somart.promises.merge import Stamp
+from somart.replica.versions import Version
+from somart.wire.config import ClusterConfig
+from somart.wire.messages import Message, VersionWire, Write
 
 NOTES = "Shop.notes"
 

@@ -10,8 +10,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.cluster.evidence import Account, Evidence
-from somart.cluster.inbox import EVERY
+from somart.cluster.replication.evidence import Account, Evidence
+from somart.cluster.replication.inbox import EVERY
 
 TABLE = "Wall.posts"
 DROPPED = {"w": 99, "x": 99}

@@ -13,11 +13,11 @@ from cluster_cells import ManualClock, Node
 from shells import Bystander
 
 from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, handler, invariant
-from somart.cluster.messages import Write
 from somart.engines.cluster import ClusterEngine
 from somart.engines.remote import GotCount, GotMany, GotOne
-from somart.spec import ScaleSpec
+from somart.program.spec import ScaleSpec
 from somart.values import Value
+from somart.wire.messages import Write
 
 STOCK = "Shop.stock"
 

@@ -8,8 +8,8 @@ from typing import Any
 import trio
 
 from somart.cluster.feed import Feed
-from somart.cluster.messages import Signal
-from somart.events import Event, EventHub
+from somart.program.events import Event, EventHub
+from somart.wire.messages import Signal
 
 
 class Node:

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.cluster.frames import HEADER, FrameError, FrameReader, FrameWriter, frame
-from somart.cluster.messages import (
+from somart.wire.frames import HEADER, FrameError, FrameReader, FrameWriter, frame
+from somart.wire.messages import (
     Batch,
     Handled,
     Message,

@@ -10,8 +10,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import msgpack
 
-from somart.cluster.frames import FrameReader, FrameWriter
-from somart.cluster.handshake import (
+from somart.cluster.members.identity import ITSELF, difference, unwelcome
+from somart.wire.frames import FrameReader, FrameWriter
+from somart.wire.handshake import (
     NONCE_BYTES,
     Handshake,
     HandshakeError,
@@ -19,8 +20,7 @@ from somart.cluster.handshake import (
     Judge,
     Opening,
 )
-from somart.cluster.identity import ITSELF, difference, unwelcome
-from somart.cluster.messages import Handled
+from somart.wire.messages import Handled
 
 SECRET = b"a secret of the cluster"
 ALICE = Hello("node", "alice", "i-alice", "10.0.0.1:8082", "10.0.0.1:8080", "c1", pieces=True)

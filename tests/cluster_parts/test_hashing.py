@@ -7,7 +7,7 @@ import time
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.cluster.hashing import SEGMENTS, fnv1a, hash64, mixed, segment_of
+from somart.wire.hashing import SEGMENTS, fnv1a, hash64, mixed, segment_of
 
 SIMILAR = [f"T{number:03d}" for number in range(1_000)]
 

@@ -9,15 +9,15 @@ import pytest
 import trio
 from trio.testing import memory_stream_pair
 
-from somart.cluster import handshake
-from somart.cluster.channel import Channel
-from somart.cluster.config import ClusterConfig
-from somart.cluster.frames import FrameReader, FrameWriter
-from somart.cluster.handshake import NONCE_BYTES, Handshake, Hello
-from somart.cluster.held import PIECE_BYTES, WHOLE_BYTES, Held
-from somart.cluster.messages import Alive, Message, Signal
-from somart.cluster.protection import Protection
+from somart.cluster.bus.channel import Channel
 from somart.consensus.messages import Append, Entry, Heartbeat
+from somart.wire import handshake
+from somart.wire.config import ClusterConfig
+from somart.wire.frames import FrameReader, FrameWriter
+from somart.wire.handshake import NONCE_BYTES, Handshake, Hello
+from somart.wire.held import PIECE_BYTES, WHOLE_BYTES, Held
+from somart.wire.messages import Alive, Message, Signal
+from somart.wire.protection import Protection
 
 KEY = b"k" * 32
 LARGE = Append(3, "a~1", 7, 2, 6, 0, (Entry(8, 3, "data", bytes(range(256)) * 12_288),))

@@ -12,13 +12,13 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError
-from somart.cluster.agenda import Bell
-from somart.cluster.config import ClusterConfig
-from somart.cluster.idblocks import LAST_ID, REGION_FIRST
-from somart.cluster.ids import REGION, TABLE, Ids
-from somart.cluster.messages import IdBlock, IdRequest, Message
-from somart.cluster.outputs import Send
-from somart.cluster.replica import SystemRows
+from somart.replica.idblocks import LAST_ID, REGION_FIRST
+from somart.replica.ids import REGION, TABLE, Ids
+from somart.replica.replica import SystemRows
+from somart.wire.agenda import Bell
+from somart.wire.config import ClusterConfig
+from somart.wire.messages import IdBlock, IdRequest, Message
+from somart.wire.outputs import Send
 
 COUNTER = "Shop.#next_id"
 

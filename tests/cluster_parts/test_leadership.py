@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from somart.calendars import Calendar
 from somart.cluster.leadership import CATCH_UP_MS, Leadership, next_due
-from somart.cluster.schedules import Schedules
 from somart.engines.ordering import Fence
-from somart.spec import ScaleSpec, TimerInfo
-from somart.timers import LATER, RUN, SKIP, Timer
+from somart.program.calendars import Calendar
+from somart.program.spec import ScaleSpec, TimerInfo
+from somart.running.timers import LATER, RUN, SKIP, Timer
+from somart.wire.schedules import Schedules
 
 
 class Wall:

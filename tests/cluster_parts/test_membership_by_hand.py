@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from random import Random
 
-from somart.cluster.config import ClusterConfig
-from somart.cluster.members import Died, Superseded, Suspected, first_record
-from somart.cluster.membership import Membership
-from somart.cluster.messages import Alive, Gossip, Heartbeat, Join, MemberState, ProbeRequest
-from somart.cluster.outputs import Dial, Drop, Send, Undial
+from somart.cluster.members.membership import Membership
+from somart.cluster.members.table import Died, Superseded, Suspected, first_record
+from somart.wire.config import ClusterConfig
+from somart.wire.messages import Alive, Gossip, Heartbeat, Join, MemberState, ProbeRequest
+from somart.wire.outputs import Dial, Drop, Send, Undial
 
 
 class _Clock:

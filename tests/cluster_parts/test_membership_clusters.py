@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 from tiny_network import BREAK_MS, Place, TinyNetwork, cluster
 
-from somart.cluster.config import ClusterConfig
-from somart.cluster.members import (
+from somart.cluster.members.table import (
     Died,
     Joined,
     Left,
@@ -17,6 +16,7 @@ from somart.cluster.members import (
     RingChanged,
     Suspected,
 )
+from somart.wire.config import ClusterConfig
 
 SHORT = ClusterConfig(forget_ms=60_000)
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from tiny_network import Place, TinyNetwork
 
-from somart.cluster.members import RingChanged
-from somart.cluster.ring import Ring
+from somart.cluster.members.table import RingChanged
+from somart.replica.ring import Ring
 
 
 def _fault(net: TinyNetwork, places: list[Place]) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from tiny_network import TinyNetwork, cluster
 
-from somart.cluster.members import Died, Identity, Returned, Superseded
-from somart.cluster.messages import Gossip
+from somart.cluster.members.table import Died, Identity, Returned, Superseded
+from somart.wire.messages import Gossip
 
 
 @pytest.mark.parametrize("after", [10, 5_000, 40_000])

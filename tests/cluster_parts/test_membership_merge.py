@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.cluster.config import ClusterConfig
-from somart.cluster.members import (
+from somart.cluster.members.membership import Membership
+from somart.cluster.members.table import (
     RINGS,
     STATUSES,
     Table,
@@ -19,9 +19,9 @@ from somart.cluster.members import (
     state_digest,
     valid,
 )
-from somart.cluster.membership import Membership
-from somart.cluster.messages import Gossip, Join, Members, MemberState
-from somart.cluster.outputs import Send
+from somart.wire.config import ClusterConfig
+from somart.wire.messages import Gossip, Join, Members, MemberState
+from somart.wire.outputs import Send
 
 STATES = st.builds(
     MemberState,

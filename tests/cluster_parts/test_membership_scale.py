@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from tiny_network import cluster
 
-from somart.cluster.members import Died, Suspected
+from somart.cluster.members.table import Died, Suspected
 
 pytestmark = pytest.mark.slow
 

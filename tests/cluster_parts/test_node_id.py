@@ -9,7 +9,7 @@ import pytest
 
 from somart.cluster.boot import ID_FILE, BootError, ClusterNode, in_cluster, node_id
 from somart.options import ServeOptions
-from somart.spec import ProgramSpec
+from somart.program.spec import ProgramSpec
 
 
 class At:

@@ -9,7 +9,7 @@ import pytest
 from cluster_cells import CAUSAL_SHOP, LEDGER
 from core_network import CoreNetwork, Host, cluster
 
-from somart.cluster.idblocks import REGION_FIRST
+from somart.replica.idblocks import REGION_FIRST
 
 Copy = dict[str, dict[Any, Any]]
 

@@ -11,11 +11,11 @@ from cluster_cells import ManualClock, Node
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.cluster.hashing import segment_of
-from somart.cluster.messages import VersionWire, Write
-from somart.cluster.replica import DRIFT_MS, EXPIRED_MS, MergeResult
-from somart.cluster.versiontable import fingerprint
-from somart.merge import Stamp
+from somart.promises.merge import Stamp
+from somart.replica.replica import DRIFT_MS, EXPIRED_MS, MergeResult
+from somart.replica.versiontable import fingerprint
+from somart.wire.hashing import segment_of
+from somart.wire.messages import VersionWire, Write
 
 NOTES, STOCK, BRIEF, TRAIL = "Shop.notes", "Shop.stock", "Shop.brief", "Shop.trail#log"
 

@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.cluster.hashing import SEGMENTS, fnv1a, segment_of
-from somart.cluster.ring import Ring
+from somart.replica.ring import Ring
+from somart.wire.hashing import SEGMENTS, fnv1a, segment_of
 
 IDS = st.lists(
     st.text(alphabet="abcdefgh0123456789.:-", min_size=1, max_size=12),

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from somart.cluster.handshake import Handshake, HandshakeError, Hello
-from somart.cluster.protection import Secrets, secrets_in
+from somart.wire.handshake import Handshake, HandshakeError, Hello
+from somart.wire.protection import Secrets, secrets_in
 
 OLD, NEW, BOTH_OLD, BOTH_NEW = (
     b"the old secret of all\n",

@@ -10,8 +10,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError
-from somart.chronicle import KEEP, Step
-from somart.cluster.messages import VersionWire, Write, _Message
+from somart.program.chronicle import KEEP, Step
+from somart.wire.messages import VersionWire, Write, _Message
 
 NAMES = "abc"
 DEEDS = st.one_of(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from somart.cluster.status import Standing
+from somart.cluster.replication.status import Standing
 
 
 def caught_up(*others: str) -> Standing:

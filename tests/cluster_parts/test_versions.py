@@ -9,7 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.cluster.versions import (
+from somart.promises.merge import Stamp
+from somart.replica.versions import (
     ABSENT,
     NEVER,
     State,
@@ -24,7 +25,6 @@ from somart.cluster.versions import (
     stamp_of_record,
     unpacked,
 )
-from somart.merge import Stamp
 
 LAW = settings(max_examples=100, deadline=None)
 NODES = ("a", "b", "c")

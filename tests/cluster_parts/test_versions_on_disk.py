@@ -15,18 +15,18 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from somart import App, limits
-from somart.backup import Copy, restore
-from somart.cluster import storedversions
-from somart.cluster.messages import VersionWire, Write
-from somart.cluster.storedversions import VersionsOnDisk
-from somart.cluster.versiontable import Moment, VersionTable
+from somart.cluster.backup import Copy, restore
 from somart.engines.database import Database
 from somart.engines.disk import LocalDisk
 from somart.engines.standalone import StandaloneEngine
 from somart.engines.versioning import VERSION_BYTES
 from somart.errors import SomaError
-from somart.merge import Stamp
+from somart.promises.merge import Stamp
+from somart.replica import storedversions
+from somart.replica.storedversions import VersionsOnDisk
+from somart.replica.versiontable import Moment, VersionTable
 from somart.simulate.disk import Disk
+from somart.wire.messages import VersionWire, Write
 
 NOTES, BRIEF, STOCK, TRAIL = "Shop.notes", "Shop.brief", "Shop.stock", "Shop.trail#log"
 KEYS = ["", ":", "!", "a\0b", "é", "😀", "__x", "key7834", "key8413", *"abcdefgh"]

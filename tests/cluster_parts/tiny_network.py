@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterable
 from heapq import heappop, heappush
 from random import Random
 
-from somart.cluster.config import ClusterConfig
-from somart.cluster.handshake import Hello
-from somart.cluster.members import Change, Identity, Named, first_record
-from somart.cluster.membership import Membership
-from somart.cluster.messages import MemberState, Message
-from somart.cluster.outputs import Dial, Drop, Note, Send, Undial
+from somart.cluster.members.membership import Membership
+from somart.cluster.members.table import Change, Identity, Named, first_record
+from somart.wire.config import ClusterConfig
+from somart.wire.handshake import Hello
+from somart.wire.messages import MemberState, Message
+from somart.wire.outputs import Dial, Drop, Note, Send, Undial
 
 BREAK_MS = 4_000
 """After so long without a path, a link goes down."""

@@ -9,8 +9,8 @@ from typing import Any
 import trio
 
 from somac.cli.pipeline import compile_in_memory, read_runnable
-from somart.app import App
 from somart.engines.standalone import StandaloneEngine
+from somart.running.app import App
 from somart.serve.hosting import collected
 from somart.serve.log import ServerLog
 from somart.serve.message import Request, Response

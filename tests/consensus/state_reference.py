@@ -10,7 +10,7 @@ from service_cluster import MemoryTables
 from somart.consensus import state as module
 from somart.consensus.proposal import Command, IdRange, Key, Proposal, Row, TransactionId
 from somart.consensus.state import State
-from somart.timers import Tick
+from somart.running.timers import Tick
 
 NAMES: tuple[Key, ...] = ("k", "l", "m")
 TABLES = ("t", "u")

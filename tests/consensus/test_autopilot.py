@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from somart.cluster.origins import member_of
+from somart.cluster.replication.origins import member_of
 from somart.consensus.autopilot import next_change
 from somart.consensus.messages import Configuration
 

@@ -8,9 +8,9 @@ from service_cluster import World
 
 from somac.manifest import PROFILES
 from somart.cluster.assembly import raft_config
-from somart.cluster.config import ClusterConfig
 from somart.consensus.service import Failure, ServiceConfig
 from somart.consensus.state import Outcome
+from somart.wire.config import ClusterConfig
 
 NAMES = ("a", "b", "c", "d", "e")
 DEATHS = 100

@@ -15,11 +15,11 @@ from etcd_apps import until
 from somart import App, ProgramSpec
 from somart.cluster.assembly import Addresses
 from somart.cluster.boot import ClusterNode
-from somart.cluster.bus import Bus
-from somart.cluster.config import ClusterConfig
-from somart.cluster.options import ClusterOptions
-from somart.cluster.protection import Protection
+from somart.cluster.bus.bus import Bus
 from somart.options import ServeOptions
+from somart.wire.config import ClusterConfig
+from somart.wire.options import ClusterOptions
+from somart.wire.protection import Protection
 
 CONFIG = ClusterConfig(election_ms=300, dial_first_ms=5, dial_most_ms=50)
 AUTOPILOT_MS = 20

@@ -16,11 +16,11 @@ from shells import Bystander
 
 from somart import App, ProgramSpec, SomaError
 from somart.cluster.assembly import Addresses, Assembled, Setting
-from somart.cluster.clocks import SystemClock
 from somart.engines.cluster import ClusterEngine
 from somart.engines.standalone import StandaloneEngine
 from somart.errors import NO_QUORUM
-from somart.events import Event
+from somart.program.events import Event
+from somart.wire.clocks import SystemClock
 
 Host = Callable[[ProgramSpec], AbstractAsyncContextManager[Sequence[App]]]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from engine_hosts import Calls, Host, run
 
 from somart import App, ProgramSpec
-from somart.overview import state_of
-from somart.steering import move
+from somart.running.overview import state_of
+from somart.running.steering import move
 
 QUICK, HELPED = "abcde", "fghij"
 

@@ -13,7 +13,7 @@ import trio.testing
 from somart.engines.etcd.client import EtcdClient, EtcdError, from_wire, key_after, to_wire
 from somart.engines.etcd.connection import Connection, TransportError
 from somart.engines.etcd.settings import EtcdOptions, endpoint_of, etcd_options_of
-from somart.spec import EtcdSpec
+from somart.program.spec import EtcdSpec
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n"
 

@@ -17,7 +17,7 @@ from somart.engines.etcd.client import EtcdClient, from_wire, to_wire
 from somart.engines.etcd.order import Times
 from somart.engines.etcd.settings import EtcdOptions, endpoint_of
 from somart.errors import DEPOSED, NO_QUORUM, TYPE, UNKNOWN
-from somart.timers import TICK, Tick
+from somart.running.timers import TICK, Tick
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 

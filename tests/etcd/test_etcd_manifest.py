@@ -10,7 +10,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import parse_manifest
 from somart.options import make_parser, options_of
-from somart.spec import EtcdSpec, ManifestSpec
+from somart.program.spec import EtcdSpec, ManifestSpec
 
 WHOLE = """
 [cluster]

@@ -14,7 +14,7 @@ from somart.consensus.state import DEPOSED
 from somart.engines.etcd.mirror import Lane, Mirror, Plan, Verdict, too_large
 from somart.engines.strong import StrongTables
 from somart.memory.table import Table
-from somart.timers import Tick
+from somart.running.timers import Tick
 
 PREFIX = "/soma/made/"
 FEW = settings(max_examples=60, deadline=None)

@@ -9,8 +9,8 @@ from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.app import App
 from somart.engines.standalone import StandaloneEngine
+from somart.running.app import App
 from somart.serve.replies import reply
 
 

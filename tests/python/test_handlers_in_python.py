@@ -15,7 +15,7 @@ from python_programs import Open
 
 from somac.cli import run_command
 from somart.errors import SomaError
-from somart.tape import Tape
+from somart.program.tape import Tape
 
 ECHO = """
 def echo(value):

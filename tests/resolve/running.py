@@ -10,7 +10,7 @@ from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.termination import Endings
 from somart import App, SomaError, StandaloneEngine
-from somart.capabilities import delivers
+from somart.promises.capabilities import delivers
 
 
 def loaded(text: str) -> Program:

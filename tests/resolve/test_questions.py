@@ -10,7 +10,7 @@ from somac.frontend.program import Program
 from somac.manifest import Manifest
 from somac.plans import plans, plans_text
 from somac.resolve import questions as asked
-from somart import questions as told
+from somart.program import questions as told
 
 
 def program(handler: str) -> Program:

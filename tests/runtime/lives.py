@@ -13,7 +13,7 @@ import pytest
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.spec import ProgramSpec
+from somart.program.spec import ProgramSpec
 from somart.testing import TestApp
 
 BEGIN = datetime(2030, 5, 1, 9, tzinfo=UTC)

@@ -16,9 +16,9 @@ from hypothesis import strategies as st
 from lives import compiled
 
 from somart import App, SomaError, StandaloneEngine, limits
-from somart.backup import Copy, restore
-from somart.chronicle import steps
+from somart.cluster.backup import Copy, restore
 from somart.engines.condition import storage_error
+from somart.program.chronicle import steps
 
 KEEP = 4
 SOURCE = """

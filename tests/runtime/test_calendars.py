@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.calendars import LAST_DAY, Calendar
-from somart.zones import UnknownZone, moment, zone_of
+from somart.program.calendars import LAST_DAY, Calendar
+from somart.program.zones import UnknownZone, moment, zone_of
 
 
 def ms(text: str) -> int:

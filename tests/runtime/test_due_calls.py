@@ -7,7 +7,7 @@ from collections import defaultdict
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.due import Agenda, Wanted
+from somart.running.due import Agenda, Wanted
 
 
 def test_what_is_due_goes_in_order_and_not_too_much_at_once() -> None:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from somart import Cell, ProgramSpec, Value, handler
-from somart.entry import Entry, choose_entry, parse_argument
+from somart.running.entry import Entry, choose_entry, parse_argument
 
 
 @pytest.mark.parametrize(

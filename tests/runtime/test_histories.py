@@ -16,11 +16,11 @@ from hypothesis import strategies as st
 from lives import compiled
 
 from somart import App, SomaError, StandaloneEngine
-from somart.chronicle import Step
-from somart.overview import state_of
-from somart.portrait import portrait
-from somart.steering import TIMER, move
-from somart.timers import judge, schedule_of
+from somart.program.chronicle import Step
+from somart.running.overview import state_of
+from somart.running.portrait import portrait
+from somart.running.steering import TIMER, move
+from somart.running.timers import judge, schedule_of
 
 SOURCE = """
 cell Lamps {

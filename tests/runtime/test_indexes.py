@@ -24,9 +24,9 @@ from somart.memory import indexfile
 from somart.memory.indexes import Indexes
 from somart.memory.reading import Reader
 from somart.memory.spans import Span
-from somart.tape import Tape
-from somart.timers import sweep
-from somart.transaction import CURRENT, Transaction
+from somart.program.tape import Tape
+from somart.program.transaction import CURRENT, Transaction
+from somart.running.timers import sweep
 
 TEXT = """
 cell Shop {

@@ -8,7 +8,7 @@ from itertools import pairwise
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.merge import (
+from somart.promises.merge import (
     BEGINNING,
     Register,
     Stamp,

@@ -13,7 +13,7 @@ from gauge_program import Clock
 
 from somart import App, Cell, ProgramSpec, Prop, Slot, SlotDecl, SomaError, StandaloneEngine
 from somart.memory.properties import PLAIN
-from somart.transaction import CURRENT
+from somart.program.transaction import CURRENT
 
 SECRET = "attack at dawn"
 

@@ -14,7 +14,7 @@ from lives import compiled
 from test_indexes import disturbed
 
 from somart import App, SomaError, StandaloneEngine, limits
-from somart.transaction import CURRENT, Transaction
+from somart.program.transaction import CURRENT, Transaction
 
 PROGRAM = """
 cell Shop {{

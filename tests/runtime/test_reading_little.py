@@ -11,7 +11,7 @@ from gauge_program import Clock
 from lives import compiled
 
 from somart import App, SomaError, StandaloneEngine, limits
-from somart.backup import Copy
+from somart.cluster.backup import Copy
 from somart.engines.database import Database
 
 ROWS = 400
@@ -116,7 +116,7 @@ def test_a_backup_reads_as_it_writes(
     shop: Shop, read: list[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 10)
-    monkeypatch.setattr("somart.backup.CHUNK_BYTES", 1)
+    monkeypatch.setattr("somart.cluster.backup.CHUNK_BYTES", 1)
     lines = 0
     for lines, _ in enumerate(Copy(shop.spec, shop.engine).chunks()):
         assert len(read) < lines + 2 * FEW

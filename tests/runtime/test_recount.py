@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from lives import compiled
 
 from somart import App, SomaError, StandaloneEngine, limits
-from somart.machine import Machine
-from somart.overview import state_of
+from somart.program.machine import Machine
+from somart.running.overview import state_of
 from somart.simulate.disk import Disk
 
 SPEC = compiled("""

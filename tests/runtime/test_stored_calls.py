@@ -16,9 +16,9 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
-from somart.dispatch import Dispatcher, Duty
-from somart.reviewing import overview, try_again
-from somart.steering import QUEUE
+from somart.running.dispatch import Dispatcher, Duty
+from somart.running.reviewing import overview, try_again
+from somart.running.steering import QUEUE
 
 SHOP = """
 cell Shop {

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from lives import compiled
 
 from somart import App
-from somart.tallies import BOUNDS, Name, quantile
+from somart.program.tallies import BOUNDS, Name, quantile
 
 SOURCE = """
 cell Shop {

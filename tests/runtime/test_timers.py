@@ -10,7 +10,7 @@ from gauge_program import Gauge
 
 from somart import App, TimerInfo
 from somart.engines.standalone import StandaloneEngine
-from somart.timers import Schedule, Timer, run_timers
+from somart.running.timers import Schedule, Timer, run_timers
 
 Start = Callable[..., App]
 

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from somart.troubles import Report, Trouble, as_text, from_text, pressing
+from somart.running.troubles import Report, Trouble, as_text, from_text, pressing
 
 TIMER = Trouble("Shop", "every 1000ms", "app.cell:9", True, False, True, "no", 3, 1_000, 5_000)
 FAILS = Report("1a2b", None, [TIMER], {})

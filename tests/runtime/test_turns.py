@@ -12,7 +12,7 @@ import trio.testing
 
 from somart import App, Cell, ProgramSpec, SlotDecl, Value, handler
 from somart import std as so
-from somart.transaction import check_final, current_app
+from somart.program.transaction import check_final, current_app
 
 
 class Shop(Cell):

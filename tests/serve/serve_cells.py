@@ -12,12 +12,12 @@ from trio.testing import MockClock, memory_stream_pair
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler, ops
 from somart import std as so
-from somart.cluster.frames import frame
-from somart.cluster.handshake import NONCE_BYTES, Handshake, Hello
 from somart.serve.http import HttpServer
 from somart.serve.limits import ServeLimits
 from somart.serve.log import ServerLog
 from somart.serve.site import Site, SiteOptions
+from somart.wire.frames import frame
+from somart.wire.handshake import NONCE_BYTES, Handshake, Hello
 
 
 class Shop(Cell):

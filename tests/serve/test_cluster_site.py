@@ -12,7 +12,7 @@ from serve_cells import PROGRAM, run, serving
 
 from somart import App, SomaError
 from somart.cluster.announcing import HOUR_MS, Announcer, Readiness, StampsAhead
-from somart.cluster.members import Joined, Refuted, Returned, Suspected, first_record
+from somart.cluster.members.table import Joined, Refuted, Returned, Suspected, first_record
 from somart.errors import CONFLICT, NO_QUORUM, REQUIRE_FAILED, TYPE, UNAVAILABLE, UNKNOWN
 from somart.serve.log import ServerLog
 from somart.serve.message import Request, Response

@@ -11,8 +11,8 @@ import pytest
 
 from somac.cli.evidence import evidence_of
 from somac.cli.pipeline import compile_in_memory, read_runnable
+from somart.program.spec import ProgramSpec
 from somart.serve.page import console_page
-from somart.spec import ProgramSpec
 
 SOURCE = """
 cell Till {

@@ -11,9 +11,10 @@ import trio
 import trio.testing
 from serve_cells import Client, Harness, run, serving
 
-from somart import StandaloneEngine, traces
+from somart import StandaloneEngine
 from somart.engines.base import Conflict
 from somart.engines.database import Changes, Database, storage_error
+from somart.program import traces
 from somart.serve import http, polling
 from somart.serve.limits import ServeLimits
 from somart.serve.log import ServerLog

@@ -15,11 +15,12 @@ from serve_cells import Shop, run, serving
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart import App, traces
+from somart import App
 from somart.engines.standalone import wall_clock
+from somart.program import traces
+from somart.running.timers import RUN, act, schedule_of
 from somart.serve.log import LogFile, ServerLog
 from somart.serve.loglines import JSON, leveled
-from somart.timers import RUN, act, schedule_of
 
 NOON = 1_767_268_800.25
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"

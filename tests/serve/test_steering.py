@@ -16,7 +16,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.auth.credentials import credentials_of
 from somart.auth.keys import new_key
-from somart.dispatch import Dispatcher
+from somart.running.dispatch import Dispatcher
 from somart.serve.site import SiteOptions
 
 SOURCE = """

@@ -24,7 +24,8 @@ from wsproto.events import (
     TextMessage,
 )
 
-from somart import Cell, ProgramSpec, Value, handler, traces
+from somart import Cell, ProgramSpec, Value, handler
+from somart.program import traces
 from somart.serve.limits import ServeLimits
 from somart.serve.site import SiteOptions
 from somart.serve.websocket import SocketServer

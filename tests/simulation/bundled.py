@@ -8,13 +8,13 @@ from random import Random
 
 from programs import program
 
-from somart.cluster.config import ClusterConfig
 from somart.consensus.service import ServiceConfig
 from somart.simulate.cluster_checks import ClusterClients
 from somart.simulate.history import OK, Operation
 from somart.simulate.machine import Birth
 from somart.simulate.member import Member
 from somart.values import Value
+from somart.wire.config import ClusterConfig
 
 Figures = Counter[str]
 """How often what has happened, in a run or in a campaign."""

@@ -14,37 +14,30 @@ from planted_older import OLDER
 from planting import MUTANTS, RING, Patch, mutant
 from workloads import CAMPAIGNS
 
-from somart.cluster import (
-    antientropy,
-    collecting,
-    departing,
-    leadership,
-    replica,
-    storedversions,
-    versions,
-    versiontable,
-)
-from somart.cluster.context import Context
-from somart.cluster.core import ClusterCore
-from somart.cluster.departing import Departure
-from somart.cluster.fetching import Fetching
-from somart.cluster.handover import Handover
-from somart.cluster.ids import Ids
-from somart.cluster.inbox import Inbox
-from somart.cluster.journal import Journal
-from somart.cluster.membership import Membership
-from somart.cluster.messages import Batch, GetReply, IdBlock
-from somart.cluster.outputs import Send
-from somart.cluster.reads import Reads
-from somart.cluster.schedules import Schedules
-from somart.cluster.streams import Outbox
-from somart.cluster.versiontable import Held, Step
+from somart.cluster import leadership
+from somart.cluster.members.membership import Membership
+from somart.cluster.replication import antientropy, collecting, departing
+from somart.cluster.replication.context import Context
+from somart.cluster.replication.core import ClusterCore
+from somart.cluster.replication.departing import Departure
+from somart.cluster.replication.fetching import Fetching
+from somart.cluster.replication.handover import Handover
+from somart.cluster.replication.inbox import Inbox
+from somart.cluster.replication.journal import Journal
+from somart.cluster.replication.reads import Reads
+from somart.cluster.replication.streams import Outbox
 from somart.consensus.proposal import TransactionId
 from somart.consensus.service import Service
 from somart.consensus.state import Outcome, State
 from somart.engines import shared as engine
 from somart.engines.shared import Shared
-from somart.merge import BEGINNING, Stamp
+from somart.promises.merge import BEGINNING, Stamp
+from somart.replica import replica, storedversions, versions, versiontable
+from somart.replica.ids import Ids
+from somart.replica.versiontable import Held, Step
+from somart.wire.messages import Batch, GetReply, IdBlock
+from somart.wire.outputs import Send
+from somart.wire.schedules import Schedules
 
 CUT_OFF = ("join", "depart", "partition", "crash", "oneway", "partial")
 """What keeps nodes from hearing of those that leave."""
@@ -271,7 +264,7 @@ def digests_ignore_versions(patch: Patch) -> None:
 
 def hash_of(key: str) -> int:
     """64 bits that do not depend on the process."""
-    from somart.cluster.hashing import fnv1a
+    from somart.wire.hashing import fnv1a
 
     return fnv1a(key.encode())
 
@@ -336,7 +329,7 @@ def reads_trust_anybody(patch: Patch) -> None:
 @mutant("sharded", quick=False, nodes=3, calls=600, faults=("fulldisk", "slowdisk"))
 def tells_before_durable(patch: Patch) -> None:
     """A read gives what a full disk takes back (found by this simulator)."""
-    patch.setattr("somart.cluster.context._TELLING", ())
+    patch.setattr("somart.cluster.replication.context._TELLING", ())
 
 
 @mutant("sharded")

@@ -8,8 +8,8 @@ from typing import Any
 from planting import Patch, mutant
 from workloads import CAMPAIGNS
 
-from somart import dispatch
 from somart.cluster.carrying import Carrying
+from somart.running import dispatch
 
 PAYMENTS = CAMPAIGNS["payments"].changes
 

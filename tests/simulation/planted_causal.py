@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from planting import RING, Patch, mutant
 
-from somart.cluster.causal import Causality
-from somart.cluster.evidence import Evidence
-from somart.cluster.keeping import Keeping
-from somart.cluster.messages import Batch
-from somart.cluster.origins import Seen
-from somart.cluster.strays import Strays
+from somart.cluster.replication.causal import Causality
+from somart.cluster.replication.evidence import Evidence
+from somart.cluster.replication.keeping import Keeping
+from somart.cluster.replication.origins import Seen
+from somart.cluster.replication.strays import Strays
+from somart.wire.messages import Batch
 
 
 @mutant("causal")

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from planting import Patch, mutant
 
-from somart.cluster.continuity import Continuity
-from somart.cluster.core import ClusterCore
-from somart.cluster.ids import Ids
+from somart.cluster.replication.continuity import Continuity
+from somart.cluster.replication.core import ClusterCore
+from somart.replica.ids import Ids
 
 OLDER = ("older", "older", "crash", "partition", "leave")
 

@@ -9,8 +9,8 @@ from somac.cli.simulating import entry_points
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load
 from somac.manifest import load_manifest
+from somart.program.spec import ProgramSpec
 from somart.simulate.clients import Entry
-from somart.spec import ProgramSpec
 
 FOLDER = Path(__file__).parent / "cells"
 

@@ -8,14 +8,14 @@ from typing import Any
 
 import trio
 
-from somart.cluster.config import ClusterConfig
+from somart.program.spec import ProgramSpec
 from somart.simulate.cluster_checks import ClusterClients
 from somart.simulate.history import Operation
 from somart.simulate.machine import Machine
 from somart.simulate.member import Member
 from somart.simulate.scheduling import WorldClock, repeatable
 from somart.simulate.simulation import Settings, Simulation
-from somart.spec import ProgramSpec
+from somart.wire.config import ClusterConfig
 
 STEP_MS = 100
 

@@ -6,7 +6,7 @@ import pytest
 from programs import program
 from scripted import Stage
 
-from somart.cluster.origins import member_of
+from somart.cluster.replication.origins import member_of
 from somart.simulate.history import OK
 
 pytestmark = pytest.mark.slow

@@ -9,10 +9,10 @@ import pytest
 from programs import program
 from scripted import Stage
 
-from somart.cluster.config import ClusterConfig
-from somart.cluster.origins import member_of
+from somart.cluster.replication.origins import member_of
 from somart.simulate.history import OK
 from somart.simulate.machine import Machine
+from somart.wire.config import ClusterConfig
 
 pytestmark = pytest.mark.slow
 

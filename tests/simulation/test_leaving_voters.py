@@ -8,7 +8,7 @@ import pytest
 from programs import program
 from scripted import Stage
 
-from somart.cluster.origins import member_of
+from somart.cluster.replication.origins import member_of
 from somart.simulate.history import OK
 from somart.simulate.machine import Machine
 

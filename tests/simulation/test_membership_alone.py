@@ -7,13 +7,13 @@ from collections.abc import Callable
 import pytest
 from msgspec import json
 
-from somart.cluster.members import Identity, first_record
-from somart.cluster.membership import Membership
-from somart.cluster.messages import MemberState, Message
-from somart.cluster.outputs import Output
+from somart.cluster.members.membership import Membership
+from somart.cluster.members.table import Identity, first_record
 from somart.simulate.faults import KINDS
 from somart.simulate.machine import Birth, Machine
 from somart.simulate.simulation import Outcome, Settings, Simulation, simulate
+from somart.wire.messages import MemberState, Message
+from somart.wire.outputs import Output
 
 
 class Member:

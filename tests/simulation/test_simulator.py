@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from toy_replication import Registers, Toy
 
-from somart.merge import Register
+from somart.promises.merge import Register
 from somart.simulate.faults import KINDS
 from somart.simulate.machine import Birth
 from somart.simulate.simulation import Outcome, Settings, simulate

@@ -8,12 +8,12 @@ import pytest
 from programs import program
 from scripted import STEP_MS, Stage
 
-from somart.cluster.config import ClusterConfig
-from somart.cluster.members import REMOVED
-from somart.cluster.origins import member_of
+from somart.cluster.members.table import REMOVED
 from somart.cluster.recovering import refusal
-from somart.cluster.status import group_of
+from somart.cluster.replication.origins import member_of
+from somart.cluster.replication.status import group_of
 from somart.simulate.history import ERROR, OK
+from somart.wire.config import ClusterConfig
 
 pytestmark = pytest.mark.slow
 

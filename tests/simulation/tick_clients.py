@@ -12,12 +12,12 @@ from strong_clients import StrongClients
 
 from somart.cluster.leadership import CATCH_UP_MS
 from somart.consensus.service import ServiceConfig
+from somart.running.timers import TICK
 from somart.simulate.history import UNKNOWN
 from somart.simulate.machine import Birth
 from somart.simulate.member import Member
 from somart.simulate.world import EPOCH_MS
 from somart.std.clock import ClockTape
-from somart.timers import TICK
 from somart.values import Value
 
 INTERVALS_MS = {"Pulse.beats#log": 3_000, "Pulse.slow#log": 25_000}

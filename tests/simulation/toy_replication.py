@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from somart.cluster.messages import Batch, Message, Received, VersionWire, Write
-from somart.cluster.outputs import Dial, Output, Send
-from somart.merge import BEGINNING, Register, Stamp, latest, tick
+from somart.promises.merge import BEGINNING, Register, Stamp, latest, tick
 from somart.simulate.machine import Birth, Machine
 from somart.simulate.simulation import Simulation
+from somart.wire.messages import Batch, Message, Received, VersionWire, Write
+from somart.wire.outputs import Dial, Output, Send
 
 RESEND_MS = 1_000
 

@@ -15,13 +15,11 @@ from paying_clients import CausalPayments, Payments, StrongPayments
 from strong_clients import Bank, Strong
 from tick_clients import Pulse
 
-from somart.cluster.causal import Causality
-from somart.cluster.config import ClusterConfig
-from somart.cluster.hashing import segment_of
-from somart.cluster.members import JOINING
+from somart.cluster.members.table import JOINING
+from somart.cluster.replication.causal import Causality
 from somart.consensus.messages import SnapshotChunk
 from somart.errors import SomaError
-from somart.merge import joined
+from somart.promises.merge import joined
 from somart.simulate.faults import FORGET_MS, KINDS
 from somart.simulate.history import ERROR, OK, UNKNOWN, Operation
 from somart.simulate.machine import Machine
@@ -29,6 +27,8 @@ from somart.simulate.member import Member
 from somart.simulate.minimise import only_text
 from somart.simulate.simulation import Outcome, Settings, simulate
 from somart.values import Value
+from somart.wire.config import ClusterConfig
+from somart.wire.hashing import segment_of
 
 MOVES = ("join", "depart", "expel")
 """Faults that change who holds what."""

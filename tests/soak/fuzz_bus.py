@@ -19,15 +19,15 @@ import trio
 from msgspec import msgpack
 
 from somart import App, Cell, ProgramSpec, StandaloneEngine, Value, handler
-from somart.cluster.bus import Bus
-from somart.cluster.channel import Channel, LinkError, dial
-from somart.cluster.clocks import SystemClock
-from somart.cluster.config import ClusterConfig
-from somart.cluster.frames import HEADER, SEAL_BYTES, Received
-from somart.cluster.handshake import NONCE_BYTES, VERSIONS, Hello, Introduction, Opening
-from somart.cluster.links import Links
-from somart.cluster.messages import Handled, Heartbeat, Signal, encode
-from somart.cluster.protection import Protection
+from somart.cluster.bus.bus import Bus
+from somart.cluster.bus.channel import Channel, LinkError, dial
+from somart.cluster.bus.links import Links
+from somart.wire.clocks import SystemClock
+from somart.wire.config import ClusterConfig
+from somart.wire.frames import HEADER, SEAL_BYTES, Received
+from somart.wire.handshake import NONCE_BYTES, VERSIONS, Hello, Introduction, Opening
+from somart.wire.messages import Handled, Heartbeat, Signal, encode
+from somart.wire.protection import Protection
 
 SECRET = b"the secret of the fuzzer"
 CONFIG = ClusterConfig(handshake_ms=50, frame_bytes=65_536)

@@ -19,10 +19,10 @@ from core_network import cluster
 from msgspec.msgpack import Encoder
 from tiny_network import BREAK_MS, Place, TinyNetwork
 
-from somart.cluster.hashing import SEGMENTS
-from somart.cluster.members import Died
-from somart.cluster.messages import Message
-from somart.cluster.ring import Ring
+from somart.cluster.members.table import Died
+from somart.replica.ring import Ring
+from somart.wire.hashing import SEGMENTS
+from somart.wire.messages import Message
 
 SIZES = (3, 10, 20, 50, 100, 200)
 QUIET_MS = 300_000

@@ -12,16 +12,16 @@ from wsproto import ConnectionType, WSConnection
 from wsproto.events import AcceptConnection, CloseConnection, Ping, Request, TextMessage
 
 from somart import std
-from somart.app import App
-from somart.cell import Cell, handler
-from somart.cluster.channel import shake
-from somart.cluster.config import ClusterConfig
-from somart.cluster.handshake import Hello
-from somart.cluster.messages import Message, Signal
-from somart.cluster.protection import Protection
+from somart.cluster.bus.channel import shake
 from somart.errors import SomaError
-from somart.spec import ProgramSpec
+from somart.program.cell import Cell, handler
+from somart.program.spec import ProgramSpec
+from somart.running.app import App
 from somart.values import Value
+from somart.wire.config import ClusterConfig
+from somart.wire.handshake import Hello
+from somart.wire.messages import Message, Signal
+from somart.wire.protection import Protection
 
 
 class Hub(Cell):

@@ -8,7 +8,7 @@ from verify_programs import manifest_of
 from somac.frontend.load import load_text
 from somac.verify import verify
 from somac.verify.report import Report, status_of
-from somart.capabilities import delivers
+from somart.promises.capabilities import delivers
 
 SHOP = """
 cell Shop {{

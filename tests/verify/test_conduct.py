@@ -25,9 +25,9 @@ from somac.verify import verify
 from somac.verify.lifecycle import state_names
 from somac.verify.report import Report, status_of
 from somart import App, SomaError
-from somart.capabilities import delivers
 from somart.engines.standalone import StandaloneEngine
-from somart.machine import Machine
+from somart.program.machine import Machine
+from somart.promises.capabilities import delivers
 
 HOLD = 'on hold(id: String) { transition(id, "held") }'
 ROOM = "initial: free free -> held -> free"

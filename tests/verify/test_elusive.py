@@ -17,7 +17,7 @@ from somac.frontend.load import load, load_text
 from somac.manifest import Manifest, load_manifest
 from somac.verify import verify
 from somac.verify.telling import tell
-from somart.capabilities import delivers
+from somart.promises.capabilities import delivers
 
 CASES = Path(__file__).parent / "elusive"
 

@@ -19,7 +19,7 @@ from somac.verify.kripke import Kripke
 from somac.verify.output import replica_lines
 from somac.verify.product import Product
 from somac.verify.replicas import MergingSystem, Observer, Setting
-from somart import merge
+from somart.promises import merge
 
 CHAIN = Kripke(["a", "b", "c"], [[1], [2], []])
 LEVELS = ("strong", "causal", "eventual")

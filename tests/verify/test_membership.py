@@ -22,7 +22,7 @@ from somac.verify.membership import (
     described,
 )
 from somac.verify.output import replica_lines
-from somart.cluster import phase as rules
+from somart.promises import phase as rules
 
 LEVELS = ("strong", "causal", "eventual")
 

@@ -11,7 +11,7 @@ from somac.verify import endless, replicas
 from somac.verify.explorer import explore
 from somac.verify.kripke import Kripke
 from somac.verify.replicas import LoggingSystem, MergingSystem, Observer, Setting
-from somart.merge import Register, Stamp, Vector, covers, deliverable, latest, moved, tick
+from somart.promises.merge import Register, Stamp, Vector, covers, deliverable, latest, moved, tick
 
 CHAIN = Kripke(["a", "b", "c"], [[1], [2], []])
 STEP = Kripke(["a", "b"], [[1], []])

@@ -17,7 +17,7 @@ from somac.manifest import load_manifest
 from somac.verify import verify
 from somac.verify.findings import Finding
 from somac.verify.telling import noun, tell
-from somart.capabilities import delivers
+from somart.promises.capabilities import delivers
 
 ROOT = Path(__file__).parents[2]
 GOLDEN = Path(__file__).parent / "golden"

@@ -11,7 +11,7 @@ from somac.manifest import load_manifest
 from somac.verify import verify
 from somac.verify.output import tally_lines, text_report
 from somac.verify.report import Report
-from somart.capabilities import delivers
+from somart.promises.capabilities import delivers
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
 

@@ -18,7 +18,7 @@ from somac.frontend.load import load_text
 from somac.verify import shipped, verify
 from somac.verify.data import json_report
 from somac.verify.remembering import Memory
-from somart.capabilities import delivers
+from somart.promises.capabilities import delivers
 
 TOML = '[verify]\neventually = ["b"]\n[verify.after.b]\neventually = ["c"]\nnever = ["a"]\n'
 
@@ -106,7 +106,7 @@ def test_a_broken_rule_of_the_runtime_shows_at_once(tmp_path: Path) -> None:
 
     claim = "a node that is 'distributed' lacks no acknowledged write"
     assert f"✓ {claim}" in verified()
-    rules = tmp_path / "copy" / "somart" / "cluster" / "phase.py"
+    rules = tmp_path / "copy" / "somart" / "promises" / "phase.py"
     text = rules.read_text("utf-8")
     broken = text.replace("return reachable >= needed(members, consistency)", "return True")
     assert broken != text

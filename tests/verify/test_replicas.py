@@ -19,9 +19,10 @@ from somac.verify.output import replica_lines, text_report
 from somac.verify.progress import CONVERGE
 from somac.verify.replicas import LoggingSystem, MergingSystem, Observer, Setting, Watch
 from somac.verify.report import Report
-from somart import merge
-from somart.cluster import inbox, origins, replica, versions
+from somart.cluster.replication import inbox, origins
 from somart.consensus import proposal, state
+from somart.promises import merge
+from somart.replica import replica, versions
 
 USERS: dict[str, Any] = {
     "latest": versions,

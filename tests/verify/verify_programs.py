@@ -8,7 +8,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest, parse_manifest
 from somac.verify import verify
 from somac.verify.report import Report
-from somart.capabilities import delivers
+from somart.promises.capabilities import delivers
 
 PARCEL = """\
 cell Parcel {

@@ -17,7 +17,7 @@ from ...errors import type_error
 from ...memory.codec import check_key
 from ...memory.properties import SlotRules
 from ...memory.table import Table
-from ...spec import ProgramSpec
+from ...program.spec import ProgramSpec
 from ..ordering import Fence, Make
 from ..standalone import StandaloneEngine, wall_clock
 from ..strong import StrongTables

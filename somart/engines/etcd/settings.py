@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 if TYPE_CHECKING:
     import ssl
 
-    from ...spec import EtcdSpec
+    from ...program.spec import EtcdSpec
 
 DEFAULT_PORT = 2379
 DEFAULT_ENDPOINTS = (f"http://127.0.0.1:{DEFAULT_PORT}",)

@@ -1,0 +1,413 @@
+"""Backups of a running node: its memory at one commit, and a data directory made of them again.
+
+A file has a line of JSON for each thing: the header (program, revision, types of slots, tables), a
+row of a table each, and a trailer with the number of rows and a SHA-256 over all lines before it,
+so that a file that is cut or changed is known. Entries in memory are only ever replaced, never
+changed: what is copied at one moment is the state of one revision, and is written out while the
+node goes on. Tables on disk are read page by page; what others change meanwhile is remembered.
+Strong tables are those of the applied index, eventual ones carry their versions; what of a sharded
+slot lies on other nodes only, these are asked for.
+
+What is restored founds a cluster of its own: a directory without a node's id or a log, which the
+first node to open it takes as what it brings with it; others join, as many as there shall be.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import shutil
+from base64 import b64decode, b64encode
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from itertools import chain
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from ..engines.database import DATABASE, RESTORING, Changes, Database
+from ..engines.shared import STAMPS, SYSTEM, Shared
+from ..engines.stamped import GONE, check_of, stamps_row
+from ..files import make_folder, sync_folder
+from ..memory.properties import SlotRules
+from ..memory.table import Entry, Key, Table
+from ..replica.idblocks import LAST_ID
+from ..replica.ids import TABLE as ID_TABLE
+from ..replica.replica import entry_of_write, from_wire
+from ..replica.versions import packed, unpacked
+from ..replica.versiontable import Held, Moment
+from .members.identity import digests_of
+
+if TYPE_CHECKING:
+    from ..engines.standalone import StandaloneEngine
+    from ..program.spec import ProgramSpec
+    from ..wire.messages import Write
+
+FORMAT = 1
+CHUNK_BYTES = 32 * 1024
+"""What is made and sent at once: some milliseconds, in which the node does nothing else."""
+
+BATCH_ROWS = 5_000
+"""Rows that are restored in one transaction."""
+
+NEXT_ID = "next_id"
+_COUNTER = ".#next_id"
+_REGION = (1 << 51, (1 << 52) - 1)
+"""The region of ids that a restored cluster divides among its nodes: none of its predecessor, which
+took its own from both ends of what there is (`replica/ids.py`)."""
+
+assert _REGION[1] < LAST_ID
+_DURABLE = SlotRules(persistent=True)
+_EMPTY = ("lost+found", RESTORING)
+"""What may lie in a folder that something is restored into: the first comes with a new volume."""
+
+
+class BackupError(Exception):
+    """The file is no complete backup, or cannot be restored there; the text is for the terminal."""
+
+
+@dataclass(frozen=True, slots=True)
+class Restored:
+    """What was in a backup."""
+
+    program: str
+    node: str
+    revision: int
+    rows: int
+    sealed: bool
+    """Whether some of it can only be read with the key of that node."""
+
+
+# --- writing -------------------------------------------------------------------------------------
+
+
+@dataclass(slots=True)
+class Part:
+    """What is copied of one table."""
+
+    table: Table
+    entries: dict[Key, Entry]
+    """Where there are `rows`, only those of other nodes."""
+    versions: Moment | None
+    """With the keys that were deleted; None if there are none."""
+    rows: Iterator[tuple[Key, Entry]] | None = None
+    """Of a table that lies on disk: its entries, read page by page."""
+    fetched: dict[str, Held] = field(default_factory=dict)
+    """The versions that have come from other nodes, in the place of those here."""
+
+    def _held(self, key: str) -> Held | None:
+        return self.fetched.get(key) or (None if self.versions is None else self.versions.get(key))
+
+    def take(self, writes: Iterable[Write]) -> None:
+        """Adds what other nodes hold, where it is newer. Raises SomaError for unreadable values."""
+        for write in writes:
+            version = from_wire(write.version)
+            known = self._held(write.key)
+            if known is not None and known.version.stamp >= version.stamp:
+                continue
+            entry = entry_of_write(write)
+            self.fetched[write.key] = Held(version, write.expires, entry is not None)
+            if entry is not None:
+                self.entries[write.key] = entry
+            else:
+                self.entries.pop(write.key, None)
+
+    def present(self) -> Iterator[tuple[Key, Entry, Held | None]]:
+        """Each entry once, with its version if it has one."""
+        own = (row for row in self.rows or () if row[0] not in self.fetched)
+        for key, entry in chain(own, self.entries.items()):
+            yield key, entry, self._held(key)
+
+    def absent(self) -> Iterator[tuple[str, Held]]:
+        """The keys that have a version and no entry."""
+        for key, held in () if self.versions is None else self.versions.items():
+            has_entry = key in self.entries if self.rows is None else held.present
+            if not has_entry and key not in self.fetched:
+                yield key, held
+        yield from ((key, held) for key, held in self.fetched.items() if not held.present)
+
+
+class Copy:
+    """All durable memory of an open engine, as it is when this object is made. A node of a cluster
+    has versions in `shared`, and the `revision` of its strong memory."""
+
+    def __init__(
+        self,
+        spec: ProgramSpec,
+        engine: StandaloneEngine,
+        node: str = "",
+        shared: Shared | None = None,
+        revision: int | None = None,
+    ) -> None:
+        self._engine = engine
+        self.parts = _parts_of(engine, shared)
+        self.counters = [p.table.name for p in self.parts if p.table.name.endswith(_COUNTER)]
+        self.ticket = engine.last_ticket
+        """What must be durable before any of it may be told."""
+        self.ids: dict[str, int] = {}
+        """The highest id that any node may have used, where it is known to the caller."""
+        self.revision = engine.revision if revision is None else revision
+        self._header: dict[str, Any] = {
+            "soma_backup": FORMAT,
+            "program": spec.name,
+            "version": spec.manifest.version,
+            "node": node,
+            "time": engine.clock(),
+            "revision": self.revision,
+            "slots": {
+                f"{cell.soma_path}.{slot.name}": slot.type_text
+                for cell in spec.all_cells
+                for slot in cell.soma_slots.values()
+            },
+            "digests": digests_of(spec),
+            "proof": _text(engine.proof()),
+        }
+
+    def chunks(self) -> Iterator[bytes]:
+        """The file, in pieces of about CHUNK_BYTES. Raises SomaError for what cannot be stored."""
+        digest = hashlib.sha256()
+        rows, buffer = 0, bytearray()
+        for line in self._lines():
+            buffer += line
+            rows += 1
+            if len(buffer) >= CHUNK_BYTES:
+                digest.update(buffer)
+                yield bytes(buffer)
+                buffer.clear()
+        digest.update(buffer)
+        yield bytes(buffer + _line({"rows": rows - 1, "sha256": digest.hexdigest()}))
+
+    def _lines(self) -> Iterator[bytes]:
+        tables = [
+            [c.table.name, c.table.log, c.table.textual, bool(c.versions is not None or c.fetched)]
+            for c in self.parts
+        ]
+        yield _line({**self._header, "tables": tables, "ids": self.ids})
+        for number, copy in enumerate(self.parts):
+            for key, entry, known in copy.present():
+                row = self._engine.row(copy.table, key, entry)
+                assert row is not None
+                version = "" if known is None else packed(known.version)
+                yield _line([number, key, _plain(row[1]), *row[2:], version])
+            for key, (deleted, expires, _) in copy.absent():
+                yield _line([number, key, None, "", GONE, expires, packed(deleted)])
+
+
+def _parts_of(engine: StandaloneEngine, shared: Shared | None) -> list[Part]:
+    """All tables by name. Histories are copied as their rows will be, so pages are left out."""
+    tables = sorted(engine.stored(), key=lambda table: table.name)
+    parts = {table: _copy_of(table, shared) for table in tables}
+    for beside in (table.beside for table in tables if table.beside is not None):
+        del parts[beside.pages]
+        part, newer = parts[beside.rows], engine.unwritten(beside)
+        if part.rows is None:
+            part.entries.update(newer)
+        else:
+            part.rows = _laid_over(part.rows, newer)
+    return list(parts.values())
+
+
+def _laid_over(
+    rows: Iterable[tuple[Key, Entry]], newer: Mapping[Key, Entry]
+) -> Iterator[tuple[Key, Entry]]:
+    yield from ((key, entry) for key, entry in rows if key not in newer)
+    yield from newer.items()
+
+
+def _copy_of(table: Table, shared: Shared | None) -> Part:
+    table.ready()
+    versions = None if shared is None else shared.versions_of(table)
+    found = versions.moment() if versions is not None and len(versions) else None
+    if table.resident:
+        return Part(table, dict(table.scan()), found)
+    return Part(table, {}, found, table.moment())
+
+
+def _line(what: Any) -> bytes:
+    return json.dumps(what, separators=(",", ":")).encode() + b"\n"
+
+
+def _plain(value: str | bytes) -> str | list[str]:
+    """Sealed values are bytes: they stand in a list."""
+    return value if isinstance(value, str) else [b64encode(value).decode()]
+
+
+def _text(value: bytes | None) -> str | None:
+    return None if value is None else b64encode(value).decode()
+
+
+# --- reading -------------------------------------------------------------------------------------
+
+
+class Reader:
+    """The lines of a backup, checked as they come. Raises BackupError."""
+
+    def __init__(self, lines: Iterable[bytes], name: str) -> None:
+        self._lines = iter(lines)
+        self._name = name
+        self._digest = hashlib.sha256()
+        self.header: Mapping[str, Any] = self._read_header()
+        self.rows = 0
+
+    def _read_header(self) -> Mapping[str, Any]:
+        first = next(self._lines, b"")
+        self._digest.update(first)
+        try:
+            found = json.loads(first)
+        except ValueError:
+            found = None
+        if not isinstance(found, dict) or "soma_backup" not in found:
+            raise BackupError(f"'{self._name}' is no backup of a Soma program")
+        if found["soma_backup"] != FORMAT:
+            raise BackupError(
+                f"'{self._name}' has format {found['soma_backup']}, this version reads {FORMAT}"
+            )
+        return found
+
+    def __iter__(self) -> Iterator[list[Any]]:
+        """The rows; the last of them is only given when all was as it was written."""
+        held: list[Any] | None = None
+        for line in self._lines:
+            try:
+                found = json.loads(line)
+            except ValueError:
+                if not line.endswith(b"\n"):
+                    break
+                raise self._damaged() from None
+            if isinstance(found, dict):
+                self._finish(found)
+                if held is not None:
+                    yield held
+                return
+            self._digest.update(line)
+            self.rows += 1
+            if held is not None:
+                yield held
+            held = found
+        raise BackupError(f"'{self._name}' is cut short: its last line is missing")
+
+    def _finish(self, trailer: Mapping[str, Any]) -> None:
+        if trailer != {"rows": self.rows, "sha256": self._digest.hexdigest()}:
+            raise self._damaged()
+        if next(self._lines, None) is not None:
+            raise self._damaged()
+
+    def _damaged(self) -> BackupError:
+        return BackupError(f"'{self._name}' is damaged: its checksum is not that of its rows")
+
+
+def verify(file: Path) -> Restored:
+    """Reads a whole backup. Raises BackupError when it is not complete, OSError."""
+    with file.open("rb") as lines:
+        reader = Reader(lines, str(file))
+        for _ in reader:
+            continue
+    header = reader.header
+    sealed = header["proof"] is not None
+    return Restored(header["program"], header["node"], header["revision"], reader.rows, sealed)
+
+
+def restore(file: Path, data: Path, anew: bool = False) -> Restored:
+    """Makes a data directory of a backup, all of it or nothing; an empty folder may be there, also
+    one that a volume is mounted on.
+
+    `anew`: what a node keeps beside its database (its id, its key) may be there, and stays.
+
+    The database gets its name when it is whole. Until then a folder beside it says what is going
+    on: nodes refuse to start there, and after a crash the same command begins anew.
+
+    Raises BackupError when the file is not complete or the directory is in use, SomaError and
+    OSError when it cannot be written.
+    """
+    if data.exists() and (not data.is_dir() or any(map(_taken if anew else _odd, data.iterdir()))):
+        raise BackupError(f"'{data}' is not empty: choose a fresh folder with --data")
+    found = verify(file)  # what its checksum does not cover is never interpreted
+    fresh, work = not data.exists(), data / RESTORING
+    make_folder(data)
+    try:
+        shutil.rmtree(work, ignore_errors=True)  # of a restore that was killed
+        make_folder(work)
+        with file.open("rb") as lines:
+            _write(Reader(lines, str(file)), work)
+        (work / DATABASE).replace(data / DATABASE)
+        sync_folder(data)
+    except BaseException:
+        shutil.rmtree(work, ignore_errors=True)
+        if fresh:
+            shutil.rmtree(data, ignore_errors=True)
+        raise
+    shutil.rmtree(work)
+    return found
+
+
+def _odd(path: Path) -> bool:
+    return path.name not in _EMPTY
+
+
+def _taken(path: Path) -> bool:
+    """Whether it is a database, or a part of one."""
+    return path.name.startswith(DATABASE)
+
+
+def _write(reader: Reader, folder: Path) -> None:
+    database = Database(folder)
+    try:
+        writer = _Writer(reader.header, database)
+        for row in reader:
+            writer.take(row)
+        writer.end()
+    finally:
+        database.close()
+    if any(one.name != DATABASE for one in folder.iterdir()):
+        raise BackupError("the disk did not take all of it")  # SQLite keeps its log beside it then
+
+
+class _Writer:
+    """Rows of a backup on their way into a database."""
+
+    def __init__(self, header: Mapping[str, Any], database: Database) -> None:
+        self._database = database
+        self._changes: Changes = {}
+        self._ids: Mapping[str, int] = header["ids"]
+        self._names: list[str] = []
+        tables = []
+        for name, log, textual, versioned in header["tables"]:
+            table = Table(name, _DURABLE, log)
+            table.textual = textual
+            tables.append(table)
+            if versioned:
+                tables.append(Table(f"{name}{STAMPS}", _DURABLE))
+            self._names.append(name)
+        tables.append(Table(f"{SYSTEM}{ID_TABLE}", _DURABLE))
+        database.prepare(tables)
+        if header["proof"] is not None:
+            database.set_proof(b64decode(header["proof"]))
+
+    def take(self, line: list[Any]) -> None:
+        number, key, value, kind, written, expires, version = line
+        name = self._names[number]
+        row = None
+        if value is not None:
+            stored = value if isinstance(value, str) else b64decode(value[0])
+            row = (key, stored, kind, written, expires)
+            self._changes[name, key] = row
+        if version:
+            stamps = stamps_row(key, unpacked(version), check_of(row), expires)
+            self._changes[f"{name}{STAMPS}", key] = stamps
+        if len(self._changes) >= BATCH_ROWS:
+            self._store()
+
+    def end(self) -> None:
+        """Ids go on where those of the cluster that was backed up ended, on all of its nodes."""
+        ids = f"{SYSTEM}{ID_TABLE}"
+        rows = {"founder": "1", "region": json.dumps(_REGION)} if self._ids else {}
+        for name, highest in self._ids.items():
+            rows[f"frontier/{name}"] = str(highest + 1)
+            if highest:
+                self._changes[name, NEXT_ID] = (NEXT_ID, str(highest), "int", 0, 0)
+        for key, text in rows.items():
+            self._changes[ids, key] = (key, text, "string", 0, 0)
+        self._store()
+
+    def _store(self) -> None:
+        self._database.write(self._changes)
+        self._changes = {}

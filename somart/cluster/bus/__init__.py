@@ -1,0 +1,1 @@
+"""The connections of a node under trio: with other nodes, programs and operators."""

@@ -1,0 +1,404 @@
+"""An authenticated connection under trio. Messages leave through a bounded queue, and arrive in
+batches."""
+
+from __future__ import annotations
+
+import errno
+import os
+import secrets
+import ssl
+from collections import deque
+from collections.abc import Awaitable, Callable, Sequence
+
+import trio
+
+from ...wire.config import ClusterConfig
+from ...wire.frames import FrameError, FrameReader, FrameWriter, Received, frame
+from ...wire.handshake import HANDSHAKE_BYTES, NONCE_BYTES, Handshake, HandshakeError, Hello, Judge
+from ...wire.held import Held
+from ...wire.messages import Message
+from ...wire.options import split_address
+from ...wire.protection import Protection
+
+RECEIVE_BYTES = 64 * 1024
+BATCH_BYTES = 256 * 1024
+"""How many bytes of small frames are joined to one write."""
+
+FAREWELL_SECONDS = 1.0
+"""How long a link that is closed in good order may take to send what is queued."""
+
+HUNG_UP = "it hung up during the handshake"
+_NO_TLS = "no TLS that both sides accept"
+_OPTIONS = (
+    ("TCP_KEEPIDLE", 10),
+    ("TCP_KEEPINTVL", 5),
+    ("TCP_KEEPCNT", 4),
+    ("TCP_NOTSENT_LOWAT", 128 * 1024),  # what is queued by the system can't be overtaken
+)
+_LOST = (trio.BrokenResourceError, trio.ClosedResourceError)
+
+Receive = Callable[[Sequence[Received]], Awaitable[None]]
+
+
+class LinkError(Exception):
+    """No link could be made; the text says why. `speaks_http`: a web server answered."""
+
+    def __init__(self, reason: str, speaks_http: bool = False) -> None:
+        super().__init__(reason)
+        self.speaks_http = speaks_http
+
+
+class Channel:
+    """A link with a peer that has proved itself. `dialled`: by this side.
+
+    Sending never waits: a peer that reads too slowly loses the link, and memory stays bounded.
+    """
+
+    def __init__(
+        self,
+        stream: trio.abc.Stream,
+        reader: FrameReader,
+        handshake: Handshake,
+        protection: Protection,
+        config: ClusterConfig,
+        dialled: bool,
+    ) -> None:
+        assert handshake.peer is not None
+        keys = handshake.keys if protection.seals else None
+        reader.begin(config.frame_bytes, keys.receiving if keys else None)
+        self.peer: Hello = handshake.peer
+        self.dialled = dialled
+        self.reason: str | None = None
+        self.ended = trio.Event()
+        self.since = trio.current_time()
+        self._stream = stream
+        self._descriptor: int | None = None
+        if isinstance(stream, trio.SocketStream) and os.name == "posix":
+            self._descriptor = stream.socket.fileno()
+        self._reader = reader
+        self._writer = FrameWriter(config.frame_bytes, keys.sending if keys else None)
+        self._config = config
+        self._held = Held(self._writer, handshake.pieces)
+        self._most_frames = config.queue_frames
+        self._most_bytes = config.queue_bytes
+        self._frames: deque[bytes] = deque()
+        self._waiting = 0
+        self._more: trio.Event | None = None
+        self._finishing = False
+        self._closed = False
+        self._scope = trio.CancelScope()
+
+    @property
+    def backlog(self) -> tuple[int, int]:
+        """Frames and bytes that wait to be sent."""
+        return len(self._frames) + len(self._held.bodies), self._waiting + self._held.waiting
+
+    def send(self, message: Message) -> int:
+        """Queues a message; gives its size, 0 when the link is closed or was closed for being full.
+
+        Raises ValueError for what cannot travel.
+        """
+        size = self.post(message)
+        if self._more is not None:
+            self._more.set()
+        return size
+
+    def post(self, message: Message) -> int:
+        """Queues a message as `send` does, but leaves it to the caller to call `flush` after the
+        last one."""
+        if self._finishing or self._closed:
+            return 0
+        frames, waiting = self._frames, self._waiting
+        if self._held.bodies:
+            waiting += self._held.waiting
+            if not self._held.lets_by(message):
+                return 0 if self._is_full(waiting) else self._held.add(self._writer.body(message))
+        if (len(frames) >= self._most_frames or waiting >= self._most_bytes) and self._is_full(
+            waiting
+        ):
+            return 0
+        body = self._writer.body(message)
+        if len(body) > self._held.most:
+            return self._held.add(body)
+        data = self._writer.seal(body, message)
+        frames.append(data)
+        self._waiting += len(data)
+        return len(data)
+
+    def _is_full(self, waiting: int) -> bool:
+        """Closes the link if more waits for it than may."""
+        count = len(self._frames) + len(self._held.bodies)
+        if count < self._most_frames and waiting < self._most_bytes:
+            return False
+        self.close(f"it reads too slowly: {count} frames, {waiting} bytes wait")
+        return True
+
+    def flush(self) -> None:
+        """Sends what was posted, at once if nothing is on its way and the system takes it: that
+        spares the turns of the event loop until the writer has woken up."""
+        if self._more is None or not self._frames:
+            if self._more is not None and self._held.bodies:
+                self._more.set()
+            return  # the writer is at it
+        if self._descriptor is not None:
+            batch = self._batch()
+            try:
+                sent = os.write(self._descriptor, batch)
+            except OSError:  # full, or broken: the writer will see
+                sent = 0
+            if sent < len(batch):
+                self._frames.appendleft(batch[sent:])
+                self._waiting += len(batch) - sent
+            if not self._frames and not self._held.bodies:
+                return
+        self._more.set()
+
+    def close(self, reason: str) -> None:
+        """Ends the link at once; what is queued is lost."""
+        if self.reason is None:
+            self.reason = reason
+        self._closed = True
+        self._frames.clear()
+        self._scope.cancel()
+
+    def finish(self) -> None:
+        """Ends the link when all that is queued has been sent, or after `FAREWELL_SECONDS`."""
+        self._finishing = True
+        if self._more is not None:
+            self._more.set()
+
+    async def run(self, receive: Receive) -> None:
+        """Hands over what arrives until the link ends; `reason` then says why, None: in good order.
+
+        Errors of `receive` are the caller's.
+        """
+        try:
+            with self._scope:
+                async with trio.open_nursery() as nursery:
+                    nursery.start_soon(self._write, nursery.cancel_scope)
+                    await self._read(receive)
+                    nursery.cancel_scope.cancel()
+        finally:
+            self._closed = True
+            self._descriptor = None
+            self._frames.clear()
+            await _close(self._stream)
+            self.ended.set()
+
+    async def _read(self, receive: Receive) -> None:
+        reader = self._reader
+        try:
+            while True:
+                if found := reader.messages():
+                    await receive(found)
+                data = await self._receive_some()
+                if not data:
+                    return
+                reader.feed(data)
+        except FrameError as error:
+            self.close(str(error))
+        except _LOST:
+            self._broke()
+
+    async def _receive_some(self) -> bytes | bytearray:
+        """Waits for data before it reads: mostly nothing has come yet, and the first read would be
+        in vain."""
+        if self._descriptor is None:
+            return await self._stream.receive_some(RECEIVE_BYTES)
+        while True:
+            await trio.lowlevel.wait_readable(self._descriptor)
+            try:
+                return os.read(self._descriptor, RECEIVE_BYTES)
+            except BlockingIOError:
+                continue
+            except OSError as error:
+                raise trio.BrokenResourceError from error
+
+    def _broke(self) -> None:
+        if self._finishing:  # the other side need not hear the last of it
+            self._scope.cancel()
+        else:
+            self.close("the connection broke")
+
+    async def _write(self, link: trio.CancelScope) -> None:
+        seconds = self._config.send_ms / 1000
+        try:
+            while self._frames or self._held.bodies or not self._finishing:
+                if self._frames or self._held.bodies:
+                    batch = self._batch() if self._frames else self._held.next_frame()
+                    with trio.fail_after(seconds):
+                        await self._stream.send_all(batch)
+                else:
+                    self._more = trio.Event()
+                    await self._more.wait()
+                    self._more = None
+            await self._say_goodbye(link)
+        except trio.TooSlowError:
+            self.close(f"nothing could be sent for {seconds:g} s")
+        except _LOST:
+            self._broke()
+
+    async def _say_goodbye(self, link: trio.CancelScope) -> None:
+        """Lets the other side read to the end: if the socket were closed at once, data that it has
+        not read yet could be lost."""
+        if isinstance(self._stream, trio.SocketStream):
+            await self._stream.send_eof()
+            link.deadline = trio.current_time() + FAREWELL_SECONDS
+        else:
+            link.cancel()
+
+    def _batch(self) -> bytes:
+        frames = self._frames
+        batch = [frames.popleft()]
+        size = len(batch[0])
+        while frames and size < BATCH_BYTES:
+            batch.append(frames.popleft())
+            size += len(batch[-1])
+        self._waiting -= size
+        return b"".join(batch) if len(batch) > 1 else batch[0]
+
+
+async def _close(stream: trio.abc.Stream) -> None:
+    """Closes the stream in good order if that is quick, else at once."""
+    with trio.CancelScope(shield=True, deadline=trio.current_time() + FAREWELL_SECONDS):
+        try:
+            await stream.aclose()
+        except _LOST:
+            return
+
+
+# --- making channels -----------------------------------------------------------------------------
+
+
+async def dial(
+    address: str, me: Hello, protection: Protection, config: ClusterConfig, judge: Judge
+) -> Channel:
+    """Makes a link with the bus at `host:port`. Raises LinkError."""
+    found = split_address(address)
+    if found is None:
+        raise LinkError(f"'{address}' is no address")
+    try:
+        with trio.fail_after(config.handshake_ms / 1000):
+            stream = await trio.open_tcp_stream(*found)
+    except trio.TooSlowError as error:
+        raise LinkError("timed out") from error
+    except (OSError, UnicodeError) as error:
+        raise LinkError(reason_of(error)) from error
+    return await shake(stream, me, protection, config, judge, dials=True)
+
+
+async def shake(
+    stream: trio.SocketStream,
+    me: Hello,
+    protection: Protection,
+    config: ClusterConfig,
+    judge: Judge,
+    dials: bool,
+) -> Channel:
+    """Makes a connection a link; closes it, and raises LinkError, when the handshake fails."""
+    keep_alive(stream, config.send_ms)
+    secured: trio.abc.Stream = stream
+    nonce = secrets.token_bytes(NONCE_BYTES)
+    reader = FrameReader(HANDSHAKE_BYTES)
+    secret, *others = protection.secrets or (None,)
+    handshake = Handshake(me, dials, secret, nonce, judge, others)
+    try:
+        with trio.fail_after(config.handshake_ms / 1000):
+            if protection.tls is not None:
+                tls = protection.tls
+                context = tls.client if dials else tls.server
+                secured = trio.SSLStream(
+                    stream, context, server_side=not dials, https_compatible=True
+                )
+                await secured.do_handshake()
+            await _exchange(secured, reader, handshake)
+        return Channel(secured, reader, handshake, protection, config, dials)
+    except BaseException as error:
+        await trio.aclose_forcefully(stream)
+        http = dials and (reader.beginning.startswith(b"HTTP/") or _plain_http(error))
+        if isinstance(error, trio.TooSlowError):
+            raise LinkError("the handshake took too long") from error
+        if isinstance(error, (HandshakeError, FrameError, *_LOST)):
+            raise LinkError(_why(error, protection, http), http) from error
+        raise
+
+
+async def _exchange(stream: trio.abc.Stream, reader: FrameReader, handshake: Handshake) -> None:
+    first = handshake.start()
+    if first is not None:
+        await stream.send_all(frame(first))
+    while not handshake.done:
+        body = reader.body()
+        if body is None:
+            data = await stream.receive_some(RECEIVE_BYTES)
+            if not data:
+                raise HandshakeError(HUNG_UP)
+            reader.feed(data)
+            continue
+        try:
+            answer = handshake.receive(body)
+        except HandshakeError as error:
+            if error.reply is not None:
+                await stream.send_all(frame(error.reply))
+            raise
+        if answer is not None:
+            await stream.send_all(frame(answer))
+
+
+def _plain_http(error: BaseException) -> bool:
+    cause = error.__cause__
+    return isinstance(cause, ssl.SSLError) and cause.reason in (
+        "HTTP_REQUEST",
+        "WRONG_VERSION_NUMBER",
+    )
+
+
+def _why(error: BaseException, protection: Protection, http: bool) -> str:
+    if http:
+        return "there is a web server, no bus"
+    if not isinstance(error, _LOST):
+        return str(error)
+    cause = error.__cause__
+    if isinstance(cause, ssl.SSLError) or protection.tls is not None:
+        detail = getattr(cause, "verify_message", "") or getattr(cause, "reason", "") or "hung up"
+        return f"{_NO_TLS} ({str(detail).replace('_', ' ').lower()})"
+    return HUNG_UP
+
+
+def is_distrust(reason: str) -> bool:
+    """Whether a link has failed for certificates, or because one side has none."""
+    return reason.startswith(_NO_TLS)
+
+
+def keep_alive(stream: trio.SocketStream, unanswered_ms: int) -> None:
+    """Has the operating system find out when the other side has vanished, also while data is on its
+    way to it. Small frames are sent at once (no Nagle delay)."""
+    try:
+        stream.setsockopt(trio.socket.IPPROTO_TCP, trio.socket.TCP_NODELAY, 1)
+        stream.setsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_KEEPALIVE, 1)
+        for name, value in (*_OPTIONS, ("TCP_USER_TIMEOUT", unanswered_ms)):
+            option = getattr(trio.socket, name, None)
+            if option is not None:
+                stream.setsockopt(trio.socket.IPPROTO_TCP, option, value)
+    except OSError:
+        return  # it has vanished already, as the next read will tell
+
+
+def innermost(error: BaseException) -> BaseException:
+    """The error that was raised, without the exception groups that nurseries put around it."""
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    return error
+
+
+def reason_of(error: BaseException) -> str:
+    """The innermost cause: trio wraps the errors of all addresses that it tried."""
+    while True:
+        inner = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
+        cause = inner[0] if inner else error.__cause__
+        if cause is None:
+            break
+        error = cause
+    if isinstance(error, OSError) and error.errno is not None and error.errno in errno.errorcode:
+        return f"{os.strerror(error.errno)} (os error {error.errno})"
+    return getattr(error, "strerror", None) or str(error)

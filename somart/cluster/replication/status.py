@@ -1,0 +1,133 @@
+"""What a node shows of its cluster (`/__soma/cluster`), and which phase it is in."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import TYPE_CHECKING
+
+from ...promises import phase as phases
+from ...wire.messages import size_of
+from .origins import member_of
+
+if TYPE_CHECKING:
+    from ...consensus.service import Service
+    from .core import ClusterCore
+
+
+class Standing:
+    """Whether a node is behind the others (`phase.py`). After a partition it is, until it has
+    compared all its data with every member that it reaches."""
+
+    def __init__(self, members: int) -> None:
+        self.behind = members > 1
+        self.to_meet: dict[str, bool] = {}
+        self._met: frozenset[str] | None = None
+
+    def look(self, members: int, reachable: int, others: list[str], consistency: str) -> None:
+        """The members, or those that can be reached, have changed."""
+        was = self.behind
+        known, self._met = self._met, frozenset(others)
+        grown = known is not None and not self._met <= known and phases.must_meet(consistency)
+        self.behind = phases.still_behind(was or grown, members, reachable, consistency)
+        if members <= 1:
+            self.behind = False
+        if self.behind and (not was or grown or reachable < members):
+            self.to_meet = dict.fromkeys(others, True)
+        self.to_meet = {peer: True for peer in self.to_meet if peer in others}
+
+    def met(self, peer: str, members: int, reachable: int, consistency: str) -> None:
+        """All data have been compared with a peer."""
+        self.to_meet.pop(peer, None)
+        if not self.to_meet and phases.may_cease(members, reachable, consistency):
+            self.behind = False
+
+
+def status_of(core: ClusterCore) -> dict[str, object]:
+    """The state of the cluster as a dictionary for JSON: times in ms since the epoch, lags in ms,
+    shares from 0 to 1."""
+    context, membership = core.context, core.membership
+    members, reachable = membership.reach()
+    state = phases.phase(members, reachable, core.standing.behind, context.consistency)
+    shares = context.ring.shares()
+    return {
+        "node": core.me,
+        "leader": membership.lowest_live(),
+        "term": None,
+        "phase": state,
+        "ready": core.fetching.complete and core.causality.caught_up(),
+        "members": [_member(core, id, shares) for id in sorted(membership.members)],
+        "outbox": len(core.journal.batches),
+        "last_sync": max(core.last_sync.values(), default=None),
+        "not_own": _foreign(core),
+    }
+
+
+def group_of(
+    core: ClusterCore, service: Service, declared: int, without_data: Collection[str] = ()
+) -> dict[str, object]:
+    """What strong cells add to `status_of`: who leads, who votes, and how many voters may still
+    fail. Members `without_data` have come back after losing their data, and do not count as
+    present."""
+    raft = service.raft
+    voters = raft.configuration.voters
+    voting = {member_of(voter) for voter in voters if voter != service.node} - {*without_data}
+    here = sum(map(core.membership.is_linked, voting)) + (service.node in voters)
+    spare = max(0, here - (len(voters) // 2 + 1))
+    return {
+        "leader": member_of(raft.leader) if raft.leader else None,
+        "term": raft.term,
+        "consensus": {
+            "voters": [member_of(voter) for voter in voters],
+            "learners": [member_of(one) for one in raft.configuration.learners],
+            "declared": declared,
+            "present": here,
+            "without_data": list(without_data),
+            "tolerates": spare,
+            "summary": f"{len(voters)} of {declared}, tolerates {spare}",
+            "index": raft.commit,
+            "applied": raft.applied,
+            "revision": service.state.revision,
+        },
+    }
+
+
+def _member(core: ClusterCore, id: str, shares: dict[str, float]) -> dict[str, object]:
+    state = core.membership.members[id].state
+    found: dict[str, object] = {
+        "id": id,
+        "address": state.address,
+        "http": state.http,
+        "status": state.status,
+        "ring": state.ring,
+        "share": round(shares.get(id, 0.0), 4),
+    }
+    if id != core.me:
+        stream = core.outbox.streams.get(id)
+        found["linked"] = id in core.context.linked
+        found["outbox"] = 0 if stream is None else len(stream.pending)
+        found["lag_ms"] = core.outbox.lag(id)
+        found["last_sync"] = core.last_sync.get(id)
+    return found
+
+
+WEIGHED = 2_000
+"""Of so many keys the bytes are counted: to count those of all would hold up a node that moves
+many."""
+
+
+def _foreign(core: ClusterCore) -> dict[str, int]:
+    """How much lies here that belongs to others. It falls to zero soon after the members have
+    stopped changing and, under `causal`, writes have stopped. For many keys the bytes are estimated
+    from some."""
+    replica = core.context.replica
+    keys = weighed = size = 0
+    places = {*core.handover.foreign, *core.keeping.places()}
+    for table, segment in places:
+        keys += replica.size(table, segment)
+        if weighed < WEIGHED:
+            held = replica.keys_of(table, segment)
+            weighed += len(held)
+            size += sum(map(size_of, replica.writes_of(table, held)))
+    if keys > weighed:
+        size = size * keys // weighed
+    return {"segments": len(places), "keys": keys, "bytes": size}

@@ -1,0 +1,1 @@
+"""What generated code is made of: cells, lifecycles, transactions, and what they declare."""

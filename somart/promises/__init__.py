@@ -1,0 +1,1 @@
+"""What the verifier explores and the runtime does: the same pure functions for both."""
