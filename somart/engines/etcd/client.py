@@ -91,15 +91,24 @@ class EtcdClient:
 
     # --- calls -----------------------------------------------------------------------------------
 
-    async def call(self, path: str, message: Json, seconds: float = ATTEMPT_SECONDS) -> Json:
+    async def call(
+        self,
+        path: str,
+        message: Json,
+        seconds: float = ATTEMPT_SECONDS,
+        sending: Callable[[], None] | None = None,
+    ) -> Json:
         """The answer of `/v3/{path}`. Raises EtcdError; the next call asks another member then.
 
-        `seconds` bound the silence of the member, not the length of its answer.
+        `seconds` bound the silence of the member, not the length of its answer. `sending` is called
+        when there is a connection, before anything goes out: for who may be cancelled meanwhile.
         """
         endpoint = self.endpoint
         try:
             with trio.fail_after(seconds) as patience:
-                return await self._call(endpoint, path, message, _Patience(patience, seconds))
+                return await self._call(
+                    endpoint, path, message, _Patience(patience, seconds, sending)
+                )
         except trio.TooSlowError as error:
             self.turn_from(endpoint)
             raise EtcdError(f"{endpoint}: no answer in time", sent=True) from error
@@ -159,6 +168,8 @@ class EtcdClient:
     ) -> Json:
         body = _encoder.encode(message)
         connection = await self._connection(endpoint)
+        if patience.sending is not None:
+            patience.sending()
         try:
             status, answer = await connection.post(f"/v3/{path}", body, token, patience.heard)
         except BaseException:
@@ -223,7 +234,10 @@ class EtcdClient:
 class _Patience:
     """The deadline of one attempt, which moves on while the member is at work."""
 
-    def __init__(self, scope: trio.CancelScope, seconds: float) -> None:
+    def __init__(
+        self, scope: trio.CancelScope, seconds: float, sending: Callable[[], None] | None = None
+    ) -> None:
+        self.sending = sending
         self._scope = scope
         self._seconds = seconds
 

@@ -64,6 +64,10 @@ class _Pending:
     sent: bool = False
     """An attempt without an answer may have been applied, or may be yet."""
 
+    def goes_out(self) -> None:
+        """From now on it may have happened, whatever becomes of the answer."""
+        self.sent = True
+
 
 class EtcdOrder:
     """For one event loop: works while `run` does."""
@@ -344,10 +348,10 @@ class EtcdOrder:
         while True:
             if await self._renewed(lane) and pending.sent:
                 return _gave_up(pending)  # the old lane, which would tell, has gone
-            before, pending.sent = pending.sent, True
+            before = pending.sent
             message = self._mirror.message(pending.plan, lane, number)
             try:
-                answer = await self._client.call("kv/txn", message)
+                answer = await self._client.call("kv/txn", message, sending=pending.goes_out)
             except EtcdError as error:
                 if NO_SPACE in str(error):
                     return await self._out_of_space(lane, number, before)
