@@ -227,7 +227,7 @@ def test_a_backup_is_restored_into_a_new_volume(written: Path, tmp_path: Path) -
 KILLED = """
 import os, sys
 from pathlib import Path
-from somart import backup
+from somart.cluster import backup
 backup._Writer.end = lambda writer: (writer._store(), os._exit(9))
 backup.restore(Path(sys.argv[1]), Path(sys.argv[2]))
 """

@@ -145,7 +145,7 @@ MUTANTS: dict[str, Mutant] = {
         "Service._carry_out",
         "output.truncate is not None or output.entries",
         "output.truncate is not None",
-        (POWER,),
+        (SYNC, POWER),
     ),
     "skips the sync of a commit": Mutant(
         database,

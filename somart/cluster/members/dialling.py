@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Protocol
 
+from ...wire.config import ClusterConfig
 from ...wire.outputs import Dial, Output, Undial
 
 
@@ -20,6 +21,11 @@ class Surroundings(Protocol):
 
     def is_dialled(self, id: str) -> bool:
         """Whether it is time that a member without a link is dialled."""
+
+
+def patience(config: ClusterConfig, me: str, other: str) -> int:
+    """How many ms this node waits for a new member to dial it, as new members dial everybody."""
+    return config.probe_timeout_ms * (2 if me < other else 4)
 
 
 class Dialling:

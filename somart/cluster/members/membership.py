@@ -34,7 +34,7 @@ from ...wire.messages import (
 from ...wire.outputs import Drop, Note, Output, Send
 from .belonging import Belonging, Missed
 from .comparing import Comparing
-from .dialling import Dialling
+from .dialling import Dialling, patience
 from .doubles import Doubles
 from .probes import Prober
 from .rumours import Rumours
@@ -353,7 +353,7 @@ class Membership:
             self._tell(state.id)
         if old is None:
             self._prober.welcome(state.id)
-            member.dial_from = now if at_once else now + self._patience(state.id)
+            member.dial_from = now if at_once else now + patience(self.config, self.id, state.id)
         if old is None or not is_live(old):
             member.heard = now
         if state.ring == JOINING and (old is None or old.joined != state.joined):
@@ -453,7 +453,7 @@ class Membership:
     def _probe(self) -> None:
         self.agenda.add(self._now() + self.config.heartbeat_ms, self._probe)
         if not self.established and self._links:
-            self._comparing.greet(self._any_link(), self.me)
+            self._comparing.greet(self._rng.choice(list(self._links)), self.me)
         self._prober.begin(self.agenda)
         for residents in self._dialling.shared():
             before = self._now() - self.config.dead_ms
@@ -557,7 +557,7 @@ class Membership:
     def _compare_any(self) -> None:
         self.agenda.add(self._now() + self._jittered(self.config.compare_ms), self._compare_any)
         if self._links:
-            self._comparing.greet(self._any_link(), self.me)
+            self._comparing.greet(self._rng.choice(list(self._links)), self.me)
 
     # --- dialling --------------------------------------------------------------------------------
 
@@ -572,10 +572,6 @@ class Membership:
         if id in self.members:
             self._dialling.review(self.members[id].state.address)
 
-    def _patience(self, id: str) -> int:
-        """How long this node waits for a new member to dial it, as new members dial everybody."""
-        return self.config.probe_timeout_ms * (2 if self.id < id else 4)
-
     # --- time ------------------------------------------------------------------------------------
 
     def _now(self) -> int:
@@ -583,9 +579,6 @@ class Membership:
 
     def _jittered(self, interval: int) -> int:
         return interval // 2 + self._rng.randrange(interval)
-
-    def _any_link(self) -> str:
-        return self._rng.choice(list(self._links))
 
     def _silent(self) -> bool:
         return self.leaving or self.superseded
