@@ -33,10 +33,11 @@ from .documents import Document, Study, study
 from .hovering import hover
 from .outline import Entry, outline, remarks
 from .proving import Proofs
+from .tidying import Tidying
 
 PAUSE_SECONDS = 0.15
 """How long nobody has typed before a text is studied."""
-SWITCH_SECONDS = 0.001
+SWITCH_SECONDS = 0.0002
 """How long the thread that studies may hold the interpreter while a request waits."""
 STACK_BYTES = 512 * 1024 * 1024  # address space: deep texts need deep recursion
 MOST_PROPOSALS = 100
@@ -75,6 +76,7 @@ class SomaServer(LanguageServer):
         self.documents: dict[str, Document] = {}
         self.pending: dict[str, asyncio.Task[None]] = {}
         self.proofs = Proofs()
+        self.tidying = Tidying()
         before = threading.stack_size(STACK_BYTES)
         self.scholar = ThreadPoolExecutor(1, "soma-study", _start_thread)
         self.scholar.submit(int).result()  # the thread begins now, while the size holds
@@ -89,6 +91,7 @@ class SomaServer(LanguageServer):
         if document is None:
             document = self.documents[uri] = Document(to_fs_path(uri) or "untitled.cell", text)
         document.text = text
+        self.tidying.typed()
         if (task := self.pending.get(uri)) is not None:
             task.cancel()
         self.pending[uri] = asyncio.get_running_loop().create_task(self._study(uri, document))
@@ -96,7 +99,10 @@ class SomaServer(LanguageServer):
     async def _study(self, uri: str, document: Document) -> None:
         await asyncio.sleep(PAUSE_SECONDS)
         work = partial(study, document.path, document.text, self._unsaved())
-        found = await asyncio.get_running_loop().run_in_executor(self.scholar, work)
+        try:
+            found = await asyncio.get_running_loop().run_in_executor(self.scholar, work)
+        finally:  # also one that a key has made useless
+            self.tidying.studied()
         document.take(found)
         self.text_document_publish_diagnostics(
             lsp.PublishDiagnosticsParams(uri, list(self._diagnostics(document, found)))
@@ -345,6 +351,7 @@ def formatted(ls: SomaServer, params: lsp.DocumentFormattingParams) -> list[lsp.
 
 def serve() -> int:
     """Speaks with the editor until it ends the session."""
+    server.tidying.begin()
     # pygls closes what it writes to, and the command line flushes standard output at its end.
     server.start_io(sys.stdin.buffer, open(os.dup(sys.stdout.fileno()), "wb"))  # noqa: SIM115
     return 0
