@@ -72,6 +72,7 @@ class Driver:
         self._matches: dict[str, int] = {}
         """By identity up to where it has acknowledged this node's log, when that last led."""
         self._debt = 0
+        self._identity = engine.shared.origin
         self._begun = False
         self.agreement: Agreement | None = None
         """How the node stands with the others that vote; None without strong cells."""
@@ -255,7 +256,7 @@ class Driver:
 
     def _heard_of(self, voters: Collection[str]) -> int:
         """How many voters, in the lives that vote, have been heard of lately."""
-        own, hears = self.engine.shared.origin, self.core.membership.members.hears
+        own, hears = self._identity, self.core.membership.members.hears
         known = {} if self.voting is None else self.voting.identities
         peers = [member_of(one) for one in voters if one in (own, known.get(member_of(one)))]
         return sum(map(hears, peers))
