@@ -19,7 +19,7 @@ from ..errors import (
 )
 from ..values import Value, text
 from ..values.binary import TYPE as BINARY
-from ..values.jsontext import to_json
+from ..values.jsontext import json_bytes, to_json
 from ..values.markup import is_markup, with_htmx
 from .message import (
     HTML_TYPE,
@@ -53,7 +53,7 @@ def reply(value: Value) -> Response:
             return _explicit(value)
         if STREAM in value and has_mark(value, STREAM) and value[STREAM] is True:
             return stream_reply(value)
-        return Response(200, _encode(to_json(value)))
+        return Response(200, json_bytes(value))
     if type(value) is bytes:
         return Response(200, value, BINARY)
     if is_markup(value):
@@ -65,7 +65,7 @@ def body_of(value: Value) -> bytes:
     """The JSON body: Maps, Lists and their JSON as they are, everything else under `result`."""
     kind = type(value)
     if kind is dict or kind is list:
-        return _encode(to_json(value))
+        return json_bytes(value)
     if value is None:
         return _EMPTY
     if kind is str and value[:1] in ("{", "[") and _is_json(value):

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import json
 import math
+import re
+from collections.abc import Callable
+from functools import cache
 from typing import NoReturn
 
 from .kinds import Value
@@ -12,6 +15,9 @@ from .numbers import I64_MAX, I64_MIN
 from .text import float_text, int_text, quote, text
 
 MAX_DEPTH = 127
+
+_EXPONENT = re.compile(rb"e[-+]?[0-9]+(?![^,\]}])")
+"""How a number ends that has an exponent. Few Strings have the like in them."""
 
 
 class InvalidJSON(ValueError):
@@ -37,6 +43,27 @@ def to_json(v: Value) -> str:
     if v is None or kind is bool:
         return text(v)
     return quote(text(v))
+
+
+def json_bytes(v: Value) -> bytes:
+    """`to_json` in UTF-8, with `?` for half a character. It is several times as quick for Lists
+    and Maps, which a library writes unless it would write them in another way."""
+    write, space = _quick_writer()
+    try:
+        written = write(v)
+        if _EXPONENT.search(written) is None:
+            return space(written, indent=0)
+    except (TypeError, ValueError, RecursionError):
+        pass  # half a character, more digits than Python writes, or a key that is no String
+    return to_json(v).encode("utf-8", "replace")
+
+
+@cache
+def _quick_writer() -> tuple[Callable[[Value], bytes], Callable[..., bytes]]:
+    """Imported with the first answer: a program that serves nobody starts sooner without it."""
+    import msgspec
+
+    return msgspec.json.Encoder(enc_hook=text).encode, msgspec.json.format
 
 
 def json_or_text(v: Value) -> str:

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from somart import ops, std
 from somart.values import Lambda, Variant, equal, parse_float, text
-from somart.values.jsontext import from_json, to_json
+from somart.values.jsontext import from_json, json_bytes, to_json
 from somart.values.numbers import as_int, float_to_int, int_to_float, saturate, wrap
 
 LAWS = settings(max_examples=60, deadline=None)
@@ -132,6 +132,25 @@ def test_json_round_trips_with_kinds_and_order(v: Any) -> None:
     back = from_json(to_json(v))
     assert text(back) == text(v)
     assert equal(back, v)
+
+
+STRANGE = [
+    *(1e16, -1e-7, 1e-5, 1e15, 1e300, 5e-324, -0.0, math.nan, -math.inf, 2**70, 10**5_000),
+    *("\ud800", '\x00\x1f\x7f"\\/\b', "3e4", "1e5,", '"a":[1,2]', b"\xff\xfe?", [], {}),
+    *(Variant("T", "V", (1e20, "x")), Lambda("x", abs)),
+]
+
+
+def test_answers_have_the_same_json_for_strange_values() -> None:
+    for one in STRANGE:
+        for v in (one, [one], [one, 1], {"a": one, "é\n": {"b": one}}):
+            assert json_bytes(v) == to_json(v).encode("utf-8", "replace")
+
+
+@LAWS
+@given(JSON_VALUES)
+def test_answers_have_the_same_json(v: Any) -> None:
+    assert json_bytes(v) == to_json(v).encode()
 
 
 @LAWS
