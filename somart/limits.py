@@ -96,6 +96,13 @@ INLINE_COMMIT_SECONDS = 0.001
 """Commits run on the event loop while they are faster than this, which costs less than a thread
 and its fight for the interpreter's lock; else in a thread."""
 
+LONE_REQUESTS = 4
+"""A connection that has sent so many requests with none of others between has a node for itself."""
+
+LONE_COMMIT_SECONDS = 0.01
+"""Its commits run where its requests are read while they are faster than this: a thread would keep
+the event loop free for nobody, and whoever comes next waits no longer than this."""
+
 INLINE_PROBE = 32
 """Every so many groups, one may take ten times as long on the event loop, to see whether commits
 are quick again: a rare short pause, against staying slow for ever."""
@@ -228,8 +235,8 @@ did so before has seen by then that it does no more, and has given up what it ha
 INDEXED_ROWS = 256
 """From so many rows on a slot keeps the indexes of its questions: fewer are read as quickly."""
 
-INDEX_STATEMENTS = 100
-"""Statements of SQL that an index keeps prepared."""
+PREPARED_STATEMENTS = 100
+"""Statements of SQL that the database keeps prepared, and the indexes of each table."""
 
 INDEX_CACHE_KIB = 16 * 1024
 """Memory for the indexes of one table that lies on disk."""

@@ -78,6 +78,10 @@ class Engine(Protocol):
     def flush(self) -> None:
         """Makes all commits durable, without an event loop."""
 
+    def settle_alone(self, ticket: int) -> bool:
+        """For the only client that there is: writes its commit now, unless that takes long or
+        others have a say in it. Whether the ticket is settled then; `check` says how."""
+
     def check(self, ticket: int) -> None:
         """Raises SomaError when the commit with this ticket could not be stored."""
 

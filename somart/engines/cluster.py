@@ -117,6 +117,10 @@ class ClusterEngine:
         self.shared.open()
         self.order.open()
 
+    def settle_alone(self, ticket: int) -> bool:
+        """Never: a node of a cluster has the others to listen to."""
+        return False
+
     def sweep(self) -> None:
         """Forgets expired entries, and some time later their versions."""
         self.local.sweep()

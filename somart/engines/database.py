@@ -23,6 +23,7 @@ from ..errors import UNKNOWN, SomaError
 from ..files import make_folder, make_private, private
 from ..memory.codec import decode, encode
 from ..memory.crypto import Cipher, check_key, load_key
+from ..memory.sqlite import connect
 from ..memory.table import Entry, Key, Table
 from . import successors
 from .condition import WAY_OUT, Condition, damaged_error, storage_error
@@ -135,9 +136,9 @@ class Database:
         self._owed: dict[str, Table] = {}
         """Tables that have yet to be created: the disk had no room for them."""
         _guarded(lambda: self._make(folder), f"cannot create '{folder}'")
-        self._connection = _guarded(
-            lambda: apsw.Connection(str(self.path)), f"cannot open '{self.path}'"
-        )
+        self._connection = _guarded(lambda: connect(str(self.path)), f"cannot open '{self.path}'")
+        self._cursor = self._connection.cursor()
+        """For who holds the lock: to make one for each statement costs a fifth of a short one."""
         try:
             self._take_over()
         except BaseException:
@@ -318,7 +319,7 @@ class Database:
         while not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
             self.on_wait()
         try:
-            return self._connection.execute(sql, args).fetchall()
+            return self._cursor.execute(sql, args).fetchall()
         except (apsw.CorruptError, apsw.NotADBError, apsw.IOError) as error:
             raise self._damage(table, str(error)) from error
         except apsw.Error as error:
@@ -456,18 +457,18 @@ class Database:
         return bool(0 < records == moved)
 
     def _store(self, puts: dict[str, list[Any]], deletes: dict[str, list[Any]]) -> None:
-        connection, sql = self._connection, self._sql
-        connection.execute("BEGIN IMMEDIATE")
+        connection, cursor, sql = self._connection, self._cursor, self._sql
+        cursor.execute("BEGIN IMMEDIATE")
         name = ""
         try:
             if successors.STEPS in puts:
                 steps = puts[successors.STEPS]
                 sql = successors.carry_out(connection.execute, sql, steps, self._add_successor)
             for name, rows in deletes.items():
-                connection.executemany(f'DELETE FROM "{sql[name]}" WHERE key = ?', rows)
+                cursor.executemany(f'DELETE FROM "{sql[name]}" WHERE key = ?', rows)
             for name, rows in puts.items():
                 if name != successors.STEPS:
-                    connection.executemany(_put(sql[name]), rows)
+                    cursor.executemany(_put(sql[name]), rows)
             name = ""
             self._commit()
             self._sql = sql
@@ -486,7 +487,7 @@ class Database:
         """After an error while it syncs, a commit may lie whole in the log, and would count when
         the file is opened again. Another one in its place rules that out, if the disk takes it."""
         try:
-            self._connection.execute("COMMIT")
+            self._cursor.execute("COMMIT")
         except apsw.Error as error:
             if self._connection.in_transaction:
                 self._connection.execute("ROLLBACK")

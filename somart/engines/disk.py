@@ -46,8 +46,9 @@ class Disk(Protocol):
     def flush(self, commits: Commits) -> None:
         """Writes all commits before it returns."""
 
-    def flush_if_quick(self, commits: Commits) -> bool:
-        """The same, if that holds nobody up. Whether it has."""
+    def flush_if_quick(self, commits: Commits, alone: bool = False) -> bool:
+        """The same, if that holds nobody up. Whether it has. `alone`: there is one client, who
+        waits for this."""
 
     async def settle(self, commits: Commits, ticket: int) -> None:
         """Returns when a ticket is stored or lost."""
@@ -103,9 +104,9 @@ class LocalDisk:
         while commits.waiting:
             commits.settle(self._write(commits, commits.take_group()))
 
-    def flush_if_quick(self, commits: Commits) -> bool:
+    def flush_if_quick(self, commits: Commits, alone: bool = False) -> bool:
         """See `Disk.flush_if_quick`."""
-        if self.busy or not self._quick(commits):
+        if self.busy or not self._quick(commits, alone):
             return False
         self.flush(commits)
         return True
@@ -144,7 +145,7 @@ class LocalDisk:
             failure = await trio.to_thread.run_sync(self._write, commits, changes)
         commits.settle(failure)
 
-    def _quick(self, commits: Commits) -> bool:
+    def _quick(self, commits: Commits, alone: bool = False) -> bool:
         """Whether the disk is quick enough to write on the event loop.
 
         Times measured in a thread include its wait for the interpreter, so now and then a commit
@@ -152,6 +153,8 @@ class LocalDisk:
         """
         if commits.large > commits.settled:
             return False
+        if alone:
+            return self._seconds < limits.LONE_COMMIT_SECONDS
         allowed = limits.INLINE_COMMIT_SECONDS
         self._groups += 1
         if self._groups % limits.INLINE_PROBE == 0:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any
 
 from ..errors import SomaError
@@ -43,7 +43,6 @@ class SqlRows:
         self._change = change
         self._reveal = reveal
         self._one = f'SELECT value, type, written, expires FROM "{name}" WHERE key = ?'
-        self._some = f'SELECT key, value, type, written, expires FROM "{name}" WHERE key IN '
         self._any = f'SELECT 1 FROM "{name}" WHERE key = ?'
 
     # --- numbers ---------------------------------------------------------------------------------
@@ -114,7 +113,7 @@ class SqlRows:
 
     def some(self, keys: Sequence[Key]) -> Items:
         """See `Rows`."""
-        return self._items(self._run(f"{self._some}({', '.join('?' * len(keys))})", keys))
+        return self._items(self._run(_some(self._name, len(keys)), keys))
 
     def _items(self, rows: list[tuple[Any, ...]]) -> Items:
         kept, reveal = self._kept, self._reveal
@@ -176,6 +175,16 @@ class SqlRows:
         """See `Rows`."""
         sql = f'SELECT min(expires) FROM "{self._name}" WHERE expires > ? AND expires > 0'
         return self._value(sql, 0, now) if self._ends else 0
+
+
+@lru_cache(maxsize=1_024)
+def _some(name: str, keys: int) -> str:
+    """The statement that reads the rows of so many keys. `IN` would sort them into a tree first."""
+    listed = ", ".join(["(?)"] * keys)
+    return (
+        f"SELECT key, value, type, written, expires FROM (VALUES {listed}) AS wanted "
+        f'CROSS JOIN "{name}" ON key = wanted.column1'
+    )
 
 
 def counting(name: str, ends: bool) -> str:

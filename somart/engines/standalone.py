@@ -258,7 +258,7 @@ class StandaloneEngine:
 
     def commit(self, transaction: Transaction) -> int:
         """Applies in memory; the ticket says what the answer has to wait for."""
-        if not transaction.valid():
+        if transaction.tracking and not transaction.valid():
             raise Conflict
         ticket = transaction.wait_for
         if transaction.writes:
@@ -331,11 +331,10 @@ class StandaloneEngine:
         if self._journal is not None:
             self._journal.take(ticket, changes)
         for table, _, _, _ in undo:
-            if table.durable:
+            if table.rules.persistent:
                 table.ticket = ticket
         commits.waiting.append(Commit(ticket, changes, undo, take_back))
-        if self.cache.large:
-            on_disk = {table.name: table for table in self._on_disk()}
+        if on_disk := self.cache.large:
             for name, key in changes:
                 if name in on_disk:
                     on_disk[name].queued(key, ticket)
@@ -397,6 +396,10 @@ class StandaloneEngine:
         """Writes all waiting commits now. Failures are for `check`."""
         self.disk.flush(self.commits)
 
+    def settle_alone(self, ticket: int) -> bool:
+        """See `Engine.settle_alone`."""
+        return ticket <= self.commits.settled or self.disk.flush_if_quick(self.commits, True)
+
     def pause_after(self, conflicts: int) -> float:
         """Nobody else is there to wait for."""
         return 0.0
@@ -448,8 +451,11 @@ class StandaloneEngine:
         """See `Holder.written`."""
         for beside in self._besides:
             beside.settled(stored=True)
-        if self.cache.large:
-            self._tell_stored(group)
+        if on_disk := self.cache.large:  # these keep in memory what is not stored yet
+            for commit in group:
+                for (name, key), row in commit.changes.items():
+                    if name in on_disk:
+                        on_disk[name].stored(key, commit.ticket, row)
         if self._journal is not None:
             self._journal.stored(self.commits.settled)
 
@@ -466,14 +472,6 @@ class StandaloneEngine:
         if self._journal is not None:
             self._journal.settled = self.commits.settled
         self._look_at_disk()
-
-    def _tell_stored(self, group: list[Commit]) -> None:
-        """Tables on disk keep in memory what is not there yet."""
-        on_disk = {table.name: table for table in self._on_disk()}
-        for commit in group:
-            for (name, key), row in commit.changes.items():
-                if name in on_disk:
-                    on_disk[name].stored(key, commit.ticket, row)
 
     def close(self) -> None:
         """Writes what waits and gives up the data directory."""

@@ -37,8 +37,8 @@ class Cache:
         self.bound = bound
         self.largest = bound // 16
         """A row of more bytes is not worth the rows that would have to go for it."""
-        self.large: list[OnDisk] = []
-        """What lies on disk."""
+        self.large: dict[str, OnDisk] = {}
+        """What lies on disk, by the names of the tables."""
         self._tables: list[StoredTable] = []
         self._whole = 0
         self._used = 0
@@ -95,7 +95,7 @@ class Cache:
         than have to, since many at once cost less."""
         most = max(self.bound - self._whole, self.bound // 4)
         while self._used > most:
-            max(self.large, key=lambda one: one.cached).let_go(self._spared)
+            max(self.large.values(), key=lambda one: one.cached).let_go(self._spared)
 
 
 Unstored = Mapping["Key", int]

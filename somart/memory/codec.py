@@ -85,7 +85,7 @@ def encode(value: Value) -> tuple[str, str]:
         return "null", ""
     if _ordinary(value, _USUAL_DEPTH):
         try:
-            return "json", _quick_writer()(value).decode()
+            return "json", quick_writer()(value).decode()
         except ValueError:
             pass  # half a character, or more digits than Python writes
     tag = "variant" if kind is Variant or kind is bytes else "json"
@@ -115,8 +115,8 @@ def _ordinary(value: Value, depth: int) -> bool:
 
 
 @cache
-def _quick_writer() -> Callable[[Value], bytes]:
-    """Imported with the first row that needs it, as the parser is."""
+def quick_writer() -> Callable[[Value], bytes]:
+    """Writes JSON. Imported with the first row that needs it, as the parser is."""
     import msgspec
 
     return msgspec.json.Encoder().encode
@@ -202,7 +202,11 @@ def decode(tag: str, stored: str) -> Value:
     try:
         if tag != "json" and tag != "variant":
             return _scalar(tag, stored)
-        plain = _parsed(stored)
+        parse, unreadable = _quick_parser()
+        try:
+            plain = parse(stored)
+        except unreadable:  # only Python takes it for JSON: NaN, infinities, lone surrogates
+            plain = json.loads(stored)
         return _revived(plain) if _VARIANT in stored or _MAP in stored else plain
     except (ValueError, KeyError, TypeError) as error:
         raise type_error(f"damaged record in the database: {tag} {stored[:40]!r}") from error
@@ -224,20 +228,11 @@ def _scalar(tag: str, stored: str) -> Value:
 
 @cache
 def _quick_parser() -> tuple[Callable[[str], Any], type[Exception]]:
-    """Imported with the first row that needs it: many programs have none."""
+    """What `json.loads` does, several times as fast, and with one text for a field's name in all
+    rows. Imported with the first row that needs it: many programs have none."""
     import msgspec
 
     return msgspec.json.Decoder().decode, msgspec.DecodeError
-
-
-def _parsed(stored: str) -> Any:
-    """What `json.loads` gives, several times as fast, and with one text for a field's name in all
-    rows. Python reads what only it takes for JSON: NaN, infinities, lone surrogates."""
-    parse, unreadable = _quick_parser()
-    try:
-        return parse(stored)
-    except unreadable:
-        return json.loads(stored)
 
 
 def _revived(found: Any) -> Value:

@@ -72,8 +72,18 @@ class Tree:
         moved = ", ".join(f"{column} = ?" for column in places)
         self.update = f"UPDATE {self.name} SET {moved} WHERE {matching} AND key = ?"
         self.number = number
-        self.by_state = any(map(is_state, columns))
+        self._states = tuple(n for n, column in enumerate(columns) if is_state(column))
+        self.by_state = bool(self._states)
         self._fields = tuple(c.removeprefix(STATE_OF) for c in columns if c != STATE)
+
+    def in_state(self, places: tuple[Place, ...], state: str) -> tuple[Place, ...]:
+        """The places of a row when only its state changes. One that names another entity has none
+        by any state."""
+        found = list(places)
+        for position in self._states:
+            if found[position] != ABSENT:
+                found[position] = state
+        return tuple(found)
 
     def untouched(self, old: Value, new: Value) -> bool:
         """Whether it is plain that a row keeps its place, when only its value changes."""
@@ -149,7 +159,7 @@ class Indexes:
             if not (table.going_back and self._go_back()):
                 self.forget()
             return
-        if table.loading:
+        if not self._whole and table.loading:
             return
         if self._left is not None:
             self._take_over()
@@ -275,7 +285,7 @@ class Indexes:
         if (row := self.table.entry(key)) is not None:
             for tree in self._by_state:
                 first = self._places(tree, key, row.value, was)
-                second = self._places(tree, key, row.value, now)
+                second = tree.in_state(first, now)
                 if first != second:
                     steps.append((tree.number, first, second))
         return steps
@@ -352,6 +362,7 @@ class Indexes:
         file = self._new_file()
         file.sorts.update(self._sorts)
         try:
+            memory.execute("COMMIT")
             file.begin(memory)
             self._use(file)
             if self._whole:
@@ -423,6 +434,8 @@ class Indexes:
     def ready(self) -> bool:
         """Whether there are indexes, with all rows in them. Who asks helps to make them, for some
         percent of what it takes to read all rows, or in memory about as long."""
+        if self._whole:  # so the tables are loaded: to load them anew ends the indexes
+            return True
         self.table.ready()
         if self.machine is not None:
             self.machine.ready()
@@ -532,8 +545,10 @@ class Indexes:
 
 
 def _in_memory() -> apsw.Connection:
-    import apsw
+    """All that happens there is one transaction: one for each change would double its cost."""
+    from .sqlite import connect
 
-    found = apsw.Connection(":memory:", statementcachesize=limits.INDEX_STATEMENTS)
+    found = connect(":memory:")
     found.execute("PRAGMA journal_mode = OFF").fetchall()
+    found.execute("BEGIN EXCLUSIVE")
     return found

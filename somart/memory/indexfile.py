@@ -12,13 +12,15 @@ import json
 from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from dataclasses import dataclass
 from hashlib import sha256
 from os import stat_result
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from .. import limits
 from ..files import private
+from .codec import quick_writer
 from .places import Place
 from .properties import SlotRules
 from .table import Entry, Key, Table
@@ -62,7 +64,8 @@ class Database(Protocol):
         """What is in a table."""
 
 
-class Change(NamedTuple):
+@dataclass(slots=True)
+class Change:
     """What one write has changed. `ticket` is that of its commit, `number` its place in the log."""
 
     ticket: int
@@ -164,6 +167,15 @@ def _boot() -> str:
         return ""
 
 
+def _line(key: Key, steps: list[Step], sorts: dict[str, int]) -> str:
+    """A change as JSON. The quick writer has no infinities, which are places too: it writes null
+    for them, as for the places of a row that comes or goes."""
+    text = quick_writer()((key, steps, sorts)).decode()
+    if "null" in text and text.count("null") != sum(step.count(None) for step in steps):
+        return json.dumps((key, steps, sorts))
+    return text
+
+
 class IndexFile:
     """See above. `about` is what the indexes depend on besides the data, and `apply` carries out
     steps. Everything here may raise apsw.Error, OSError or SomaError."""
@@ -245,11 +257,9 @@ class IndexFile:
         self.sorts.update(sorts)
 
     def _open(self, journal: str) -> None:
-        import apsw
+        from .sqlite import connect
 
-        self.connection = apsw.Connection(
-            str(self.path), statementcachesize=limits.INDEX_STATEMENTS
-        )
+        self.connection = connect(str(self.path))
         for pragma in (
             "locking_mode = EXCLUSIVE",
             "synchronous = OFF",
@@ -274,16 +284,17 @@ class IndexFile:
             return
         self._logged.update(fresh)
         journal.number += 1
-        text = json.dumps([key, steps, fresh])
+        text = _line(key, steps, fresh)
         journal.rows[self._log.name, journal.number] = (journal.number, text, "string", 0, 0)
         self._since.append(Change(journal.ticket, journal.number, key, steps))
 
     @property
     def due(self) -> bool:
         """Whether the file lacks much."""
+        if self._whole and len(self._since) < limits.INDEX_CHANGES:
+            return False
         journal = self._journal
-        ready = journal.keeps and journal.sure and self._unlogged <= journal.settled
-        return ready and (not self._whole or len(self._since) >= limits.INDEX_CHANGES)
+        return journal.keeps and journal.sure and self._unlogged <= journal.settled
 
     def keep(self) -> None:
         """Writes into the file what is stored, and only that. The log forgets it then."""

@@ -95,7 +95,7 @@ class Moment:
 class OnDisk:
     """See above. `entries` are those that are in memory already, `size` is what one of them takes;
     all but those of `unstored` are on disk as they are here. `number` counts visible keys, None: as
-    on disk. `revision` is that of the last commit."""
+    on disk. `revision` is that of the last commit, `name` that of the table."""
 
     def __init__(
         self,
@@ -106,8 +106,10 @@ class OnDisk:
         unstored: Unstored | None = None,
         numbers: tuple[int, int] | None = None,
         revision: int = 1,
+        name: str = "",
     ) -> None:
         stored = rows.count()
+        self._name = name
         self._rows = rows
         self._cache = cache
         self._tickets = dict(unstored or {})
@@ -133,14 +135,14 @@ class OnDisk:
         """Of visible keys, with those that are left, and of the others."""
         self._closed = False
         self.cached = len(entries) * size
-        cache.large.append(self)
+        cache.large[name] = self
         cache.grew(self.cached)
 
     def close(self) -> None:
         """Gives its memory back. What is stored may belong to nobody from now on."""
         self._closed = True
         self._cache.shrank(self.cached)
-        self._cache.large.remove(self)
+        del self._cache.large[self._name]
 
     # --- single keys -----------------------------------------------------------------------------
 
@@ -172,14 +174,13 @@ class OnDisk:
         """See `Table.entries`. One statement for many rows takes half as long as one for each."""
         clean, unstored, former = self._clean, self._unstored, self._former
         lacking = [k for k in keys if k not in clean and k not in unstored and k not in former]
-        read: dict[Key, Kept] = {}
+        read: dict[Key, Any] = dict.fromkeys(lacking)
         for start in range(0, len(lacking), limits.KEYS_AT_ONCE):
             read.update(self._rows.some(lacking[start : start + limits.KEYS_AT_ONCE]))
-        absent = () if len(read) == len(lacking) else set(lacking)
-        found = [(k, read.get(k) or (None if k in absent else self.entry(k))) for k in keys]
-        for key, kept in read.items():
-            kept.revision = self._stamps[_bucket(key)]
-            self._keep(key, kept)
+        found = read.items()
+        if len(lacking) < len(keys):
+            found = {key: read[key] if key in read else self.entry(key) for key in keys}.items()
+        self._keep_all(read)
         now = self.now
         return [item for item in found if item[1] is not None and not 0 < item[1].expires <= now]
 
@@ -286,7 +287,7 @@ class OnDisk:
         if self._moments:
             for moment in self._moments:
                 moment.note(key, self.entry(key) if before else None)
-        change, left = (entry is not None) - before, self._is_left(key, before)
+        change, left = (entry is not None) - before, not before and self._is_left(key)
         if key == self._missing:
             self._missing = None
         if hidden(key):
@@ -304,9 +305,9 @@ class OnDisk:
                 self._ends = min(self._ends or entry.expires, entry.expires)
         return change != 0 or left
 
-    def _is_left(self, key: Key, seen: bool) -> bool:
-        """Whether there is an entry whose time is over."""
-        if seen or not self._ends:
+    def _is_left(self, key: Key) -> bool:
+        """Of a key that is not seen: whether there is an entry whose time is over."""
+        if not self._ends:
             return False
         if key in self._unstored:
             return self._unstored[key] is not None
@@ -348,6 +349,18 @@ class OnDisk:
             self._clean[key] = entry
             self.cached += entry.size
             self._cache.grew(entry.size)
+
+    def _keep_all(self, read: dict[Key, Kept | None]) -> None:
+        """Rows that come from the disk together."""
+        clean, stamps, largest, size = self._clean, self._stamps, self._cache.largest, 0
+        for key, kept in read.items():
+            if kept is not None:
+                kept.revision = stamps[_bucket(key)]
+                if kept.size <= largest:
+                    clean[key] = kept
+                    size += kept.size
+        self.cached += size
+        self._cache.grew(size)
 
     def let_go(self, size: int) -> None:
         """Forgets the rows that have not been used for longest, so many bytes of them or all."""

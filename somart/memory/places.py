@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 
-from ..program.questions import STATE, STATE_OF, is_state
+from ..program.questions import STATE, STATE_OF
 from ..values import Value, text
 from ..values.numbers import I64_MAX, I64_MIN, int_to_float, parse_float
 
@@ -101,7 +101,8 @@ def place_in(column: str, key: str | int, row: Value, state: str) -> tuple[Place
         return state, TEXT
     if type(row) is not dict:
         return ABSENT, OTHER
-    if not is_state(column):
-        return place(row[column]) if column in row else (ABSENT, UNIT)
-    entity = row.get(column.removeprefix(STATE_OF))
+    field = column.removeprefix(STATE_OF)
+    if field == column:
+        return place(row.get(column))
+    entity = row.get(field)
     return (state, TEXT) if entity == key or text(entity) == key else (ABSENT, OTHER)

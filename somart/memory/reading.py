@@ -234,12 +234,13 @@ class Reader:
 
     def _own(self, transaction: Transaction) -> Own:
         """What the transaction has written, and the rows whose states it has."""
-        own = dict(transaction.look(self.table))
-        machine = self.indexes.machine
-        if machine is not None:
-            for key in transaction.look(machine):
-                own[key] = transaction.read(self.table, key)  # no index knows it by its new state
-        return {key: entry for key, entry in own.items() if not hidden(key)} if own else own
+        own, machine = transaction.look(self.table), self.indexes.machine
+        moved = () if machine is None else transaction.look(machine)
+        if not (own or moved):
+            return {}
+        # No index knows these rows by their new states.
+        read = {key: transaction.read(self.table, key) for key in moved}
+        return {key: entry for key, entry in {**own, **read}.items() if not hidden(key)}
 
     def _fits(self, own: Own, conditions: Sequence[Condition], field: str) -> bool:
         """Whether own rows are as regular as those of the index."""
@@ -264,7 +265,6 @@ class Reader:
         most: int,
     ) -> list[tuple[Key, Value]] | None:
         """The first rows of a range that pass a test, and all own ones."""
-        bearable = max(self._bearable(), most)
         asked = most + len(own) + _FIRST_PAGE
         while True:
             keys = self.indexes.keys(found, asked)
@@ -277,7 +277,7 @@ class Reader:
                 break
             if len(keys) < asked:
                 break
-            if asked > bearable:
+            if asked > max(self._bearable(), most):
                 return None
             asked *= _NEXT_PAGES
         self._note(transaction, found, conditions, keys, asked)
@@ -302,9 +302,9 @@ class Reader:
     ) -> Iterator[Value]:
         """Rows one by one; keys are looked up in pages that grow."""
         own = self._own(transaction)
-        read = self._note(transaction, found, conditions)
-        bearable, asked, last = self._bearable(), _FIRST_PAGE, None
-        waiting = sorted(own)
+        read = self._note(transaction, found, conditions) if transaction.tracking else None
+        asked, last = _FIRST_PAGE, None
+        waiting = sorted(own) if own else []
         while True:
             keys = self.indexes.keys(found, asked)
             if keys is None:
@@ -324,7 +324,7 @@ class Reader:
             if over:
                 break
             last, asked = keys[-1], asked * _NEXT_PAGES
-            if asked > bearable:
+            if asked > self._bearable():
                 yield from self._rest(transaction, last)
                 return
         if read is not None:

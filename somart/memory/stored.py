@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from .. import limits
 from ..errors import SomaError
@@ -140,7 +140,9 @@ class StoredTable(Table):
         from .ondisk import OnDisk  # only here: see `kept.py`
 
         self._cache.add_up()  # else its rows would count twice, and half of all would go at once
-        return OnDisk(rows, self._cache, entries, self._usual, unstored, numbers, revision)
+        return OnDisk(
+            rows, self._cache, entries, self._usual, unstored, numbers, revision, self.name
+        )
 
     def _move(self, rows: Rows, disk: OnDisk, same: bool = False) -> None:
         """`same`: those who watch have seen all of these rows."""
@@ -255,11 +257,6 @@ class StoredTable(Table):
         """See `OnDisk.queued`."""
         if self._disk is not None:
             self._disk.queued(key, ticket)
-
-    def stored(self, key: Key, ticket: int, row: tuple[Any, ...] | None) -> None:
-        """See `OnDisk.stored`."""
-        if self._disk is not None:
-            self._disk.stored(key, ticket, row)
 
     def take_back(self, revision: int) -> None:
         """Of all commits that are not on disk, none will ever be. No commit has that revision. What

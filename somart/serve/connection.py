@@ -173,16 +173,18 @@ class Connection:
         server = self._server
         if not request.keep_alive or server.stopping:
             return LEAVE
-        started = time.perf_counter()
+        started, alone = time.perf_counter(), server.settler.is_alone(self)
         ended = server.site.attempt(request, self._pipe.address)
         if ended is None:
             return LEAVE
         self._parser.requests.clear()
         ticket = ended[2]
-        if ticket == DURABLE:
-            return self._finish(
-                (request, server.site.answer(request, ended, None, self._pipe.address), started)
-            )
+        settled, failure = ticket == DURABLE, None
+        if alone and not settled:
+            settled, failure = server.settler.at_once(ticket)
+        if settled:
+            response = server.site.answer(request, ended, failure, self._pipe.address)
+            return self._finish((request, response, started))
         self._running = (request, ended, started)
         server.settler.add(ticket, self)
         return HOLD

@@ -2,7 +2,8 @@
 
 Commits of this node are durable in their order, so waiting for one after the other costs nothing.
 What other nodes decide on comes in when they have: without them it takes seconds, and nobody else
-shall wait for that.
+shall wait for that. A client that has the node for itself has nobody to share a commit with, and is
+answered without this task.
 """
 
 from __future__ import annotations
@@ -12,6 +13,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 import trio
+
+from .. import limits
+from ..errors import SomaError
 
 if TYPE_CHECKING:
     from ..engines.base import Engine
@@ -29,6 +33,27 @@ class Settler:
         self._engine = engine
         self._waiting: deque[tuple[int, Connection]] = deque()
         self._task: trio.lowlevel.Task | None = None
+        self._last = 0
+        """The id of the connection that has asked last, which may have ended since."""
+        self._in_a_row = 0
+
+    def is_alone(self, connection: Connection) -> bool:
+        """A request has come. Whether this client has been the only one for a while."""
+        if id(connection) == self._last:
+            self._in_a_row += 1
+        else:
+            self._last, self._in_a_row = id(connection), 1
+        return self._in_a_row > limits.LONE_REQUESTS
+
+    def at_once(self, ticket: int) -> tuple[bool, Exception | None]:
+        """For such a client: whether its ticket could be settled now, and the failure if any."""
+        if not self._engine.settle_alone(ticket):
+            return False, None
+        try:
+            self._engine.check(ticket)
+        except SomaError as error:
+            return True, error
+        return True, None
 
     def add(self, ticket: int, connection: Connection) -> None:
         """Tells the connection when the ticket is settled."""

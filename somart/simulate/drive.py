@@ -67,7 +67,7 @@ class Drive:
         while commits.waiting:
             self._settle(commits, commits.take_group())
 
-    def flush_if_quick(self, commits: Commits) -> bool:
+    def flush_if_quick(self, commits: Commits, alone: bool = False) -> bool:
         """Never: each write takes its time."""
         return False
 

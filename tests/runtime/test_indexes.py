@@ -378,6 +378,36 @@ def test_the_next_process_has_the_indexes_if_nobody_else_wrote(
 
 
 @pytest.mark.usefixtures("few")
+def test_the_log_of_a_killed_process_has_places_that_json_has_not(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(indexfile, "_identity", lambda _: "the copy is the same file")
+    with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
+        assert trees(fill(app, 5))
+        for key, total in (("k001", float("inf")), ("k002", None), ("new", None), ("null", 1e30)):
+            app.call("Shop", "put", (key, {"id": key, "customer": "c", "total": total, "due": 0}))
+        copytree(tmp_path / "data", tmp_path / "left")
+    with App(STORED, StandaloneEngine(tmp_path / "left", cache=0)) as app:
+        indexes = app.cells["Shop"].orders._reader.indexes  # type: ignore[attr-defined]
+        assert indexes._left is not None
+        assert trees(indexes) == anew(indexes)
+
+
+@pytest.mark.usefixtures("few")
+def test_a_question_is_planned_once() -> None:
+    """SQLite asks its authorizer whenever it plans a statement."""
+    with App(SHOP, StandaloneEngine()) as app:
+        memory, plans = fill(app, 20)._memory, []
+        assert memory is not None
+        memory.authorizer = lambda *what: plans.append(what) or 0
+        assert len(app.call("Shop", "newest", ("c1", 1))) == 1
+        assert plans
+        plans.clear()
+        assert len(app.call("Shop", "newest", ("c2", 2))) == 2
+        assert not plans
+
+
+@pytest.mark.usefixtures("few")
 def test_indexes_stay_whole_when_rows_and_states_go_to_disk(tmp_path: Path) -> None:
     """To make them anew takes minutes for a large slot, in which each question reads all of it."""
     with App(STORED, StandaloneEngine(tmp_path, cache=40_000)) as app:

@@ -11,7 +11,7 @@ import trio
 import trio.testing
 from serve_cells import Client, Harness, run, serving
 
-from somart import StandaloneEngine
+from somart import StandaloneEngine, limits
 from somart.engines.base import Conflict
 from somart.engines.database import Changes, Database, storage_error
 from somart.program import traces
@@ -103,6 +103,57 @@ def test_each_request_of_a_lost_group_hears_of_it(
             }
             for client in clients:  # and goes on
                 assert await client.json("GET", "/all_stock") == {"kept": 1}
+
+    run(test, quiet=QUIET)
+
+
+async def become_alone(client: Client) -> None:
+    for _ in range(limits.LONE_REQUESTS):
+        assert (await client.ask("GET", "/add/1/2"))[2] == THREE
+
+
+def test_the_only_client_has_its_commit_written_at_once(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The gate, which the settler would wait for, stays shut."""
+    monkeypatch.setattr(limits, "LONE_COMMIT_SECONDS", 100.0)
+
+    def refuse(_: Database, changes: Changes) -> None:
+        raise storage_error("no room")
+
+    async def test() -> None:
+        engine = Gated(tmp_path)
+        async with serving(engine=engine) as server:
+            client = server.client()
+            await become_alone(client)
+            assert (await client.ask("GET", "/put/kept/1"))[0] == 200
+            assert engine.groups == [1]
+            monkeypatch.setattr(Database, "write", refuse)
+            status, _, body = await client.ask("GET", "/put/lost/1")
+            assert (status, body) == (500, b'{"error": "storage error: no room"}')
+            assert await client.json("GET", "/all_stock") == {"kept": 1}
+
+    run(test, quiet=QUIET)
+
+
+@pytest.mark.parametrize("hindrance", ["another client", "a slow disk"])
+def test_a_client_that_may_hold_others_up_waits_for_a_group(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, hindrance: str
+) -> None:
+    monkeypatch.setattr(limits, "LONE_COMMIT_SECONDS", -1.0 if hindrance == "a slow disk" else 100)
+
+    async def test() -> None:
+        engine = Gated(tmp_path)
+        async with serving(engine=engine) as server:
+            client = server.client()
+            await become_alone(client)
+            if hindrance == "another client":
+                await server.client().ask("GET", "/add/1/2")
+            await client.send(put("a"))
+            assert await silent(client)
+            assert not engine.groups
+            engine.gate.set()
+            assert (await client.answer())[0] == 200
 
     run(test, quiet=QUIET)
 
