@@ -1,21 +1,20 @@
 """What the history of entities costs: calls that each move one, with and without it.
 
-`python bench/histories.py [ROUNDS] [SECONDS]`: both servers store every transition before they
-answer, and run at once; the rounds are interleaved. Every history is full, so each call writes the
-most that it ever does. On a node of its own, and on one of a cluster with `eventual` or `strong`
-memory; with 1,600 entities, and with any of 100,000.
+`python bench/histories.py [CALLS] [WHERE …]`: two servers store every transition before they
+answer. Each has 100,000 entities and gets a million calls, for entities drawn at random, in short
+rounds by turns; all CPU time that they have used is added up, so that what is done now and then
+counts in full. WHERE is `alone`, or `eventual` or `strong` for the one node of a cluster.
 
-`python bench/histories.py --count` has valgrind count the instructions of a call with 1,600
-entities. A busy machine, which flatters the times, changes nothing in that; neither the work of the
-kernel is in it, nor the 1,600 rows that are written after every 500,000 calls.
+`python bench/histories.py --count` has valgrind count the instructions of a call. A busy machine
+changes nothing in that; neither the work of the kernel is in it, nor that on the shelves.
 """
 
 from __future__ import annotations
 
 import json
 import re
+import select
 import signal
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -24,53 +23,65 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 from figures import Figure, print_table
+from jobs import busy
 from peers.load import SPREAD, Client
-from serving import CLIENTS, PEERS, Server, interleave, running, started, table
-
-from somart.program.chronicle import KEEP
+from serving import CLIENTS, PEERS, Server, running, started
 
 GOAL = 0.9
-WHERE = {"": "one node", "eventual-": "eventual", "strong-": "strong"}
-KEYS = {
-    "put": [f"c{client}-{number}" for number in range(50) for client in range(CLIENTS)],
-    "spread": [f"e{number}" for number in range(SPREAD)],
-}
+WHERE = {"alone": "", "eventual": "eventual-", "strong": "strong-"}
+KEYS = [f"e{number}" for number in range(SPREAD)]
 OPTIONS = ("-p", "PORT", "--quiet", "--data")
 AT_ONCE = 2_000
+ROUND = 2_000
 COUNTED_ROUNDS = 50
 
 
-def main(rounds: int = 25, seconds: float = 0.6) -> None:
-    print_table([compare(kind, load, rounds, seconds) for load in KEYS for kind in WHERE])
-
-
-def compare(kind: str, load: str, rounds: int, seconds: float) -> Figure:
+def compare(where: str, calls: int) -> Figure:
     """Servers of a kind with and without histories."""
-    what = f"{WHERE[kind]}, {len(KEYS[load]):,} entities"
-    with tempfile.TemporaryDirectory() as folder:
-        told, silent = Path(folder, "told"), Path(folder, "silent")
+    with tempfile.TemporaryDirectory(dir=".") as folder:
+        kind, told, silent = WHERE[where], f"{folder}/told", f"{folder}/silent"
         with (
-            running("with histories", "soma_app.py", f"{kind}moves", *OPTIONS, str(told)) as ours,
-            running("without", "soma_app.py", f"{kind}forgets", *OPTIONS, str(silent)) as other,
+            running("with histories", "soma_app.py", f"{kind}moves", *OPTIONS, told) as ours,
+            running("without", "soma_app.py", f"{kind}forgets", *OPTIONS, silent) as other,
         ):
-            for server in (ours, other):
-                fill(server, KEYS[load])
-            interleave([ours, other], rounds, seconds, load)
-            table(f"a transition in each call, {what}, {CLIENTS} clients", [ours, other])
-            # Not the median: rounds differ, since the rows of histories are written now and then.
-            cost = [statistics.harmonic_mean(server.per_cpu) for server in (ours, other)]
-            return Figure(f"with over without, {what}", cost[0] / cost[1], GOAL, at_most=False)
+            servers = [ours, other]
+            for server in servers:
+                fill(server, KEYS)
+            clients = [[Client(one.port, n, "spread") for n in range(CLIENTS)] for one in servers]
+            before, rounds = [busy(server.process.pid) for server in servers], calls // ROUND
+            for _ in range(rounds):
+                for some in clients:
+                    call(some, ROUND)
+            used = [busy(one.process.pid) - at for one, at in zip(servers, before, strict=True)]
+    detail = " against ".join(f"{ns / rounds / ROUND / 1000:.1f}" for ns in used) + " µs a call"
+    name = f"with over without, {where}"
+    return Figure(name, used[1] / used[0], GOAL, at_most=False, detail=detail)
 
 
 def fill(server: Server, keys: Sequence[str]) -> None:
-    """Gives each entity a full history."""
+    """Gives each entity a state."""
     connection = HTTPConnection("127.0.0.1", server.port)
-    for _ in range(KEEP):
-        for first in range(0, len(keys), AT_ONCE):
-            connection.request("POST", "/put_all", json.dumps({"keys": keys[first:][:AT_ONCE]}))
-            answer = connection.getresponse()
-            assert (answer.status, answer.read()) == (200, b'{"ok": true}')
+    for first in range(0, len(keys), AT_ONCE):
+        connection.request("POST", "/put_all", json.dumps({"keys": keys[first:][:AT_ONCE]}))
+        answer = connection.getresponse()
+        assert (answer.status, answer.read()) == (200, b'{"ok": true}')
     connection.close()
+
+
+def call(clients: Sequence[Client], number: int) -> None:
+    """So many calls; each client sends its next one as soon as it has an answer."""
+    known = {client.socket.fileno(): client for client in clients}
+    with select.epoll() as poller:
+        for descriptor, client in known.items():
+            poller.register(descriptor, select.EPOLLIN)
+            client.send(0)
+        while number:
+            for descriptor, _ in poller.poll():
+                if (answer := known[descriptor].receive()) is not None:
+                    assert answer.startswith(b"HTTP/1.1 200"), answer
+                    number -= 1
+                    if number >= len(clients):
+                        known[descriptor].send(0)
 
 
 # --- instructions --------------------------------------------------------------------------------
@@ -78,7 +89,7 @@ def fill(server: Server, keys: Sequence[str]) -> None:
 
 def count() -> None:
     figures = []
-    for kind, where in WHERE.items():
+    for where, kind in WHERE.items():
         ours, other = instructions(f"{kind}moves"), instructions(f"{kind}forgets")
         detail = f"{ours:,.0f} against {other:,.0f} instructions"
         name = f"with over without, {where}"
@@ -93,7 +104,7 @@ def instructions(program: str) -> float:
         valgrind += ["--instr-atstart=no", f"--callgrind-out-file={folder}/counted"]
         python = [sys.executable, str(PEERS / "soma_app.py"), program, *OPTIONS, f"{folder}/data"]
         with started(program, [*valgrind, *python], patience=300) as server:
-            fill(server, KEYS["put"])
+            fill(server, [f"c{client}-{n}" for n in range(50) for client in range(CLIENTS)])
             clients = [Client(server.port, number, "put") for number in range(CLIENTS)]
             for order in ("--instr=on", "--dump"):  # the first rounds warm up
                 for _ in range(COUNTED_ROUNDS):
@@ -121,4 +132,5 @@ if __name__ == "__main__":
     if sys.argv[1:] == ["--count"]:
         count()
     else:
-        main(*(kind(word) for kind, word in zip((int, float), sys.argv[1:], strict=False)))
+        calls = int(sys.argv[1]) if sys.argv[1:] else 1_000_000
+        print_table([compare(where, calls) for where in sys.argv[2:] or WHERE])

@@ -68,7 +68,7 @@ class Auth(Frozen):
 
 
 class History(Frozen):
-    """`[history]`: transitions kept of each entity, and `days` after the last one."""
+    """`[history]`: transitions kept of each entity, and for how many `days`."""
 
     keep: int | None = None
     days: float | None = None

@@ -264,22 +264,36 @@ LATE_COUNTED = 10_000
 LATE_SHOWN = 5
 """Late entities that are counted and named: a look at them must not hold up calls."""
 
-BACKLOG_LEAST = 4
-"""From so many transitions on a group of commits stores them as one row, not one for each."""
+BACKLOG_BYTES = 16 * 1024 * 1024
+BACKLOG_MS = 86_400_000
+"""Lines of histories go from their pages to their shelves when so many bytes have followed them, or
+after once or twice that time. That bounds their memory, and what a start has to read."""
 
-BACKLOG_STEPS = 500_000
-BACKLOG_ENTITIES = 120_000
-BACKLOG_MS = 300_000
-"""After so many transitions, entities or ms, histories that wait are written into their rows: that
-bounds their memory, and what a start after a crash has to read."""
+BACKLOG_PAGE_BYTES = 500
+"""What a page counts for besides its lines: a start reads about so many in the time for one row."""
 
-BACKLOG_ENTITIES_ON_DISK = 20_000
-"""The same where memory is so short that the histories lie on disk."""
+BACKLOG_SHELF_BYTES = 16 * 1024
+"""With so many bytes waiting for it, a shelf gets them at once."""
 
-BACKLOG_PACE = 2
-BACKLOG_FEW = 16
-"""Then a group writes so many of these rows for each of its own transitions, and a few more; and it
-deletes a few rows of groups that nobody needs. So no write takes long."""
+BACKLOG_FEW = 8
+BACKLOG_WORK_BYTES = 128 * 1024
+"""A group of commits serves so many shelves, or fewer that have so many bytes, unless it brings
+more itself. So no write takes long."""
+
+BACKLOG_PAGES = 32
+"""Pages that nobody needs are deleted when there are so many: they lie side by side in the file."""
+
+SHELF_BYTES = 32 * 1024
+SHELF_ROWS = 16
+"""A shelf that keeps more bytes is divided, and one with more rows is made one row: all of it is
+read for the history of one entity."""
+
+SHELF_SWEPT = 256
+"""Rows of shelves whose age a sweep looks at."""
+
+LACKING_HISTORIES = 50_000
+ASKED_HISTORIES = 64
+"""Histories with a gap that a node remembers, and those that it asks for at once."""
 
 RECOUNT_MS = 600_000
 """The states of a lifecycle on disk are read for those who wait longest no more often than this."""

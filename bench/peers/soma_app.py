@@ -94,5 +94,5 @@ if __name__ == "__main__":
         manifest = ManifestSpec(history={"keep": 0} if KIND == "forgets" else {})
         program = ProgramSpec("bench", (Lamps,), manifest=manifest)
     if os.environ.get("COUNTED"):  # under valgrind a few calls take minutes, and any disk is slow
-        limits.INLINE_COMMIT_SECONDS = limits.BACKLOG_MS = limits.SWEEP_SECONDS = math.inf
+        limits.INLINE_COMMIT_SECONDS = limits.SWEEP_SECONDS = math.inf
     sys.exit(main(program, sys.argv[2:]))

@@ -193,24 +193,12 @@ class Copy:
 
 
 def _parts_of(engine: StandaloneEngine, shared: Shared | None) -> list[Part]:
-    """All tables by name. Histories are copied as their rows will be, so pages are left out."""
-    tables = sorted(engine.stored(), key=lambda table: table.name)
-    parts = {table: _copy_of(table, shared) for table in tables}
+    """All tables by name. Histories are copied as their shelves will be, without pages."""
+    tables = list(engine.stored())
+    parts = [_copy_of(table, shared) for table in tables]
     for beside in (table.beside for table in tables if table.beside is not None):
-        del parts[beside.pages]
-        part, newer = parts[beside.rows], engine.unwritten(beside)
-        if part.rows is None:
-            part.entries.update(newer)
-        else:
-            part.rows = _laid_over(part.rows, newer)
-    return list(parts.values())
-
-
-def _laid_over(
-    rows: Iterable[tuple[Key, Entry]], newer: Mapping[Key, Entry]
-) -> Iterator[tuple[Key, Entry]]:
-    yield from ((key, entry) for key, entry in rows if key not in newer)
-    yield from newer.items()
+        parts.append(Part(beside.shelves, {}, None, beside.copy()[1]))
+    return sorted(parts, key=lambda part: part.table.name)
 
 
 def _copy_of(table: Table, shared: Shared | None) -> Part:

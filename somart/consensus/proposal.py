@@ -31,7 +31,18 @@ class TransactionId(NamedTuple):
     number: int
 
 
-class Proposal(Struct, frozen=True, array_like=True, tag="TX"):
+Steps = tuple[str, str, int]
+"""A table of states, lines for the histories of its entities, and the largest mark in them."""
+
+
+class _Telling(Struct, frozen=True, array_like=True, kw_only=True):
+    """What is given by name only stands last in all kinds of proposals, where older versions pass
+    over it."""
+
+    steps: tuple[Steps, ...] = ()
+
+
+class Proposal(_Telling, frozen=True, array_like=True, tag="TX"):
     """A transaction. It is applied only if nothing that it has read has changed after revision
     `at`.
 

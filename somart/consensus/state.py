@@ -51,6 +51,9 @@ class Tables(Protocol):
     def write(self, table: str, key: Key, row: Row | None, revision: int) -> None:
         """Stores a row; None deletes the key."""
 
+    def tell(self, table: str, lines: str, mark: int) -> None:
+        """Adds lines to the histories of a table's entities. No decision depends on them."""
+
 
 class Change(Struct, frozen=True, array_like=True):
     """What one revision changed: keys, and tables whose set of keys changed."""
@@ -208,6 +211,8 @@ class State:
             if (row is not None) != self.tables.has(table, key):
                 shapes[table] = None
             self.tables.write(table, key, row, revision)
+        for table, lines, mark in proposal.steps:
+            self.tables.tell(table, lines, mark)
         self._note(Change(revision, tuple(keys), tuple(shapes)))
         if isinstance(proposal, Spanning):
             while self._window_keys > WINDOW_KEYS and len(self.changes) > 1:

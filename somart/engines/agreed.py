@@ -14,14 +14,23 @@ from itertools import product
 
 from .. import limits
 from ..consensus.breathing import PART, in_parts, with_pauses
-from ..consensus.proposal import APPENDED, Emitted, Key, Proposal, Row, Spanning, TransactionId
+from ..consensus.proposal import (
+    APPENDED,
+    Emitted,
+    Key,
+    Proposal,
+    Row,
+    Spanning,
+    Steps,
+    TransactionId,
+)
 from ..consensus.service import Failure
 from ..consensus.state import DEPOSED, WINDOW, WINDOW_KEYS, Outcome
 from ..errors import DEPOSED as TOO_LATE
 from ..errors import NO_QUORUM, SomaError
 from ..memory.places import ROUGH, place
 from ..memory.spans import Span
-from ..memory.table import Table
+from ..memory.table import Moved, Table
 from ..program.transaction import Transaction
 from ..ticks import TICK
 from ..values.jsontext import to_json
@@ -236,8 +245,10 @@ class Agreed:
         shapes = tuple(t.name for t in transaction.shape_reads if t.agreed)
         tables = tuple(t.name for t in transaction.value_reads if t.agreed)
         writes: list[tuple[str, Key, Row | None]] = []
+        steps: tuple[Steps, ...] = ()
         for table, pending in transaction.writes.items():
             if table.agreed:
+                news = []
                 for key, entry in in_parts(sorted(pending.data.items()), self._order.breathe):
                     row = None if entry is None else row_of(entry)
                     fresh = table.log and key >= NEW_RECORDS
@@ -245,13 +256,19 @@ class Agreed:
                         writes.append((table.name, key, row))
                     elif row is not None:
                         writes.append((table.name, APPENDED, row))
+                    if entry.__class__ is Moved:
+                        news.append(entry.news)
+                if news and table.beside is not None:
+                    steps += ((table.name, "".join(news), table.beside.mark),)
 
         due, events = TICK.get(), self._emitted(transaction)
         spanning = bool(spans) or (len(writes) > FEW_WRITES and self._order.takes_spans())
 
         def make(given: TransactionId, oldest: int) -> Proposal:
             parts = given, oldest, at, keys, shapes, tables, tuple(writes), due, events
-            return Spanning(*parts, spans) if spanning else Proposal(*parts)
+            return (
+                Spanning(*parts, spans, steps=steps) if spanning else Proposal(*parts, steps=steps)
+            )
 
         return make
 

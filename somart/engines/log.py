@@ -14,6 +14,7 @@ from ..consensus.service import Done, Ready, Service
 from ..consensus.storage import system_tables, takes_long
 from ..memory.properties import SlotRules
 from ..memory.table import Entry, Table
+from ..program.backlog import SHELVES
 from ..wire.clocks import Clock
 from .operations import too_many_rows
 from .ordering import Fence, Make, Shell
@@ -162,7 +163,8 @@ class LogOrder:
         if fresh:
             self._shared.record({(KEPT, name): _kind(own[name]) for name in fresh})
         for name, kind in known.items():
-            if name not in own:
+            # An older version keeps the histories of a snapshot as a table that it does not know.
+            if name not in own and not name.endswith(SHELVES):
                 self._keep(name, kind == _kind(log=True))
 
     def unknown(self, name: str, log: bool) -> Table | None:

@@ -22,7 +22,16 @@ from ..replica.ids import Ids
 from ..replica.own import TABLE as OWN_TABLE
 from ..replica.own import OwnAdditions
 from ..replica.placement import Placement, counters_of, placements_of
-from ..replica.replica import NODE, Change, Replica, SystemRows, state_of, to_wire, write_from
+from ..replica.replica import (
+    NODE,
+    Change,
+    Replica,
+    SystemRows,
+    number_of,
+    state_of,
+    to_wire,
+    write_from,
+)
 from ..replica.versions import (
     ABSENT,
     NEVER,
@@ -378,12 +387,14 @@ class Shared:
 
     @staticmethod
     def _wire(change: Change, changes: Changes) -> Write:
-        table, _, key, entry, version, _ = change
+        table, versions, key, entry, version, _ = change
         assert version is not None
         row = None if table.rules.encrypted else changes.get((table.name, key))
         if entry.__class__ is Moved:
-            wire, past, ends = to_wire(version), entry.past, entry.ends
-            return Write(table.name, key, wire, "string", entry.value, entry.written, 0, past, ends)
+            wire, after = to_wire(version), number_of(versions.get(key))
+            return Write(
+                table.name, key, wire, "string", entry.value, entry.written, 0, entry.news, after
+            )
         if row is None:
             return write_from(table.name, key, version, entry)
         return Write(table.name, key, to_wire(version), row[2], row[1], row[3], row[4])
@@ -416,8 +427,6 @@ class Shared:
             table.dead = []
             row: Row = None if entry is None else database.row(table, key, entry)
             stored[table.name, key] = row
-            if entry.__class__ is Moved:
-                self._local.mind_damage(table)
 
     def record(self, rows: SystemRows) -> int:
         """Stores rows of system tables, in order with the commits; gives the ticket."""

@@ -20,7 +20,7 @@ from ..memory.codec import check_key
 from ..memory.indexfile import Journal
 from ..memory.properties import SlotRules
 from ..memory.stored import StoredTable
-from ..memory.table import Beside, Entry, Key, Table, Written
+from ..memory.table import Beside, Entry, Key, Moved, Table
 from ..program.transaction import Transaction
 from .base import DURABLE, Conflict
 from .commits import Commit, Commits
@@ -80,7 +80,6 @@ class StandaloneEngine:
         self._own: dict[str, Table] = {}
         self._ahead: dict[Table, Ahead] = {}
         self._besides: list[Beside] = []
-        self._closing = False
         self.revision = 1
         """Counts the commits of this process."""
         self.tell: Callable[[str], None] = _nobody
@@ -201,12 +200,15 @@ class StandaloneEngine:
             if self._journal is not None:
                 self._journal.look()
             self.database = self.disk.open(self.data_dir, self._key_file)
+        self._besides = [table.beside for table in durable if table.beside is not None]
+        histories = [table for beside in self._besides for table in (beside.pages, beside.shelves)]
         try:
-            self.database.prepare([*self._own.values(), *durable])
+            self.database.prepare([*self._own.values(), *durable, *histories])
         except SomaError:
             self.close_database()
             raise
-        self._besides = [table.beside for table in durable if table.beside is not None]
+        for beside in self._besides:
+            beside.open(self.database)
         for table in durable:
             if table.log and not table.textual:
                 table.textual = not self.database.numbered(table)
@@ -295,7 +297,7 @@ class StandaloneEngine:
         would take the commits of others along."""
         assert self.database is not None
         beside = table.beside
-        for one in (table,) if beside is None else (table, beside.rows, beside.pages):
+        for one in (table,) if beside is None else (table, beside.shelves, beside.pages):
             if one.name in self.database.condition.damaged:
                 raise damaged_error(one.name)
 
@@ -313,6 +315,9 @@ class StandaloneEngine:
                 else:
                     entry.revision = revision
                     undo.append((table, key, table.put(key, entry), entry))
+                    if entry.__class__ is Moved and table.beside is not None:
+                        table.beside.add(entry.news, self.commits.last + 1)
+                        entry.news = ""
         if transaction.uses is not None:
             places.update((place, before) for place, (before, _) in transaction.uses.items())
         return Ordered(undo, places) if places else undo
@@ -363,6 +368,8 @@ class StandaloneEngine:
             self.database.recover()
             self._look_at_disk()
         for table in self._tables.values():
+            if table.beside is not None:
+                table.beside.sweep(changes)
             if table.rules.ttl is not None:
                 try:
                     table.ready()
@@ -371,7 +378,7 @@ class StandaloneEngine:
                 table.expire(self.clock())
                 changes.update({(table.name, key): None for key in table.dead})
                 table.dead = []
-        if changes and self.database is not None:
+        if self.database is not None and (changes or any(one.waits for one in self._besides)):
             self.enqueue(changes, [])
 
     def index_some(self) -> bool:
@@ -419,28 +426,7 @@ class StandaloneEngine:
     def complete(self, group: list[Commit]) -> None:
         """See `Holder.complete`: the histories of entities."""
         for beside in self._besides:
-            assert self.database is not None
-            damaged = self.database.condition.damaged
-            if beside.rows.name not in damaged and beside.pages.name not in damaged:
-                writes = beside.writes([commit.undo for commit in group], self._closing)
-                self._add(group[-1], writes)
-
-    def _add(self, commit: Commit, writes: list[Written]) -> None:
-        """Makes these a part of a commit that is being written."""
-        assert self.database is not None
-        row, changes, undo = self.database.row, commit.changes, commit.undo
-        for table, key, entry in writes:
-            changes[table.name, key] = None if entry is None else row(table, key, entry)
-            before = table.drop(key) if entry is None else table.put(key, entry)
-            undo.append((table, key, before, entry))
-            if self.cache.large and isinstance(table, StoredTable):
-                table.queued(key, commit.ticket)
-        self.cache.wrote(len(writes), self._move_to_disk)
-
-    def unwritten(self, beside: Beside) -> dict[Key, Entry]:
-        """For backups: the histories that are in no row yet."""
-        commits = (*self.commits.writing, *self.commits.waiting)
-        return beside.unwritten(commit.undo for commit in commits)
+            beside.writes(group[-1].ticket, group[-1].changes)
 
     def write(self, changes: Changes) -> None:
         """See `Holder.write`."""
@@ -477,11 +463,6 @@ class StandaloneEngine:
         """Writes what waits and gives up the data directory."""
         if self.database is not None:
             self.flush()
-            if any(beside.waits for beside in self._besides):
-                self._closing = True
-                self.enqueue({}, [], unnoticed=True)
-                self.flush()
-                self._closing = False
             self.close_database()
             for table in self._tables.values():
                 if self._journal is not None and table.indexes is not None:

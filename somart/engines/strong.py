@@ -13,6 +13,7 @@ from ..consensus.storage import Changes
 from ..memory.codec import decode, encode
 from ..memory.stored import StoredTable
 from ..memory.table import Entry, Table
+from ..program.backlog import SHELVES
 from .successors import NEXT, STEPS, step
 
 if TYPE_CHECKING:
@@ -123,9 +124,19 @@ class StrongTables:
         if keeper is not None:
             self._rows[table, key] = keeper.stored_form(found, key, entry, row)
 
+    def tell(self, table: str, lines: str, mark: int) -> None:
+        """Adds lines to the histories of a table's entities, if this build has their lifecycle."""
+        found = self.tables.get(table)
+        if found is not None and found.beside is not None:
+            found.beside.agree(lines, mark)
+
     # --- what the service needs ------------------------------------------------------------------
 
     def take_rows(self) -> Changes:
+        """What the log has changed, to be stored with the next write; the histories go along."""
+        for table in self.tables.values():
+            if table.beside is not None:
+                table.beside.release()
         rows, self._rows = self._rows, {}
         return rows
 
@@ -141,11 +152,17 @@ class StrongTables:
         for table in tables:
             table.ready()
         moments = [_placed(table.name, table.moment()) for table in tables]
-        return sum(table.total() for table in tables), chain.from_iterable(moments)
+        number = sum(table.total() for table in tables)
+        for beside in (table.beside for table in tables if table.beside is not None):
+            more, rows = beside.copy()
+            moments.append(_placed(beside.shelves.name, rows))
+            number += more
+        return number, chain.from_iterable(moments)
 
     def stage(self, rows: Iterable[Placed], begin: bool) -> Changes:
         """Keeps rows of a snapshot beside those that there are; with `begin` they are its first.
         Gives what is to be stored for that."""
+        rows = [placed for placed in rows if not self._took_histories(placed)]
         if (keeper := self._storing()) is None:
             self._staged = [*rows] if begin else [*self._staged, *rows]
             return {}
@@ -162,6 +179,16 @@ class StrongTables:
                 entry = Entry(decode(row[1], row[0]), row[2], row[3])
                 changes[name + NEXT, key] = keeper.stored_form(found, key, entry, row)
         return changes
+
+    def _took_histories(self, placed: Placed) -> bool:
+        """Histories only grow, so those of a snapshot are added to what is here, at once."""
+        name, _, row = placed
+        if not name.endswith(SHELVES):
+            return False
+        found = self.tables.get(name.removesuffix(SHELVES))
+        if found is not None and found.beside is not None:
+            found.beside.hear(row[0])
+        return True
 
     def _begin(self, table: Table, changes: Changes) -> None:
         self._begun[table.name] = None

@@ -22,6 +22,7 @@ from .properties import PLAIN, SlotRules
 
 if TYPE_CHECKING:
     from .indexfile import Journal
+    from .ondisk import Rows
 
 Key = Any  # str, or int for logs
 Loader = Callable[[], Iterable[tuple[Key, "Entry"]]]
@@ -62,60 +63,91 @@ class Added(Entry):
 
 
 class Moved(Entry):
-    """The state of an entity with its history, `past`: nodes replicate both as one, and who is
-    `beside` its table stores the history in the same write. Once that has a row, `past` is empty.
+    """The state of an entity, with the lines that its commit adds to the history. Who is `beside`
+    its table takes them when the commit is applied."""
 
-    `ends` is when the history expires, `lines` how many it has (0: nobody has counted), `news`
-    those that the commit has added (empty: all of them).
-    """
+    __slots__ = ("news",)
 
-    __slots__ = ("ends", "lines", "news", "past")
-
-    def __init__(
-        self, value: Any, written: int, past: str, ends: int, lines: int = 0, news: str = ""
-    ) -> None:
+    def __init__(self, value: Any, written: int, news: str) -> None:
         self.value = value
         self.written = written
         self.expires = 0
         self.revision = 1
-        self.past = past
-        self.ends = ends
-        self.lines = lines
         self.news = news
 
 
-Written = tuple["Table", Key, Entry | None]
-"""An entry for a table, or None for a key that goes."""
-Applied = Iterable[tuple["Table", Key, Entry | None, Entry | None]]
-"""What a commit has changed: table, key, the entry before, the entry after."""
+StoredRows = dict[tuple[str, Key], tuple[Any, ...] | None]
+"""By table name and key: the row to store, or None to delete it."""
+
+
+class Damage(Protocol):
+    """What is wrong with a database."""
+
+    damaged: dict[str, str]
+
+
+class Beneath(Protocol):
+    """The database, for whoever keeps tables of its own in it."""
+
+    @property
+    def condition(self) -> Damage:
+        """Which tables cannot be used."""
+
+    def load(self, table: Table) -> Iterable[tuple[Key, Entry]]:
+        """All that is in a table."""
+
+    def rows_of(self, table: Table) -> Rows | None:
+        """The same, to be read one by one; None while the disk has no room for the table."""
 
 
 class Beside(Protocol):
-    """Keeps the histories of a table whose entries are `Moved`, in two tables of its own."""
+    """Keeps the histories of a table's entities, as lines (`program/annals.py`), in two tables of
+    its own."""
 
-    rows: Table
     pages: Table
+    shelves: Table
+    mark: int
+    """The largest of all lines that it has seen."""
+
+    def open(self, database: Beneath) -> None:
+        """The tables are in this database. Without one all stays in memory."""
+
+    def ready(self) -> None:
+        """Reads what the last process has left. Raises SomaError when that is damaged."""
+
+    def lines(self, entity: Key) -> str:
+        """The history of an entity, with the commits that are not stored yet. Raises SomaError."""
+
+    def copy(self) -> tuple[int, Iterator[tuple[Key, Entry]]]:
+        """All histories as they are now, as rows for `shelves`: how many there are, and these, each
+        made when it is asked for. Raises SomaError."""
+
+    def add(self, lines: str, ticket: int) -> None:
+        """Takes the lines of a commit of this node: they are stored with it, or lost with it."""
+
+    def hear(self, lines: str) -> None:
+        """Takes lines that count whatever this node's disk does: they are stored with the next
+        write that succeeds. They may have come before."""
+
+    def agree(self, lines: str, mark: int) -> None:
+        """Takes lines of an entry of the log, none with a larger mark than this. The log has them,
+        so they are not stored before `release`."""
+
+    def release(self) -> None:
+        """They are to be stored with the next write that succeeds."""
 
     @property
     def waits(self) -> bool:
         """Whether there is something to write, even if no entity moves."""
 
-    def ready(self) -> None:
-        """Loads what `entry` and `writes` need. Raises SomaError when that is damaged."""
-
-    def entry(self, key: Key) -> Entry | None:
-        """The history of an entity, as its row has it or will."""
-
-    def unwritten(self, applied: Iterable[Applied]) -> dict[Key, Entry]:
-        """The histories that `rows` does not have yet, with those of commits that are not
-        stored."""
-
-    def writes(self, applied: Iterable[Applied], last: bool) -> list[Written]:
-        """What has to be stored in one write with these commits; after the `last` one nothing
-        `waits`."""
+    def writes(self, ticket: int, changes: StoredRows) -> None:
+        """Adds what has to be stored in one write with the commits up to that one."""
 
     def settled(self, stored: bool) -> None:
-        """That write has succeeded, or has failed and was taken back."""
+        """That write has succeeded; or it has failed, with all commits that wait."""
+
+    def sweep(self, changes: StoredRows) -> None:
+        """Time has passed: adds the deletions of some rows that are too old."""
 
 
 def _unmoved(_count: int) -> None:
@@ -191,6 +223,8 @@ class Table:
         """Whether somebody often looks at all entries: they stay in memory."""
         self.agreed = False
         """Whether all replicas have to change it alike: what is over goes by transactions."""
+        self.rows_only = False
+        """Whether other nodes get nothing of it but its rows: no lines of histories."""
         self.going_back = False
         """Whether its watchers are being told that all is as it is stored, since a write failed."""
         self.beside: Beside | None = None

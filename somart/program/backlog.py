@@ -1,207 +1,329 @@
-"""Histories on their way into their rows (decision 031).
+"""The lines of histories on their way to their shelves (decision 031).
 
-A row for each transition would cost a busy node a fifth of its calls. So a group of commits stores
-its steps as one row, a *page*, and the rows of the entities are written later: one for all steps
-that an entity has made meanwhile. Until then its history is here, in memory, and the next process
-reads it from the pages. A node with little to do, or one that is closed, writes rows at once.
+A group of commits stores its lines as one row, a *page*, in the same write as the states. In memory
+they are sorted by shelf, and each shelf gets its share when that is large or has waited long.
+A page goes when all of its lines are on shelves; the next process reads those that are left. So a
+transition costs the same whatever its entity has been through, and however many others there are.
 
-A page is JSON: the entities whose rows are written together with it, so that earlier pages say
-nothing new of them; then pairs of an entity and its new lines. An empty line before these says that
-they are its whole history.
+Without a database the lines stay in memory.
 """
 
 from __future__ import annotations
 
-import json
-from collections.abc import Callable, Iterable, Iterator
+from collections import OrderedDict, deque
+from collections.abc import Callable, Iterator
 from contextlib import suppress
+from itertools import chain, islice
 from typing import NamedTuple
+from zlib import crc32
 
 from .. import limits
-from ..memory.table import Applied, Entry, Key, Moved, Table, Written
+from ..errors import SomaError
+from ..memory.properties import SlotRules
+from ..memory.table import Beneath, Entry, Key, StoredRows, Table
+from .annals import joined, lines_of, mark_of, name_of, newest
+from .shelves import SHELVES_AT_THE_TOP, TOP_SHIFT, Shelves, Stored, key_of, top_shelf
 
-BACKLOG = ".#backlog"
-"""Ends the names of tables of pages."""
+PAGES, SHELVES = ".#pages", ".#shelves"
+"""End the names of the two tables."""
 
-_WHOLE = "\n"
+_DURABLE = SlotRules(persistent=True)
+_NEARLY = 15 / 16
+"""Shares that are nearly old go along with those that are."""
 
 
 class _Group(NamedTuple):
-    """What is being stored: steps on a page; rows, and those of them that had waited here; the
-    first page and the next one, as they were before."""
+    """What is being stored: the lines of this node's commits and those that it has heard, under
+    which key; the shelves that get their shares; how many of the oldest pages go."""
 
-    paged: list[tuple[Key, Moved]]
-    rows: dict[Key, Moved]
-    waited: dict[Key, Moved]
-    pages: tuple[int, int]
+    own: str
+    heard: dict[str, None]
+    page: int
+    shelved: list[int]
+    gone: int
 
 
 class Backlog:
-    """See above, and `memory.table.Beside`. `rebuilt` makes a history of lines that were read."""
+    """See above, and `memory.table.Beside`. Of each entity it keeps `keep` lines, each for `life`
+    ms."""
 
-    def __init__(
-        self,
-        states: Table,
-        rows: Table,
-        pages: Table,
-        clock: Callable[[], int],
-        rebuilt: Callable[[str], Moved],
-    ) -> None:
-        self._states = states
-        self.rows = rows
-        self.pages = pages
-        self._clock = clock
-        self._rebuilt = rebuilt
-        self._read = False
-        self._young: dict[Key, Moved] = {}
-        """Entities that are on pages from `_cut` on, each with its last entry that is stored."""
-        self._old: dict[Key, Moved] = {}
-        """The same for earlier pages, which go when these entities have got their rows."""
-        self._first = self._cut = self._next = 0
-        self._steps = self._began = 0
-        """How many steps the young pages have, and when the first of them was made."""
+    def __init__(self, states: str, keep: int, life: int, clock: Callable[[], int]) -> None:
+        self.pages = Table(states + PAGES, _DURABLE, log=True)
+        self.shelves = Table(states + SHELVES, _DURABLE)
+        self.mark = 0
+        """The largest that it has seen."""
+        self.unread = False
+        """Whether `ready` has something to do."""
+        self._keep, self._life, self._clock = keep, life, clock
+        self._database: Beneath | None = None
+        self._shelves: Shelves | None = None
+        self._forget()
+
+    def _forget(self) -> None:
+        self._own: list[str] = []
+        self._tickets: list[int] = []
+        """Lines of commits that wait, and the tickets of these."""
+        self._heard: dict[str, None] = {}
+        self._agreed: list[str] = []
         self._group: _Group | None = None
-        pages.looked_through = True
-        pages.observer = self._changed
+        self._shares: list[bytes | bytearray] = [b""] * SHELVES_AT_THE_TOP
+        """By shelf its lines that are on pages only. Those that have any are bytearrays."""
+        self._begun: OrderedDict[int, int] = OrderedDict()  # a dict is slow to find its first
+        """The first page of each such share, the oldest first. Without a database: its size when it
+        was last cut."""
+        self._full: dict[int, None] = {}
+        self._kept: deque[int] = deque()
+        """The keys of the pages. Each is larger than the one before by the room that this takes."""
+        self._next = self._stale = 0
+        """The key of the next page, and one before which pages have been there for too long."""
+        self._noted = (self._clock(), 0)
+        """A time, and the next page then."""
 
-    # --- reading ---------------------------------------------------------------------------------
+    # --- opening ---------------------------------------------------------------------------------
 
-    @property
-    def waits(self) -> bool:
-        """See `Beside.waits`."""
-        return self._first < self._next
-
-    def entry(self, key: Key) -> Entry | None:
-        """See `Beside.entry`."""
-        found = self._states.entry(key)
-        if not (isinstance(found, Moved) and found.past):
-            found = self._young.get(key) or self._old.get(key)
-        return _row(found) if isinstance(found, Moved) else self.rows.entry(key)
-
-    def unwritten(self, applied: Iterable[Applied]) -> dict[Key, Entry]:
-        """See `Beside.unwritten`."""
-        self.ready()
-        newest = {**self._old, **self._young, **dict(self._moves(applied))}
-        return {key: _row(moved) for key, moved in newest.items()}
+    def open(self, database: Beneath) -> None:
+        """See `Beside.open`."""
+        self._database, self._shelves, self.unread = database, None, True
+        self._forget()
 
     def ready(self) -> None:
         """See `Beside.ready`."""
-        self.rows.ready()
-        if self._read:
+        if not self.unread:
             return
-        self._states.ready()
-        self.pages.ready()
-        pages = sorted((int(key), entry.value) for key, entry in self.pages.scan())
-        self._young, self._old = {}, dict(self._replayed(text for _, text in pages))
-        self._first = pages[0][0] if pages else 0
-        self._cut = self._next = pages[-1][0] + 1 if pages else 0
-        self._steps, self._read = 0, True
+        assert self._database is not None
+        self._shares = [b""] * SHELVES_AT_THE_TOP
+        self._begun, self._full, self._kept = OrderedDict(), {}, deque()
+        for page, entry in sorted(self._database.load(self.pages), key=lambda row: row[0]):
+            self._take_in(page, entry.value)
+            self.mark = max(self.mark, entry.written)
+        self._noted, self.unread = (self._clock(), self._next), False
 
-    def _replayed(self, pages: Iterable[str]) -> Iterator[tuple[Key, Moved]]:
-        news: dict[Key, list[str]] = {}
-        for page in pages:
-            with suppress(ValueError, TypeError):  # as with a line that nobody can read
-                written, steps = json.loads(page)
-                for key in written:
-                    news.pop(key, None)
-                for key, lines in steps:
-                    if lines[:1] == _WHOLE or key not in news:
-                        news[key] = []
-                    news[key].append(lines)
-        for key, parts in news.items():
-            row = None if parts[0][:1] == _WHOLE else self.rows.entry(key)
-            lines = "".join(parts).removeprefix(_WHOLE)
-            yield key, self._rebuilt(lines if row is None else row.value + lines)
+    def _on_disk(self) -> Shelves | None:
+        """None also while the disk has no room for their table."""
+        if self._shelves is None and self._database is not None:
+            rows = self._database.rows_of(self.shelves)
+            self._shelves = None if rows is None else Shelves(rows, self._wanted)
+        return self._shelves
 
-    def _changed(self, _table: Table, key: Key | None) -> None:
-        if key is None:  # the data are opened anew
-            self._read, self._first = False, self._next
+    def _wanted(self, text: str) -> list[str]:
+        return newest(text, self._keep, self._clock() - self._life)
+
+    # --- reading ---------------------------------------------------------------------------------
+
+    def lines(self, entity: Key) -> str:
+        """See `Beside.lines`."""
+        self.ready()
+        name, shelves = name_of(entity), self._on_disk()
+        share = self._shares[crc32(name.encode()) >> TOP_SHIFT]
+        waiting = lines_of(name, share.decode() + self._unstored())
+        return joined(self._wanted(waiting if shelves is None else waiting + shelves.lines(name)))
+
+    def _unstored(self) -> str:
+        group = () if self._group is None else (self._group.own, *self._group.heard)
+        return "".join(chain(group, self._own, self._heard, self._agreed))
+
+    def copy(self) -> tuple[int, Iterator[tuple[Key, Entry]]]:
+        """See `Beside.copy`."""
+        self.ready()
+        unstored: dict[int, bytearray] = {}
+        for line in self._unstored().encode().splitlines(keepends=True):
+            number = crc32(line.partition(b"\t")[0]) >> TOP_SHIFT
+            unstored.setdefault(number, bytearray()).extend(line)
+        shelves = self._on_disk()
+        numbers = sorted({*unstored, *self._begun, *(shelves.used() if shelves else ())})
+        return len(numbers), self._copied(numbers, unstored, self.mark)
+
+    def _copied(
+        self, numbers: list[int], unstored: dict[int, bytearray], mark: int
+    ) -> Iterator[tuple[Key, Entry]]:
+        for number in numbers:
+            shelf, shelves = top_shelf(number), self._on_disk()
+            text = (unstored.get(number, b"") + self._shares[number]).decode()
+            text += "" if shelves is None else shelves.all_under(shelf)
+            if self.mark > mark:
+                text = joined([line for line in text.split("\n") if mark_of(line) <= mark])
+            text = joined(self._wanted(text))
+            yield key_of(shelf, self._clock(), 0, text), Entry(text)
+
+    # --- new lines -------------------------------------------------------------------------------
+
+    def add(self, lines: str, ticket: int) -> None:
+        """See `Beside.add`."""
+        if self._database is None:
+            self._keep_in_memory(lines)
+        else:
+            self._own.append(lines)
+            self._tickets.append(ticket)
+
+    def hear(self, lines: str) -> None:
+        """See `Beside.hear`."""
+        valid = []
+        for line in lines.split("\n"):
+            if line and (mark := mark_of(line)):
+                valid.append(line)
+                if mark > self.mark:
+                    self.mark = mark
+        if self._database is None:
+            self._keep_in_memory(joined(valid))
+        elif valid:
+            self._heard[joined(valid)] = None
+
+    def agree(self, lines: str, mark: int) -> None:
+        """See `Beside.agree`."""
+        if mark > self.mark:
+            self.mark = mark
+        if self._database is None:
+            self._keep_in_memory(lines)
+        else:
+            self._agreed.append(lines)
+
+    def release(self) -> None:
+        """See `Beside.release`."""
+        if self._agreed:
+            self._heard["".join(self._agreed)], self._agreed = None, []
+
+    def _sort_in(self, text: str, page: int) -> None:
+        shares, full = self._shares, limits.BACKLOG_SHELF_BYTES
+        for line in text.encode().splitlines(keepends=True):
+            number = crc32(line.partition(b"\t")[0]) >> TOP_SHIFT
+            if share := shares[number]:
+                share += line
+                if len(share) >= full:
+                    self._full[number] = None
+            else:
+                shares[number], self._begun[number] = bytearray(line), page
+
+    def _keep_in_memory(self, lines: str) -> None:
+        self._sort_in(lines, 0)
+        while self._full:
+            number, _ = self._full.popitem()
+            if len(self._shares[number]) >= 3 * self._begun[number]:
+                self._cut(number)
+
+    def _cut(self, number: int) -> None:
+        share = bytearray(joined(self._wanted(self._shares[number].decode())).encode())
+        self._shares[number] = share
+        del self._begun[number]
+        if share:
+            self._begun[number] = len(share)
+
+    def _take_in(self, page: int, text: str) -> None:
+        """A page is stored."""
+        self._kept.append(page)
+        self._next = page + len(text) + limits.BACKLOG_PAGE_BYTES
+        self._sort_in(text, page)
 
     # --- writing ---------------------------------------------------------------------------------
 
-    def writes(self, applied: Iterable[Applied], last: bool) -> list[Written]:
+    def writes(self, ticket: int, changes: StoredRows) -> None:
         """See `Beside.writes`."""
-        moves = self._moves(applied)
-        if not (moves or self.waits):
-            return []
-        paged = [] if last or len(moves) < limits.BACKLOG_LEAST else moves
-        direct = {} if paged else dict(moves)
-        if last or (not self._old and self._is_due()):
-            self._old.update(self._young)
-            self._young, self._cut, self._steps = {}, self._next, 0
-        most = limits.BACKLOG_PACE * len(moves) + limits.BACKLOG_FEW
-        waited = self._take(len(self._old) if last else most, direct)
-        rows = {**waited, **direct}
-        self._group = _Group(paged, rows, waited, (self._first, self._next))
-        table = self.rows
-        found: list[Written] = [
-            (table, key, Entry(one.past, one.written, one.ends)) for key, one in rows.items()
-        ]
-        return found + self._turn_pages(paged, list(waited), last)
+        if not (self._own or self.waits):
+            return
+        if not self._is_sound():  # the node says so; such rows would take other commits along
+            self._own, self._tickets, self._heard = [], [], {}
+            return
+        own, heard, self._heard = self._own_up_to(ticket), self._heard, {}
+        text, page = own + "".join(heard), self._next
+        shelved = self._shelve(len(text), changes) if self._is_due() else []
+        gone = self._delete_pages(changes)
+        # Also without lines there is a page: the newest one tells the next process the mark.
+        changes[self.pages.name, page] = (page, text, "string", self.mark, 0)
+        self._group = _Group(own, heard, page, shelved, gone)
 
-    def _moves(self, applied: Iterable[Applied]) -> list[tuple[Key, Moved]]:
-        states = self._states
-        return [
-            (key, entry)
-            for changes in applied
-            for table, key, _, entry in changes
-            if table is states and entry.__class__ is Moved
-        ]
+    def _is_sound(self) -> bool:
+        try:
+            self.ready()
+        except SomaError:
+            return False
+        assert self._database is not None
+        damaged = self._database.condition.damaged
+        return not (damaged and {self.pages.name, self.shelves.name} & damaged.keys())
+
+    def _own_up_to(self, ticket: int) -> str:
+        tickets = self._tickets
+        end = len(tickets)
+        while end and tickets[end - 1] > ticket:
+            end -= 1
+        text = "".join(self._own[:end])
+        del self._own[:end], tickets[:end]
+        return text
 
     def _is_due(self) -> bool:
-        """Whether the young pages have become too many for memory and for a start, or too old."""
-        most = limits.BACKLOG_ENTITIES if self.rows.resident else limits.BACKLOG_ENTITIES_ON_DISK
-        return self._next > self._cut and (
-            self._steps >= limits.BACKLOG_STEPS
-            or len(self._young) >= most
-            or not 0 <= self._clock() - self._began < limits.BACKLOG_MS
-        )
+        return bool(self._full) or self._is_old(next(iter(self._begun.values()), self._next))
 
-    def _take(self, most: int, others: Iterable[Key]) -> dict[Key, Moved]:
-        """Takes so many of the old entities out, and some others if they are here."""
-        old, young = self._old, self._young
-        taken = dict([old.popitem() for _ in range(min(most, len(old)))])
-        for key in others:
-            if (found := old.pop(key, None) or young.get(key)) is not None:
-                taken[key] = found
-        for key in young.keys() & taken.keys():
-            taken[key] = young.pop(key)
-        return taken
+    def _is_old(self, page: int, share: float = 1) -> bool:
+        return page < self._stale or self._next - page > limits.BACKLOG_BYTES * share
 
-    def _turn_pages(
-        self, paged: list[tuple[Key, Moved]], written: list[Key], last: bool
-    ) -> list[Written]:
-        """Deletes pages that nobody needs, the oldest first, and adds one if there is news."""
-        end = self._first if self._old else self._cut if self._young or paged else self._next
-        if not last:
-            end = min(end, self._first + limits.BACKLOG_FEW)
-        found: list[Written] = [(self.pages, str(n), None) for n in range(self._first, end)]
-        self._first, self._cut = end, max(end, self._cut)
-        if paged or (written and self.waits):
-            from msgspec.json import encode
+    def _shelve(self, coming: int, changes: StoredRows) -> list[int]:
+        """Gives some shelves their shares: at least twice as much as is `coming`, and more while
+        that is quick, since rows that are written together share pages of the file."""
+        if (shelves := self._on_disk()) is None:
+            return []
+        now = self._clock()
+        stored: Stored = {}
+        shelved: dict[int, None] = {}
+        owed, work = 2 * coming, 0
+        try:
+            for number in chain(self._full, self._begun):
+                enough = len(shelved) >= limits.BACKLOG_FEW or work >= limits.BACKLOG_WORK_BYTES
+                if enough and owed <= 0:
+                    break
+                if number not in shelved:
+                    if not (number in self._full or self._is_old(self._begun[number], _NEARLY)):
+                        break
+                    text, shelved[number] = self._shares[number].decode(), None
+                    work += shelves.put(top_shelf(number), text, now, self._next, stored)
+                    owed -= len(text)
+        except SomaError:
+            return []  # the lines stay on their pages
+        for key, row in stored.items():
+            changes[self.shelves.name, key] = None if row is None else (key, row, "string", 0, 0)
+        return list(shelved)
 
-            steps = [(key, moved.news or _WHOLE + moved.past) for key, moved in paged]
-            found.append((self.pages, str(self._next), Entry(encode((written, steps)).decode())))
-            if self._next == self._cut:
-                self._began = self._clock()
-            self._next += 1
-            self._steps += len(paged) + limits.BACKLOG_LEAST  # a page takes room itself
-        return found
+    def _delete_pages(self, changes: StoredRows) -> int:
+        """Deletes some of the pages whose lines are all on shelves, and gives their number."""
+        kept, needed = self._kept, next(iter(self._begun.values()), self._next)
+        many = len(kept) > limits.BACKLOG_PAGES and kept[limits.BACKLOG_PAGES] <= needed
+        if not (many or (kept and kept[0] < min(needed, self._stale))):
+            return 0
+        gone = [page for page in islice(kept, 4 * limits.BACKLOG_PAGES) if page < needed]
+        changes.update({(self.pages.name, page): None for page in gone})
+        return len(gone)
 
     def settled(self, stored: bool) -> None:
         """See `Beside.settled`."""
         group, self._group = self._group, None
-        if group is None:
+        if not stored:
+            self._own, self._tickets = [], []
+            if group is not None:
+                self._heard.update(group.heard)
+        elif group is not None:
+            for number in group.shelved:
+                self._shares[number] = b""
+                del self._begun[number]
+                self._full.pop(number, None)
+            for _ in range(group.gone):
+                self._kept.popleft()
+            self._take_in(group.page, group.own + "".join(group.heard))
+
+    # --- time ------------------------------------------------------------------------------------
+
+    def sweep(self, changes: StoredRows) -> None:
+        """See `Beside.sweep`."""
+        now = self._clock()
+        if self._database is None:
+            for number in list(islice(self._begun, limits.BACKLOG_FEW)):
+                self._cut(number)  # which puts it last
             return
-        if stored:
-            self._young.update(group.paged)
-            for moved in group.rows.values():
-                moved.past = moved.news = ""  # its row has it now, and may go to disk
-        else:
-            self._old.update(group.waited)
-            self._first, self._next = group.pages
-            self._cut = min(self._cut, self._next)
+        if not 0 <= now - self._noted[0] < limits.BACKLOG_MS and not self.unread:
+            self._stale, self._noted = self._noted[1], (now, self._next)
+        with suppress(SomaError):  # they are damaged
+            if (shelves := self._on_disk()) is not None:
+                over = shelves.older(now - self._life)
+                changes.update({(self.shelves.name, key): None for key in over})
 
-
-def _row(moved: Moved) -> Entry:
-    return Entry(moved.past, moved.written, moved.ends)
+    @property
+    def waits(self) -> bool:
+        """See `Beside.waits`."""
+        stale = len(self._kept) > 1 and self._kept[0] < self._stale
+        return bool(self._heard) or stale or self._is_due()

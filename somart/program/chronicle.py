@@ -1,8 +1,8 @@
 """The history of an entity: when it came into each state, by which handler, for whom, and where.
 
-It is stored in the same commit as the state (`backlog.py` says how), and replicated with it. It is
-one text, a line for each transition: that is the cheapest to append to, to store and to send. The
-newest lines are kept, and all of them go some time after the last one.
+Each transition makes one line (`annals.py`), and reads none. It is stored in the same commit as the
+state (`backlog.py` says how), and goes to other nodes with it. The newest lines of each entity are
+kept, each for a time.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ..memory.properties import SlotRules
 from ..memory.table import Entry, Moved, Table
 from ..printable import printable
-from .backlog import BACKLOG, Backlog
+from .annals import FIRST_MARK, MARKS_IN_A_MS, joined, mark_of, name_of, time_of
+from .backlog import Backlog
 from .causes import BY_HAND, Cause
 from .transaction import Transaction
 
@@ -23,14 +24,15 @@ if TYPE_CHECKING:
     from ..engines.base import Engine
 
 HISTORY = ".#history"
-"""Ends the names of tables that say how entities came to their states."""
+"""Ends the names of tables with a row for the history of each entity. They are written where only
+rows reach other nodes, which is under etcd."""
 
 KEEP, DAYS = 12, 90
-"""What `[history]` in soma.toml says unless it is there: transitions for each entity, and days
-after the last one."""
+"""What `[history]` in soma.toml says unless it is there: transitions for each entity, and the days
+for which each is kept."""
 
 _MOST = 1_000
-"""Each transition writes all lines of its entity."""
+"""All lines of an entity are shown at once, and go to a new node in one message."""
 
 _DAY_MS = 86_400_000
 _WORD = 100
@@ -60,89 +62,60 @@ class Chronicle:
         self._cell = cell
         self._keep = min(int(settings.get("keep", KEEP)), _MOST)
         self._life = int(settings.get("days", DAYS) * _DAY_MS)
-        self._day = self._night = self._end = 0
-        """When a day begins and ends, and when the row of a step of it goes: the same for all."""
         rules = SlotRules(persistent=states.durable, ttl=DAYS * _DAY_MS)  # each row has its own end
         self.table = engine.table(states.name + HISTORY, rules)
-        if not states.agreed:  # the log of strong memory knows single rows
-            pages = engine.table(states.name + BACKLOG, SlotRules(persistent=states.durable))
-            states.beside = Backlog(states, self.table, pages, engine.clock, self._rebuilt)
+        self._backlog = Backlog(states.name, self._keep, self._life, engine.clock)
+        if not states.rows_only:
+            states.beside = self._backlog
 
     def entry(self, transaction: Transaction, instance: str, state: str, now: int) -> Entry:
-        """The entry of an entity that comes into a state, to be written now. Its history goes along
-        with it, or is written here.
-
-        A history changes only together with the state, and the transaction has read that: what is
-        read here needs no watching.
-        """
+        """The entry of an entity that comes into a state, to be written now. The line of its
+        history goes along with it, or is written here."""
         if self._keep < 1:
             return Entry(state, now)
-        if not self._day <= now < self._night:
-            self._begin_day(now)
-        cause = transaction.cause or _NOBODY
-        told = _told(self._cell, cause.cell, cause.handler, cause.by)
-        step = f"{now}\t{state}\t{told}\t{transaction.app.node}\n"
-        pending = transaction.writes.get(self._states)
-        if pending is None or instance not in pending.data:
-            find = self._states.entry  # an attribute, no method: it is called sooner by this way
-            last = find(instance)
-            if last.__class__ is Moved and last.lines:  # it has moved here since the start
-                past, lines = last.past or self._written(instance), last.lines
-                if past and lines == self._keep:
-                    return Moved(state, now, past.partition("\n")[2] + step, self._end, lines, step)
-                if past:
-                    return Moved(state, now, past + step, self._end, lines + 1, step)
-        return self._after(transaction, instance, state, now, step)
+        cause, states, backlog = transaction.cause or _NOBODY, self._states, self._backlog
+        told = _told(self._cell, cause.cell, cause.handler, cause.by, transaction.app.node)
+        if states.rows_only:
+            return self._in_a_row(transaction, instance, Entry(state, now), told)
+        if backlog.unread:
+            backlog.ready()
+        mark, ahead = FIRST_MARK + now * MARKS_IN_A_MS, 0
+        if mark <= backlog.mark:
+            ahead = (backlog.mark + 1 - mark) // MARKS_IN_A_MS
+            mark = backlog.mark + 1
+        backlog.mark = mark
+        name = instance if instance.isprintable() else name_of(instance)  # sooner without a call
+        line = f"{name}\t{mark}\t{ahead}\t{state}\t{told}"
+        pending = transaction.writes.get(states)
+        if pending is not None and isinstance(own := pending.data.get(instance), Moved):
+            line = self._last(own.news + line)
+        return Moved(state, now, line)
 
-    def _after(
-        self, transaction: Transaction, instance: str, state: str, now: int, step: str
-    ) -> Entry:
-        """The same for any history, wherever it is."""
-        beside, news = self._states.beside, step
-        pending = transaction.writes.get(self._states)
-        own = None if pending is None else pending.data.get(instance)
-        if own.__class__ is Moved:
-            past, news = own.past, own.news and own.news + step
-        elif beside is None:
-            row = transaction.read(self.table, instance)
-            past = self._newest(step if row is None else row.value + step)[0]
-            transaction.write(self.table, instance, Entry(past, now, self._end))
-            return Entry(state, now)
-        else:
-            beside.ready()
-            row = beside.entry(instance)
-            past, news = ("", "") if row is None else (row.value, step)
-        past, lines = self._newest(past + step)
-        return Moved(state, now, past, self._end, lines, news)
+    def _in_a_row(self, transaction: Transaction, instance: str, entry: Entry, told: str) -> Entry:
+        now, row = entry.written, transaction.read(self.table, instance)
+        past = f"{'' if row is None else row.value}{now}\t{entry.value}\t{told}"
+        end = (now // _DAY_MS + 1) * _DAY_MS + self._life  # the same for a day's rows
+        transaction.write(self.table, instance, Entry(self._last(past), now, end))
+        return entry
 
-    def _written(self, instance: str) -> str:
-        row = self.table.entry(instance)
-        return "" if row is None else row.value
-
-    def _newest(self, past: str) -> tuple[str, int]:
-        """The lines that are kept, and their number."""
-        lines = past.count("\n")
-        if lines <= self._keep or self._keep < 1:
-            return past, lines
-        return past.split("\n", lines - self._keep)[-1], self._keep
-
-    def _begin_day(self, now: int) -> None:
-        self._night = _night_of(now)
-        self._day, self._end = self._night - _DAY_MS, self._night + self._life
-
-    def _rebuilt(self, lines: str) -> Moved:
-        """The history of these lines, as the last of its steps has left it."""
-        past, count = self._newest(lines)
-        found = steps(past[past.rfind("\n", 0, -1) + 1 :])
-        last = found[-1] if found else Step(0, "")
-        return Moved(last.state, last.at, past, _night_of(last.at) + self._life, count)
+    def _last(self, lines: str) -> str:
+        """Those lines of one entity that are kept."""
+        return joined(lines.split("\n")[-self._keep - 1 : -1])
 
     def of(self, instance: str, now: int) -> list[Step]:
-        """The steps that are known of an entity, the oldest first."""
-        holder = self._states.beside or self.table
-        holder.ready()
-        entry = holder.entry(instance)
-        return [] if entry is None or 0 < entry.expires <= now else steps(entry.value)
+        """The steps that are known of an entity, the oldest first. Where nodes have moved it at the
+        same time all their steps are there, and the one that has prevailed is the last."""
+        self.table.ready()
+        self._states.ready()
+        row, state = self.table.entry(instance), self._states.entry(instance)
+        found = [] if row is None else steps(row.value)
+        found += _steps_of_lines(self._backlog.lines(instance))
+        if state is not None:
+            last = (state.written, state.value)
+            if found and found[-1][:2] != last:
+                found.sort(key=lambda step: step[:2] == last)
+        kept = found[max(0, len(found) - self._keep) :]
+        return [step for step in kept if step.at > now - self._life]
 
     def by_hand(self, instance: str, at: int) -> bool:
         """Whether a person has moved an entity at that time."""
@@ -158,25 +131,39 @@ class Chronicle:
         return found
 
 
-def steps(lines: str) -> list[Step]:
-    """The steps of a row. A later version may have more to say of each."""
+def steps(row: str) -> list[Step]:
+    """The steps of a row that has a line for each: its time, then the other words."""
     found = []
-    for line in lines.split("\n"):
+    for line in row.split("\n"):
         at, *words = line.split("\t")
         if words and at.isdigit():
-            found.append(Step(int(at), *words[: len(Step._fields) - 1]))
+            found.append(_step(int(at), words))
     return found
 
 
-def _night_of(at: int) -> int:
-    return (at // _DAY_MS + 1) * _DAY_MS
+def _steps_of_lines(lines: str) -> list[Step]:
+    found = []
+    for line in lines.split("\n"):
+        ahead, *words = line.split("\t")[2:] or [""]
+        if words and ahead.isdecimal():
+            found.append(_step(time_of(mark_of(line)) - int(ahead), words))
+    return found
+
+
+def _step(at: int, words: list[str]) -> Step:
+    """A later version may have more to say of it."""
+    return Step(at, *words[: len(Step._fields) - 1])
 
 
 @lru_cache(maxsize=1_024)
-def _told(home: str, cell: str, handler: str, by: str) -> str:
-    """Handler and caller, as the history of an entity of a cell names them."""
-    return f"{handler if cell in (home, '') else f'{cell}.{handler}'}\t{_word(by)}"
+def _told(home: str, cell: str, handler: str, by: str, node: str) -> str:
+    """The end of a line: handler, caller and node, as the history of an entity of a cell names
+    them."""
+    name = handler if cell in (home, "") else f"{cell}.{handler}"
+    return f"{_word(name)}\t{_word(by)}\t{_word(node)}\n"
 
 
 def _word(text: str) -> str:
-    return (text if text.isascii() and text.isprintable() else printable(text))[:_WORD]
+    if text.isprintable():
+        return text[:_WORD]
+    return printable(text).encode("utf-8", "backslashreplace").decode()[:_WORD]

@@ -66,7 +66,7 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
         if machine.shared:
             name = f"{cell.soma_path}.#machine.{machine.name}"
             found[name] = Placement(cell.soma_path, scale.consistency)
-            if scale.consistency == STRONG:  # elsewhere it goes along with the state
+            if scale.consistency == STRONG:  # for etcd; elsewhere it goes along with the state
                 found[name + HISTORY] = found[name]
             if timed_states(cell, machine):
                 found[name + SINCE] = found[name]

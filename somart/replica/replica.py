@@ -7,12 +7,12 @@ change together in memory at once, and are stored in one commit. Nothing here wa
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from sys import intern
 from typing import NamedTuple, Protocol
 
 from ..memory.codec import decode, encode
-from ..memory.table import Entry, Moved, Table
+from ..memory.table import Entry, Table
 from ..promises.merge import BEGINNING, Stamp, tick
 from ..wire.clocks import Clock
 from ..wire.messages import VersionWire, Write
@@ -81,6 +81,8 @@ class MergeResult:
     """How many keys had a different value, which has been replaced."""
     stale: list[tuple[str, str]] | None = None
     """Tables and keys of which this node knows more than the sender."""
+    lacking: list[tuple[str, str]] = field(default_factory=list)
+    """Tables and keys of entities that have made steps before these, which have not come here."""
     unknown: int = 0
     """How many writes were to tables that this program does not have."""
     refused: str = ""
@@ -269,6 +271,10 @@ class Replica:
             return  # it has been forgotten here, as it will be there
         if self._over(write, held, theirs):
             return
+        if write.past and table.beside is not None:
+            table.beside.hear(write.past)  # also a step that another has overtaken was made
+            if write.after > number_of(held):
+                result.lacking.append(place)
         if held is not None and covers(held, theirs):
             if held != theirs and result.stale is not None:
                 result.stale.append(place)
@@ -283,8 +289,6 @@ class Replica:
         after = None
         if merged.value is not ABSENT:
             after = Entry(merged.value, write.written, write.expires)
-            if write.past and table.beside is not None and merged.version == theirs:
-                after = Moved(merged.value, write.written, write.past, write.ends)
         changes[place] = Change(table, versions, write.key, after, merged.version, write.expires)
 
     def _over(self, write: Write, held: Version | None, theirs: Version) -> bool:
@@ -296,6 +300,12 @@ class Replica:
             and theirs.stamp < self.floor
             and (held is None or held.stamp == BEGINNING)
         )
+
+    def hear(self, write: Write) -> None:
+        """Takes nothing of a write but the history in it. It is stored with the next commit."""
+        found = self._tables(write.table)
+        if found is not None and found[0].beside is not None:
+            found[0].beside.hear(write.past)
 
     # --- forgetting ------------------------------------------------------------------------------
 
@@ -400,17 +410,22 @@ def write_from(
     version: Version,
     entry: Entry | None,
     expires: int = 0,
-    past: Entry | None = None,
+    past: str = "",
 ) -> Write:
     """The write for an entry, with the history of its entity if it has one. Raises SomaError for a
     value that cannot be stored."""
     if entry is None:
         return Write(table, key, to_wire(version), None, "", 0, expires)
     kind, text = encode(entry.value)
-    if past is None:
-        return Write(table, key, to_wire(version), kind, text, entry.written, entry.expires)
-    lines, ends = past.value, past.expires
-    return Write(table, key, to_wire(version), kind, text, entry.written, 0, lines, ends)
+    return Write(table, key, to_wire(version), kind, text, entry.written, entry.expires, past)
+
+
+def number_of(version: Version | None) -> int:
+    """A number that is larger for a version that was made after another was seen; 0 for none."""
+    if version is None:
+        return 0
+    physical, logical, _ = version.stamp
+    return (physical << 20) + min(logical, 1 << 20)
 
 
 def _write_of(table: Table, versions: VersionTable, key: str) -> Write | None:
@@ -418,5 +433,5 @@ def _write_of(table: Table, versions: VersionTable, key: str) -> Write | None:
     if held is None:
         return None
     entry = table.entry(key)
-    past = None if table.beside is None else table.beside.entry(key)
+    past = "" if table.beside is None else table.beside.lines(key)
     return write_from(table.name, key, held.version, entry, held.expires, past)

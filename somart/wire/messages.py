@@ -119,9 +119,10 @@ class VersionWire(_Message, frozen=True):
 
 
 class Write(_Message, frozen=True):
-    """One key of one table as it is after a commit; `kind` None: deleted (a tombstone). `past` is
-    the history of an entity, which travels with its state, and expires at `ends`; older versions of
-    Soma ignore it."""
+    """One key of one table as it is after a commit; `kind` None: deleted (a tombstone). `past` has
+    lines of the history of an entity, which travel with its state: all of them, or with `after`
+    those that the commit has added to a state of that version (`replica.number_of`). Older versions
+    of Soma ignore both."""
 
     table: Name
     key: str
@@ -131,7 +132,7 @@ class Write(_Message, frozen=True):
     written: int = 0
     expires: int = 0
     past: str = ""
-    ends: int = 0
+    after: int = 0
 
 
 def size_of(write: Write) -> int:

@@ -20,7 +20,7 @@ def test_a_commit_makes_one_batch_with_one_stamp_and_a_row_of_the_core(tmp_path:
     (notes,), (order,) = node.batches
     assert (notes.table, notes.key, notes.kind, notes.value) == ("Shop.notes", "k", "string", "v")
     assert (order.table, order.key, order.value) == ("Shop.#machine.order", "o1", "paid")
-    assert order.past.split("\t")[1:3] == ["paid", "move"]
+    assert order.past.split("\t")[3:5] == ["paid", "move"]
     assert notes.version.stamp < order.version.stamp
     assert dict(node.engine.shared.stored_rows("journal")) == {"1": b"batch", "2": b"batch"}
     node.close()

@@ -37,7 +37,7 @@ def history(node: Node, entity: str) -> list[Step]:
 
 
 def move(node: Node, entity: str) -> None:
-    for state in ("paid", "new"):
+    for state in ("paid", "sent"):
         try:
             node.call("move", entity, state)
         except SomaError:
@@ -45,27 +45,51 @@ def move(node: Node, entity: str) -> None:
         return
 
 
+def stream(node: Node, other: Node) -> list[tuple[str, str]]:
+    """Gives another node all batches, again or not; says which histories that one lacks then."""
+    return [one for batch in node.batches for one in other.replica.merge(batch).lacking]
+
+
 @settings(deadline=None, max_examples=25)
-@given(st.lists(DEEDS, max_size=20))
-def test_all_nodes_end_with_the_same_histories(deeds: list[tuple[str, str]]) -> None:
+@given(st.lists(DEEDS, max_size=20), st.sampled_from([Node.tell, stream]))
+def test_all_nodes_end_with_the_same_histories(deeds: list[tuple[str, str]], tell) -> None:
     clock = ManualClock()
     nodes = {name: Node(name, clock=clock) for name in NAMES}
-    for name, deed in deeds:
-        clock.now += 1
+    for number, (name, deed) in enumerate(deeds):
+        clock.now += number % 2
         if deed.isupper():
-            nodes[name].tell(nodes[deed.lower()])
+            (tell if number % 3 else Node.tell)(nodes[name], nodes[deed.lower()])
         else:
             move(nodes[name], deed)
     for _ in NAMES:
         for one in nodes.values():
             for other in nodes.values():
-                one.tell(other)
+                tell(one, other)
     for entity in ("o1", "o2"):
         first, *others = (history(node, entity) for node in nodes.values())
         assert others == [first, first]
         if first:
             assert first[-1].state == nodes["a"].app.Shop.soma_bound[0].table.entry(entity).value
         assert len(first) <= KEEP
+
+
+def test_a_node_whose_clock_is_behind_continues_a_history_at_its_end() -> None:
+    node, late = Node("a"), Node("b")
+    node.clock.now += 5_000
+    move(node, "o1")
+    assert stream(node, late) == []
+    move(late, "o1")
+    told = [(step.at - late.clock.now, step.state) for step in history(late, "o1")]
+    assert told == [(5_000, "paid"), (0, "sent")]
+
+
+def test_a_batch_has_one_step_and_shows_that_another_was_missed() -> None:
+    node, other = Node("a"), Node("b")
+    move(node, "o1")
+    move(node, "o1")
+    del node.batches[0]
+    assert stream(node, other) == [("Shop.#machine.order", "o1")]
+    assert history(other, "o1") == history(node, "o1")[1:]
 
 
 def test_a_history_that_came_from_another_node_is_stored(tmp_path: Path) -> None:

@@ -1,5 +1,5 @@
-"""Histories of a busy node, whose rows are written later: whatever befalls it, they are the same as
-if each step had been written at once."""
+"""Histories on their pages and shelves: whatever befalls a node, they are the same as if each
+step had been written into a row of its entity at once."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from lives import compiled
 from somart import App, SomaError, StandaloneEngine, limits
 from somart.cluster.backup import Copy, restore
 from somart.engines.condition import storage_error
-from somart.program.chronicle import steps
+from somart.program.shelves import TOP, hash_of
 
 KEEP = 4
 SOURCE = """
@@ -30,11 +30,14 @@ cell Lamps {
 """
 PROGRAM = compiled(SOURCE)
 SPEC = replace(PROGRAM, manifest=replace(PROGRAM.manifest, history={"keep": KEEP}))
-LAMPS = ["a", "b", "c", "d", "e", "f", "g\th\n", "é"]
+NEIGHBOURS = [name for n in range(30_000) if hash_of(name := f"n{n}").startswith("abc")][:4]
+"""They have the same shelf, until that is divided."""
+LAMPS = ["a", "aa", "", "g\th\n", "\x7f'g\\th\\n'", "é", *NEIGHBOURS]
+DAY = 86_400_000
 
 Calls = list[tuple[str, int]]
 CALLS = st.lists(st.tuples(st.sampled_from(LAMPS), st.integers(1, 2)), min_size=1, max_size=7)
-FATES = ["stored"] * 4 + ["refused", "crashed", "closed", "copied", "on disk"]
+FATES = ["stored"] * 4 + ["refused", "crashed", "closed", "copied", "swept", "set back"]
 
 
 class Node:
@@ -42,7 +45,7 @@ class Node:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.now = 1_000
+        self.now = 10_000
         self.stored: dict[str, list[int]] = {lamp: [] for lamp in LAMPS}
         self.open()
 
@@ -77,26 +80,25 @@ class Node:
             return
         if fate == "copied":
             (self.folder / "backup").write_bytes(b"".join(Copy(SPEC, self.engine).chunks()))
-        if fate == "on disk":
-            for table in self.engine.tables:
-                if table.resident and table.movable:
-                    self.engine._move_to_disk(table)
+        if fate == "swept":
+            self.now += DAY
+            self.engine.sweep()
+        if fate == "set back":
+            self.now -= 100
         self.engine.flush()
         self.stored = after
-        if fate in ("crashed", "closed", "copied"):
+        if fate in ("crashed", "closed", "copied", "set back"):
             self.restart(fate)
 
     def restart(self, fate: str) -> None:
         if fate == "closed":
             self.app.close()
-            assert self.rows("backlog") == {}  # versions without it see all
-            written = {key: [s.at for s in steps(row)] for key, row in self.rows("history").items()}
-            assert written == {lamp: times for lamp, times in self.stored.items() if times}
         else:
             self.engine.close_database()
         if fate == "copied":
             shutil.rmtree(self.folder / "data")
             restore(self.folder / "backup", self.folder / "data")
+            self.now += 5_000  # beyond all times that the clock has shown
         self.open()
 
 
@@ -104,17 +106,31 @@ def refuse(_changes: object) -> None:
     raise storage_error("no room")
 
 
-@settings(deadline=None, max_examples=25)
+def shrink(patch: pytest.MonkeyPatch, backlog: int) -> None:
+    """So that a few steps fill pages and shelves."""
+    small = {
+        "BACKLOG_BYTES": backlog,
+        "BACKLOG_PAGES": 2,
+        "BACKLOG_FEW": 1,
+        "BACKLOG_PAGE_BYTES": 50,
+    }
+    for name, value in {
+        **small,
+        "BACKLOG_SHELF_BYTES": 400,
+        "SHELF_BYTES": 250,
+        "SHELF_ROWS": 3,
+    }.items():
+        patch.setattr(limits, name, value)
+
+
+@settings(deadline=None, max_examples=20)
 @given(
     st.lists(st.tuples(CALLS, st.sampled_from(FATES)), min_size=5, max_size=25),
-    st.sampled_from([5, 12, 1_000]),
+    st.sampled_from([100, 2_000, 1_000_000]),
 )
 def test_no_step_is_lost_or_told_twice(life: list[tuple[Calls, str]], most: int) -> None:
     with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
-        patch.setattr(limits, "BACKLOG_STEPS", most)
-        patch.setattr(limits, "BACKLOG_LEAST", 3)
-        patch.setattr(limits, "BACKLOG_PACE", 0)
-        patch.setattr(limits, "BACKLOG_FEW", 1)
+        shrink(patch, most)
         node = Node(Path(folder))
         for calls, fate in [*life, ([], "crashed"), ([], "closed")]:
             node.live(calls, fate)
@@ -122,28 +138,90 @@ def test_no_step_is_lost_or_told_twice(life: list[tuple[Calls, str]], most: int)
         node.app.close()
 
 
-def test_a_group_writes_one_row_and_pages_do_not_pile_up(
+def test_a_group_writes_one_row_and_nothing_piles_up(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "BACKLOG_STEPS", 5 * len(LAMPS))
+    shrink(monkeypatch, 2_000)
     node, all_of_them = Node(tmp_path), [(lamp, 1) for lamp in LAMPS]
     node.live(all_of_them, "stored")
     node.engine.close_database()
-    assert (len(node.rows("backlog")), node.rows("history")) == (1, {})
+    assert (len(node.rows("pages")), node.rows("shelves")) == (1, {})
     node.open()
-    for _ in range(30):
+    for _ in range(150):
         node.live(all_of_them, "stored")
     node.engine.close_database()
-    assert 1 <= len(node.rows("backlog")) <= 6
+    shelves = node.rows("shelves")
+    assert 1 <= len(node.rows("pages")) <= 8
+    assert sum(text.count("\n") for text in shelves.values()) <= 5 * KEEP * len(LAMPS)
+    assert any(key.index("-") > TOP for key in shelves), "that of the neighbours was divided"
 
 
-def test_what_waits_gets_its_rows_when_the_rush_is_over(tmp_path: Path) -> None:
+def test_a_transition_reads_no_history(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = Node(tmp_path)
+    with monkeypatch.context() as patch:
+        shrink(patch, 100)
+        for _ in range(5):
+            node.live([(lamp, 1) for lamp in LAMPS], "stored")
+    node.restart("closed")
+    statements: list[str] = []
+    node.engine.database._connection.trace_v2(
+        apsw.SQLITE_TRACE_STMT, lambda s: statements.append(s["sql"])
+    )
+    node.app.call("Lamps", "turn", ["a", 1])
+    assert not [sql for sql in statements if "shelves" in sql]
+    node.histories()
+    assert [sql for sql in statements if "shelves" in sql]
+    node.app.close()
+
+
+def test_steps_that_are_too_old_leave_the_disk_of_a_node_that_has_nothing_to_do(
+    tmp_path: Path,
+) -> None:
     node = Node(tmp_path)
     node.live([(lamp, 1) for lamp in LAMPS], "stored")
-    node.now += limits.BACKLOG_MS
-    node.live([("a", 1)], "stored")
+    for day in range(1, 100):
+        node.live([], "swept")
+        if day == 89:
+            assert node.histories() == node.stored
+            node.stored = {lamp: [] for lamp in LAMPS}
+            node.now += DAY
     node.engine.close_database()
-    assert (node.rows("backlog"), set(node.rows("history"))) == ({}, set(LAMPS))
+    assert (set(node.rows("pages").values()), node.rows("shelves")) == ({""}, {})
+
+
+def test_without_a_disk_histories_take_bounded_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+    shrink(monkeypatch, 2_000)
+    with App(SPEC) as app:
+        for _ in range(300):
+            app.call("Lamps", "turn", ["a", 1])
+        machine = app.Lamps.soma_bound[0]
+        assert len(machine.past.of("a", app.engine.clock())) == KEEP
+        assert sum(map(len, machine.table.beside._shares)) < 1_000
+
+
+def test_commits_behind_a_full_group_keep_their_steps_to_themselves(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "BATCH_TRANSACTIONS", 1)
+    node = Node(tmp_path)
+    after, commits = node.call([("a", 1), ("aa", 1)]), node.engine.commits
+    commits.settle(commits.write(commits.take_group()))
+    node.restart("crashed")
+    assert node.histories() == {**after, "aa": []}
+    node.app.close()
+
+
+def test_histories_in_rows_are_continued(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    node.app.close()
+    with closing(apsw.Connection(str(tmp_path / "data" / "soma.db"))) as file:
+        row = ("a", "5\tlit\tturn\tann\t\n", "string", 5, 90 * DAY)
+        file.execute("INSERT INTO Lamps__machine_lamp__history VALUES (?, ?, ?, ?, ?)", row)
+    node.open()
+    node.stored["a"] = [5]
+    node.live([("a", 2)], "closed")
+    assert node.histories()["a"] == [5, node.now, node.now]
+    node.app.close()
 
 
 def test_damaged_pages_refuse_transitions_and_leave_the_node_to_be_closed(tmp_path: Path) -> None:
@@ -151,7 +229,7 @@ def test_damaged_pages_refuse_transitions_and_leave_the_node_to_be_closed(tmp_pa
     node.live([(lamp, 1) for lamp in LAMPS], "stored")
     node.engine.close_database()
     with closing(apsw.Connection(str(tmp_path / "data" / "soma.db"))) as file:
-        file.execute("UPDATE Lamps__machine_lamp__backlog SET type = 'json', value = '{'")
+        file.execute("UPDATE Lamps__machine_lamp__pages SET type = 'json', value = '{'")
     node.open()
     with node.app as app, pytest.raises(SomaError, match="damaged"):
         app.call("Lamps", "turn", ["a", 1])

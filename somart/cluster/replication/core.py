@@ -62,6 +62,7 @@ from .inbox import Inbox
 from .journal import JOURNAL, STATE, Journal
 from .keeping import Keeping
 from .origins import RECEIVED, Seen
+from .pasts import Pasts
 from .reads import Reads
 from .records import MEMBERS, rows_of, stored_record
 from .rows import ClusterEngineDoor, Rows
@@ -116,6 +117,7 @@ class ClusterCore:
             context, causality, aside, comparisons, keeping, self.fetching, self.collecting
         )
         self.reads = Reads(context, causality, self.fetching, handover)
+        self.pasts = Pasts(context)
         self.schedules = Schedules(self.me, membership.lowest_live)
         self._host = host
         self.last_sync: dict[str, int] = {}
@@ -232,6 +234,8 @@ class ClusterCore:
                 self.reads.asked(peer, message)
             case Values():
                 self.reads.asked_many(peer, message)
+            case GetReply() if self.pasts.answered(message):
+                pass
             case GetReply() | ValuesReply():
                 self.reads.answered(peer, message)
             case TimerRan():
@@ -471,6 +475,7 @@ class ClusterCore:
             self.fetching.step()
             return
         self.strays.step()
+        self.pasts.step()
         self.keeping.step()
         if self.context.causal:
             self.causality.finish()
@@ -514,6 +519,9 @@ class ClusterCore:
         """A batch of another node is here."""
         self.keeping.keep(batch)
         self.causality.advanced()
+
+    def lacks(self, peer: str, entities: list[tuple[str, str]]) -> None:
+        self.pasts.lacks(peer, entities)
 
     def merging(self, writes: list[Write]) -> None:
         self.collecting.took(writes)

@@ -26,6 +26,9 @@ class Recipient(Protocol):
     def applied(self, batch: Batch) -> None:
         """A batch of another node is here."""
 
+    def lacks(self, peer: str, entities: list[tuple[str, str]]) -> None:
+        """These have made steps that a peer knows of, and that have not come here."""
+
     def behind(self) -> None:
         """A peer no longer has all its batches that are missing here (causal)."""
 
@@ -153,6 +156,8 @@ class Inbox:
             self._refuse(merged.refused)
             return False
         self._store.applied(rows)
+        if merged.lacking:
+            self._recipient.lacks(member_of(origin), merged.lacking)
 
         def durable(ok: bool) -> None:
             if ok:

@@ -105,6 +105,7 @@ class Etcd:
         if rules.encrypted:
             raise type_error(f"'{name}' is [encrypted]: with etcd it would be kept as plain text")
         table = local.table(name, replace(rules, persistent=False), log)
+        table.rows_only = True
         self.tables.add(table)
         return table
 

@@ -1,0 +1,119 @@
+"""The histories of entities in clusters whose nodes crash, fill their disks, and miss what a log or
+a journal has forgotten: in the end each node has every step."""
+
+from functools import partial
+from random import Random
+
+import pytest
+from programs import compiled
+from scripted import Stage
+
+from somart import limits
+from somart.cluster.replication.pasts import Pasts
+from somart.consensus.settings import ServiceConfig
+from somart.engines.strong import StrongTables
+from somart.simulate.history import OK
+from somart.simulate.member import Member
+from somart.wire.config import ClusterConfig
+
+pytestmark = pytest.mark.slow
+
+SOURCE = """
+cell Lamps {
+    memory { lamps: Map<String, Int> [persistent] }
+    scale { replicas: 3, consistency: CONSISTENCY }
+    state lamp { initial: lit  lit -> lit }
+    on turn(id: String) { transition(id, "lit")  id }
+}
+"""
+LAMPS = [f"lamp {number}" for number in range(8)]
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch):
+    monkeypatch.setattr(limits, "BACKLOG_BYTES", 3_000)
+    service = ServiceConfig(log_entries=8, kept_entries=2, chunk_bytes=500)
+    monkeypatch.setattr("scripted.Member", partial(Member, service=service))
+
+    def run(consistency, seed, script):
+        (path := tmp_path / "lamps.cell").write_text(SOURCE.replace("CONSISTENCY", consistency))
+        config = ClusterConfig(journal_batches=3)
+        Stage(compiled(path)[0], 3, seed, config).direct(script)
+
+    return run
+
+
+def histories(stage, machine):
+    member = stage.member(machine)
+    past = member.app.Lamps.soma_bound[0].past
+    return {lamp: past.of(lamp, member.engine.clock()) for lamp in LAMPS}
+
+
+async def turn(stage, machine, lamps):
+    for lamp in lamps:
+        assert (await stage.ask(machine, "turn", lamp)).status == OK
+
+
+async def outages(stage):
+    """Each node is away once, while the others go on. One of them has a full disk instead."""
+    rng = Random(stage.settings.seed)
+    await stage.wait(10_000)
+    for number, away in enumerate(stage.machines):
+        others = [machine for machine in stage.machines if machine is not away]
+        await turn(stage, away, LAMPS)
+        await stage.wait(rng.randrange(300, 600))
+        if number == 1:
+            away.disk.full = True
+        else:
+            away.crash()
+        await stage.wait(8_000)
+        for other in others:
+            await turn(stage, other, LAMPS)
+        away.disk.full = False
+        if number != 1:
+            away.start()
+        await stage.wait(15_000)
+    await everybody_has(stage, 9)
+
+
+async def everybody_has(stage, steps):
+    for machine in stage.machines:
+        machine.crash()
+        machine.start()
+    await stage.wait(5_000)
+    first, *others = (histories(stage, machine) for machine in stage.machines)
+    assert others == [first, first], "a gap"
+    assert {len(told) for told in first.values()} == {steps}
+
+
+@pytest.mark.parametrize("consistency", ["strong", "eventual", "causal"])
+def test_every_node_ends_with_every_step(run, consistency):
+    run(consistency, 1, outages)
+
+
+def test_steps_that_the_log_has_forgotten_come_with_the_snapshot(run, monkeypatch):
+    monkeypatch.setattr(StrongTables, "_took_histories", lambda _, row: "#shelves" in row[0])
+    with pytest.raises(ExceptionGroup) as raised:
+        run("strong", 1, outages)
+    assert "a gap" in str(raised.value.exceptions[0])
+
+
+async def overtaken(stage):
+    """The last step of each entity is still in the journal, the one before it is not: the states
+    come by the stream, and comparing finds nothing."""
+    await stage.wait(10_000)
+    writer, _, away = stage.machines
+    away.crash()
+    await turn(stage, writer, [*LAMPS[:2], *LAMPS[2:3] * 4, *LAMPS[:3]])
+    await stage.wait(3_000)
+    away.start()
+    await stage.wait(30_000)
+    assert histories(stage, away) == histories(stage, writer), "a gap"
+
+
+def test_a_step_that_no_batch_brings_is_asked_for(run, monkeypatch):
+    run("eventual", 1, overtaken)
+    monkeypatch.setattr(Pasts, "step", lambda _: None)
+    with pytest.raises(ExceptionGroup) as raised:
+        run("eventual", 1, overtaken)
+    assert "a gap" in str(raised.value.exceptions[0])
