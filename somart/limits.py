@@ -272,7 +272,7 @@ after once or twice that time. That bounds their memory, and what a start has to
 BACKLOG_PAGE_BYTES = 500
 """What a page counts for besides its lines: a start reads about so many in the time for one row."""
 
-BACKLOG_SHELF_BYTES = 16 * 1024
+BACKLOG_SHELF_BYTES = 48 * 1024
 """With so many bytes waiting for it, a shelf gets them at once."""
 
 BACKLOG_FEW = 8
@@ -283,7 +283,7 @@ more itself. So no write takes long."""
 BACKLOG_PAGES = 32
 """Pages that nobody needs are deleted when there are so many: they lie side by side in the file."""
 
-SHELF_BYTES = 32 * 1024
+SHELF_BYTES = 64 * 1024
 SHELF_ROWS = 16
 """A shelf that keeps more bytes is divided, and one with more rows is made one row: all of it is
 read for the history of one entity."""

@@ -1,6 +1,6 @@
 """Where the lines of histories stay on disk (decision 031).
 
-A hash of its name gives each entity one of 4,096 *shelves*. New lines are put there as one more
+A hash of its name gives each entity one of 1,024 *shelves*. New lines are put there as one more
 row, so nothing is read or written again for them. When a shelf has three times what its first row
 has, its rows are made one, without the lines that nobody wants any more. If that is large, it is
 divided among 16 shelves below it, by the next digit of the hash. So a history is read from a few
@@ -23,8 +23,11 @@ if TYPE_CHECKING:
 
 TOP = 3
 """Hexadecimal digits in the names of the first shelves."""
-SHELVES_AT_THE_TOP = 1 << 4 * TOP
-TOP_SHIFT = 32 - 4 * TOP
+_SPARED = 2
+"""Bits by which a hash is shorter than its eight digits. With fewer shelves each gets more lines at
+a time, which costs a transition less; with more of them less is read for a history."""
+TOP_SHIFT = 32 - 4 * TOP + _SPARED
+SHELVES_AT_THE_TOP = 1 << 32 - TOP_SHIFT
 _LOWEST = 6
 """The same for those that are not divided any more."""
 
@@ -34,7 +37,7 @@ Stored = dict[str, str | None]
 
 def hash_of(name: str) -> str:
     """Its first digits are the shelves of an entity."""
-    return f"{crc32(name.encode()):08x}"
+    return f"{crc32(name.encode()) >> _SPARED:08x}"
 
 
 def top_shelf(number: int) -> str:
@@ -134,6 +137,6 @@ def _divided(lines: list[str], digits: int) -> dict[str, list[str]]:
     """Lines by the shelves with so many digits."""
     parts: dict[int, list[str]] = {}
     for line in lines:
-        number = crc32(line.partition("\t")[0].encode()) >> 32 - 4 * digits
+        number = crc32(line.partition("\t")[0].encode()) >> 32 - 4 * digits + _SPARED
         parts.setdefault(number, []).append(line)
     return {f"{number:0{digits}x}": some for number, some in parts.items()}

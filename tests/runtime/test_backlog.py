@@ -30,7 +30,7 @@ cell Lamps {
 """
 PROGRAM = compiled(SOURCE)
 SPEC = replace(PROGRAM, manifest=replace(PROGRAM.manifest, history={"keep": KEEP}))
-NEIGHBOURS = [name for n in range(30_000) if hash_of(name := f"n{n}").startswith("abc")][:4]
+NEIGHBOURS = [name for n in range(10_000) if hash_of(name := f"n{n}").startswith("1bc")][:4]
 """They have the same shelf, until that is divided."""
 LAMPS = ["a", "aa", "", "g\th\n", "\x7f'g\\th\\n'", "é", *NEIGHBOURS]
 DAY = 86_400_000
