@@ -14,6 +14,13 @@ from contextlib import contextmanager
 from . import limits
 
 
+def collect_young() -> None:
+    """For who frees as many objects as it makes. Python looks at new objects when they outnumber
+    those that were freed: that would be late, and then take long."""
+    if gc.isenabled():
+        gc.collect(1)
+
+
 @contextmanager
 def rare_collections() -> Iterator[None]:
     """For the life of a server: what was loaded before it is not looked at any more, and the rest

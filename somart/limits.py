@@ -118,6 +118,10 @@ COLLECT_AFTER = (10_000, 4, 100)
 more than requests under way hold at a time; all objects are looked at once in four million.
 The second kind goes through what has stayed of the first: more of it would be a long pause."""
 
+COLLECT_ROWS = 40_000
+"""Beside tables on disk, young objects are looked at after so many written rows: as many as the
+second kind of collection goes through otherwise."""
+
 FAILED_RANGES = 64
 """Failed commits remembered for transactions that had read their effects."""
 

@@ -18,7 +18,7 @@ from ..memory.cache import size_of
 
 if TYPE_CHECKING:
     from ..memory.kept import Kept
-    from ..memory.ondisk import Items
+    from ..memory.ondisk import Items, Known
     from ..memory.table import Key, Table
 
 Run = Callable[[str, Sequence[Any]], list[tuple[Any, ...]]]
@@ -56,14 +56,14 @@ class SqlRows:
         some = f'SELECT count(*) FROM (SELECT 1 FROM "{self._name}" LIMIT ?)'
         return bool(self._run(some, (number + 1,))[0][0] > number)
 
-    def count(self) -> tuple[int, int]:
+    def count(self, known: Known | None = None) -> tuple[int, int]:
         """See `Rows`."""
-        known = self._counted()
-        if known is None:
+        found = self._counted()
+        if found is None:
             with suppress(SomaError):  # a full disk: it is tried again at the next start
-                self._change(counting(self._name, self._ends))
-            known = self._counted() or self._count()
-        return known
+                self._change(counting(self._name, self._ends, known))
+            found = self._counted() or self._count()
+        return found
 
     def _counted(self) -> tuple[int, int] | None:
         """What the file says, if triggers have kept it."""
@@ -187,21 +187,29 @@ def _some(name: str, keys: int) -> str:
     )
 
 
-def counting(name: str, ends: bool) -> str:
+def counting(name: str, ends: bool, known: Known | None = None) -> str:
     """A script that counts the rows of an SQL table, and has them counted from now on; with `ends`
     there is an index on the ends of entries, too."""
-    reserved = _RESERVED.format("key")
+    reserved, rows, visible, hidden = _RESERVED.format("key"), f'"{name}"', 0, 0
+    if known is not None:
+        visible, hidden, others = known
+        rows = f"(SELECT key FROM {rows} WHERE key IN ({', '.join(map(_literal, others))}))"
     index = f'CREATE INDEX IF NOT EXISTS "soma_ends_{name}" ON "{name}"(expires) WHERE expires > 0;'
     return f"""
         CREATE TABLE IF NOT EXISTS soma_counts(
             tbl TEXT PRIMARY KEY, visible INTEGER NOT NULL, reserved INTEGER NOT NULL);
-        INSERT OR REPLACE INTO soma_counts SELECT '{name}', whole - r, r FROM
-            (SELECT count(*) AS whole FROM "{name}"),
-            (SELECT count(*) AS r FROM "{name}" WHERE {reserved});
+        INSERT OR REPLACE INTO soma_counts SELECT '{name}', {visible} + whole - r, {hidden} + r FROM
+            (SELECT count(*) AS whole FROM {rows}),
+            (SELECT count(*) AS r FROM {rows} WHERE {reserved});
         {_trigger(name, "added", "INSERT", "NEW", "+")}
         {_trigger(name, "gone", "DELETE", "OLD", "-")}
         {index if ends else ""}
     """
+
+
+def _literal(key: Key) -> str:
+    """A key as SQL, in which none of its characters stands."""
+    return f"CAST(x'{key.encode().hex()}' AS TEXT)" if isinstance(key, str) else f"{key:d}"
 
 
 def _trigger(name: str, mark: str, event: str, row: str, sign: str) -> str:

@@ -73,6 +73,7 @@ class StandaloneEngine:
         self.disk = LocalDisk(database_factory) if disk is None else disk
         self.commits = Commits(self)
         self.data_dir = None if data_dir is None else Path(data_dir)
+        self._alone = alone
         self._key_file = None if key_file is None else Path(key_file)
         self.database: Storage | None = None
         """None without a data directory, and until a durable table has made it necessary."""
@@ -358,7 +359,8 @@ class StandaloneEngine:
         unstored = {} if ahead is None else {key: 0 for of, key in ahead.unstored() if of == name}
         for commit in (*self.commits.writing, *self.commits.waiting):
             unstored.update((key, commit.ticket) for of, key in commit.changes if of == name)
-        table.move_to_disk(unstored, self.revision if ahead is None else max(1, ahead.revision))
+        revision = self.revision if ahead is None else max(1, ahead.revision)
+        table.move_to_disk(unstored, revision, self._alone)
 
     def sweep(self) -> None:
         """Forgets entries whose time is over, in memory and with the next write in storage. A disk

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from .. import limits
+from ..collecting import collect_young
 
 if TYPE_CHECKING:
     from .ondisk import OnDisk
@@ -44,6 +45,7 @@ class Cache:
         self._used = 0
         self._every = max(1, min(1_000, bound // _LOOK_BYTES))
         self._written = 0
+        self._uncollected = 0
         self._spared = max(1, min(_LOOK_BYTES, bound // 256))
         """So many bytes of rows go together."""
 
@@ -62,7 +64,11 @@ class Cache:
         self._written += rows
         if self._written < self._every:
             return
+        self._uncollected += self._written
         self._written = 0
+        if self.large and self._uncollected >= limits.COLLECT_ROWS:  # rows go for those that come
+            self._uncollected = 0
+            collect_young()
         for table in self._tables:
             table.measure()
         most = self.bound * 3 // 4

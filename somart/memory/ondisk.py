@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from operator import itemgetter
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 from weakref import WeakSet
 from zlib import crc32
 
@@ -38,6 +38,14 @@ _END: Any = object()
 _ALL = 1 << 62
 
 
+class Known(NamedTuple):
+    """So many visible and reserved rows are stored for certain. Any others have these keys."""
+
+    visible: int
+    reserved: int
+    others: Sequence[Key]
+
+
 class Rows(Protocol):
     """What is stored of one table. `now`: entries whose time is over then are not given. All of it
     raises SomaError when the data are damaged."""
@@ -45,9 +53,9 @@ class Rows(Protocol):
     def more_than(self, number: int) -> bool:
         """Whether there are more rows; does not read all."""
 
-    def count(self) -> tuple[int, int]:
+    def count(self, known: Known | None = None) -> tuple[int, int]:
         """The numbers of visible and of reserved rows. From the first time on they are kept beside
-        the rows."""
+        the rows; that reads all keys, but for those that are `known`."""
 
     def last(self) -> Key | None:
         """The largest key."""

@@ -16,10 +16,10 @@ from .. import limits
 from ..errors import SomaError
 from .cache import Cache, Unstored, size_of
 from .codec import encode
-from .table import Entry, Key, Table
+from .table import Entry, Key, Table, hidden
 
 if TYPE_CHECKING:
-    from .ondisk import OnDisk, Rows
+    from .ondisk import Known, OnDisk, Rows
     from .properties import SlotRules
     from .table import Loader
 
@@ -119,15 +119,24 @@ class StoredTable(Table):
             if most is not None:
                 return
 
-    def move_to_disk(self, unstored: Unstored, revision: int) -> None:
-        """Makes room for others; see `OnDisk`."""
+    def move_to_disk(self, unstored: Unstored, revision: int, alone: bool = False) -> None:
+        """Makes room for others; see `OnDisk`. `alone`: nothing but commits of this node has
+        changed it, so that memory says what is stored, unless entries end by themselves."""
         rows, entries = self._rows, self._entries
         numbers = None if self._loader is not None else (self.visible(), self._hidden)
         assert rows is not None, "a table that is not stored is not movable"
         tickets = {**unstored, **dict.fromkeys(self.dead, 0)}
+        if alone and numbers is not None and self.rules.ttl is None:
+            rows.count(self._known(list(tickets)))  # to read all keys would hold the node up
         self._entries = {}
         disk = self._open(rows, entries, revision, tickets, numbers)
         self._move(rows, disk, same=numbers is not None)
+
+    def _known(self, unstored: list[Key]) -> Known:
+        from .ondisk import Known
+
+        here = [hidden(key) for key in unstored if key in self._entries]
+        return Known(self.visible() - here.count(False), self._hidden - sum(here), unstored)
 
     def _open(
         self,

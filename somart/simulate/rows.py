@@ -28,7 +28,7 @@ class SimulatedRows:
         """See `Rows`."""
         return len(self._rows()) > number
 
-    def count(self) -> tuple[int, int]:
+    def count(self, known: object = None) -> tuple[int, int]:
         """See `Rows`."""
         reserved = sum(map(hidden, self._rows()))
         return len(self._rows()) - reserved, reserved
