@@ -6,6 +6,7 @@ there.
 
 from __future__ import annotations
 
+import compileall
 import http.client
 import json
 import os
@@ -80,6 +81,13 @@ def program() -> ProgramSpec:
     loaded = load_text(CELL.read_text("utf-8"), "jobs.cell")
     assert loaded.program is not None
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+
+
+def as_installed() -> None:
+    """Gives our packages their bytecode, as pip has done for the others. Where Python is told to
+    write none, each start would compile them."""
+    for package in ("somac", "somart"):
+        compileall.compile_dir(CELL.parent.parent / package, quiet=1)
 
 
 def fill_ours(folder: Path, rows: int) -> None:

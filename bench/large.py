@@ -43,6 +43,7 @@ class Slow(NamedTuple):
 
 def main(rows: int, minutes: float, kept: Path | None) -> None:
     """Prints the figures."""
+    jobs.as_installed()
     with ExitStack() as stack:
         folders = [stack.enter_context(jobs.place(kept, number)) for number in (FEW, rows)]
         for folder, number in zip(folders, (FEW, rows), strict=True):

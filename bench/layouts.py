@@ -19,6 +19,7 @@ from pathlib import Path
 import apsw
 
 from somart import limits
+from somart.memory.sqlite import connect
 
 LAYOUTS = {"as they came": "", "by key": "WITHOUT ROWID"}
 ROUNDS = 21
@@ -29,6 +30,7 @@ WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < ?)
 INSERT INTO t SELECT printf('%09d', i), ?, 'json', 0, 0 FROM n
 """
 _PUT = "INSERT INTO t VALUES (?, ?, 'json', 0, 0) ON CONFLICT DO UPDATE SET value = excluded.value"
+_BY_ROW_ID = "SELECT * FROM t WHERE rowid = ? AND key = ?"
 Work = Callable[[apsw.Connection, str], object]
 
 
@@ -56,6 +58,18 @@ def main(rows: int, size: int) -> None:
         for name, work in works.items():
             rounds = [[timed(sql, work, rows) for sql in both] for _ in range(ROUNDS)]
             line(name, [f"{statistics.median(times):.1f}" for times in zip(*rounds, strict=True)])
+        by_row_id(both[0], rows)
+
+
+def by_row_id(sql: apsw.Connection, rows: int) -> None:
+    """What a read would cost if the place of each row were known for nothing."""
+
+    def get(sql: apsw.Connection, key: str) -> object:
+        return sql.execute(_BY_ROW_ID, (int(key) + 1, key)).fetchall()
+
+    line("pages for a get by row id", [f"{pages(sql, get, rows):.2f}"])
+    times = [timed(sql, get, rows) for _ in range(ROUNDS)]
+    line("get by row id", [f"{statistics.median(times):.1f}"])
 
 
 def line(name: str, cells: list[str]) -> None:
@@ -65,7 +79,7 @@ def line(name: str, cells: list[str]) -> None:
 
 def filled(path: Path, layout: str, rows: int, size: int) -> apsw.Connection:
     """A file with the settings of a node's."""
-    sql = apsw.Connection(str(path))
+    sql = connect(str(path))
     sql.execute("PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=OFF").fetchall()
     sql.execute(f"{_TABLE} {layout}")
     sql.execute(_FILL, (rows, "x" * size))

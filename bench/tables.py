@@ -43,6 +43,7 @@ Times = dict[str, list[float]]
 
 def main(sizes: list[int], postgres: Path | None, kept: Path | None) -> None:
     """A table for each number of rows."""
+    jobs.as_installed()
     for rows in sizes:
         with jobs.place(kept, rows) as folder:
             fill(folder, postgres, rows)
