@@ -160,6 +160,10 @@ CACHE_BYTES = 256 * 1024 * 1024
 DATABASE_CACHE_KIB = 16 * 1024
 """Pages of the database that are kept in memory: the ways to ten million rows take half of it."""
 
+CACHE_PARTS = 16
+"""The rows that a table on disk has in memory lie in so many dicts. Python builds a dict anew when
+many keys have come and gone, which takes 60 ms for one with all of them."""
+
 CACHE_LEAST = 1024 * 1024
 """The smallest bound that one can ask for."""
 

@@ -122,8 +122,10 @@ class OnDisk:
         self._cache = cache
         self._tickets = dict(unstored or {})
         self._unstored: dict[Key, Entry | None] = {k: entries.pop(k, None) for k in self._tickets}
-        self._clean: OrderedDict[Key, Entry] = OrderedDict()
-        """Rows that were used, the last of them at the end."""
+        self._parts = [OrderedDict[Key, Entry]() for _ in range(limits.CACHE_PARTS)]
+        """Rows that were used, in each part the last of them at the end."""
+        self._clean = [self._parts[bucket % len(self._parts)] for bucket in range(_BUCKETS)]
+        """The part for the keys of each bucket."""
         self._former = entries
         """Rows that were here before, and were not used since. They go first: to put all of them in
         order now would take too long."""
@@ -158,43 +160,43 @@ class OnDisk:
         """See `Table.entry`."""
         found = self._unstored.get(key, _UNKNOWN) if self._unstored else _UNKNOWN
         if found is _UNKNOWN:
-            found = self._clean.get(key)
-            if found is not None:
-                self._clean.move_to_end(key)
+            bucket = _bucket(key)
+            clean = self._clean[bucket]
+            if (found := clean.get(key)) is not None:
+                clean.move_to_end(key)
             elif (found := self._former.pop(key, None)) is not None:
-                self._clean[key] = found
+                clean[key] = found
+            elif key == self._missing or (found := self._rows.read(key)) is None:
+                self._missing = key
             else:
-                found = self._read(key)
+                found.revision = self._stamps[bucket]
+                self._keep(clean, key, found)
         if found is not None and 0 < found.expires <= self.now:
             return None
-        return found
-
-    def _read(self, key: Key) -> Entry | None:
-        found = None if key == self._missing else self._rows.read(key)
-        if found is None:
-            self._missing = key
-            return None
-        found.revision = self._stamps[_bucket(key)]
-        self._keep(key, found)
         return found
 
     def entries(self, keys: Sequence[Key]) -> Items:
         """See `Table.entries`. One statement for many rows takes half as long as one for each."""
         clean, unstored, former = self._clean, self._unstored, self._former
-        lacking = [k for k in keys if k not in clean and k not in unstored and k not in former]
+        buckets = {
+            key: bucket
+            for key in keys
+            if not (key in unstored or key in former or key in clean[bucket := _bucket(key)])
+        }
+        lacking = list(buckets)
         read: dict[Key, Any] = dict.fromkeys(lacking)
         for start in range(0, len(lacking), limits.KEYS_AT_ONCE):
             read.update(self._rows.some(lacking[start : start + limits.KEYS_AT_ONCE]))
         found = read.items()
         if len(lacking) < len(keys):
             found = {key: read[key] if key in read else self.entry(key) for key in keys}.items()
-        self._keep_all(read)
+        self._keep_all(read, buckets)
         now = self.now
         return [item for item in found if item[1] is not None and not 0 < item[1].expires <= now]
 
     def has(self, key: Key) -> bool:
         """See `Table.has`."""
-        if not self._ends and key in self._clean:
+        if not self._ends and key in self._clean[_bucket(key)]:
             return True
         if self._ends or key in self._unstored or key in self._former:
             return self.entry(key) is not None
@@ -291,7 +293,9 @@ class OnDisk:
     def write(self, key: Key, entry: Entry | None) -> bool:
         """Puts an entry, or with None takes it away; it is stored later. Gives whether there are
         other keys than before."""
-        before = self.has(key)
+        bucket = _bucket(key)
+        clean = self._clean[bucket]
+        before = (key in clean and not self._ends) or self.has(key)
         if self._moments:
             for moment in self._moments:
                 moment.note(key, self.entry(key) if before else None)
@@ -302,13 +306,13 @@ class OnDisk:
             self._reserved += change - left
         else:
             self._number += change - left
-        gone = self._clean.pop(key, None) or self._former.pop(key, None)
+        gone = clean.pop(key, None) or self._former.pop(key, None)
         if gone is not None:
             self._shrink(gone)
         self._unstored[key] = entry
         self._tickets[key] = 0
         if entry is not None:
-            self._stamps[_bucket(key)] = entry.revision
+            self._stamps[bucket] = entry.revision
             if entry.expires:
                 self._ends = min(self._ends or entry.expires, entry.expires)
         return change != 0 or left
@@ -339,7 +343,7 @@ class OnDisk:
         if entry is not None and row is not None:
             kept = Kept(entry.value, entry.written, entry.expires, size_of(row[2], row[1]))
             kept.revision = entry.revision
-            self._keep(key, kept)
+            self._keep(self._clean[_bucket(key)], key, kept)
 
     def take_back(self, revision: int) -> None:
         """All that is not stored is lost; `revision` is one that no commit has had."""
@@ -352,26 +356,27 @@ class OnDisk:
 
     # --- the rows in memory ----------------------------------------------------------------------
 
-    def _keep(self, key: Key, entry: Kept) -> None:
+    def _keep(self, clean: OrderedDict[Key, Entry], key: Key, entry: Kept) -> None:
         if entry.size <= self._cache.largest:
-            self._clean[key] = entry
+            clean[key] = entry
             self.cached += entry.size
             self._cache.grew(entry.size)
 
-    def _keep_all(self, read: dict[Key, Kept | None]) -> None:
+    def _keep_all(self, read: dict[Key, Kept | None], buckets: dict[Key, int]) -> None:
         """Rows that come from the disk together."""
         clean, stamps, largest, size = self._clean, self._stamps, self._cache.largest, 0
         for key, kept in read.items():
             if kept is not None:
-                kept.revision = stamps[_bucket(key)]
+                bucket = buckets[key]
+                kept.revision = stamps[bucket]
                 if kept.size <= largest:
-                    clean[key] = kept
+                    clean[bucket][key] = kept
                     size += kept.size
         self.cached += size
         self._cache.grew(size)
 
     def let_go(self, size: int) -> None:
-        """Forgets the rows that have not been used for longest, so many bytes of them or all."""
+        """Forgets the rows that have not been used for longest, up to so many bytes of them."""
         for key in self._leaving:
             if (former := self._former.pop(key, None)) is not None:
                 self._shrink(former)
@@ -379,7 +384,7 @@ class OnDisk:
                 if size <= 0:
                     return
         self._former = {}
-        clean, gone = self._clean, 0
+        clean, gone = max(self._parts, key=len), 0
         while gone < size and clean:
             entry = clean.popitem(last=False)[1]
             gone += entry.size if isinstance(entry, Kept) else self._size

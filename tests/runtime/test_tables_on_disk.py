@@ -309,3 +309,16 @@ def test_a_large_slot_gets_an_end_for_its_entries(tmp_path: Path) -> None:
     with apsw.Connection(str(tmp_path / "data" / "soma.db")) as database:
         indexes = database.execute("SELECT name FROM sqlite_master WHERE type = 'index'").fetchall()
         assert ("soma_ends_C_s",) in indexes
+
+
+def test_rows_that_are_used_stay_in_memory_while_others_come_and_go() -> None:
+    stored = {f"k{n}": (f"k{n}", "1", "int", 0, 0) for n in range(3_000)}
+    rows, cache = SimulatedRows(stored), Cache(160_000)
+    table, used = OnDisk(rows, cache, {}), [f"k{n}" for n in range(30)]
+    first = table.entries(used)
+    for number in range(30, 3_000, 30):
+        table.entries([f"k{n}" for n in range(number, number + 29)])
+        assert table.entry(f"k{number + 29}") is not None
+        assert all(table.entry(key) is entry for key, entry in first)
+        assert table.cached <= cache.bound
+    assert table.cached > cache.bound * 0.9
