@@ -414,36 +414,29 @@ class Database:
     def write(self, changes: Changes) -> None:
         """Stores all of it, durably, or nothing. Raises SomaError when it could not be stored; one
         whose `definite` is False when it may be there after a restart."""
-        puts: dict[str, list[Row]] = {}
-        deletes: dict[str, list[Row]] = {}
-        for (name, key), row in changes.items():
-            if row is None:
-                deletes.setdefault(name, []).append((key,))
-            else:
-                puts.setdefault(name, []).append(row)
         try:
             with self._lock:
-                self._write(puts, deletes)
+                self._write(changes)
         except (OSError, apsw.Error) as error:
             raise _failure(f"cannot write '{self.path}'", error) from error
         except _Unsure as error:
             may = f"cannot write '{self.path}': {error}: the write may have happened"
             raise storage_error(may, UNKNOWN) from error
 
-    def _write(self, puts: dict[str, list[Any]], deletes: dict[str, list[Any]]) -> None:
+    def _write(self, changes: Changes) -> None:
         condition = self.condition
         if condition.doubt:
             self._rule_out()
         try:
             if not self._recorded or self._owed:
                 self._pay()
-            self._store(puts, deletes)
+            self._store(changes)
         except apsw.FullError as error:
             condition.full = str(error)
             if not self._empty_log():
                 raise
             self._pay()
-            self._store(puts, deletes)
+            self._store(changes)
         if condition.full:
             condition.full = ""
 
@@ -456,38 +449,47 @@ class Database:
             return False
         return bool(0 < records == moved)
 
-    def _store(self, puts: dict[str, list[Any]], deletes: dict[str, list[Any]]) -> None:
-        connection, cursor, sql = self._connection, self._cursor, self._sql
-        cursor.execute("BEGIN IMMEDIATE")
-        name = ""
+    def _store(self, changes: Changes) -> None:
+        puts: dict[str, list[Any]] = {}
+        deletes: dict[str, list[Any]] = {}
+        for (name, key), row in changes.items():
+            if row is None:
+                deletes.setdefault(name, []).append((key,))
+            elif name in puts:
+                puts[name].append(row)
+            else:
+                puts[name] = [row]
+        steps = puts.pop(successors.STEPS, None)
+        cursor, sql, name = self._cursor, self._sql, ""
         try:
-            if successors.STEPS in puts:
-                steps = puts[successors.STEPS]
-                sql = successors.carry_out(connection.execute, sql, steps, self._add_successor)
+            if puts and len(changes) == 1:  # one statement is a transaction by itself
+                name, (row,) = puts.popitem()
+                self._commit(_put(sql[name]), row)
+                return
+            cursor.execute("BEGIN IMMEDIATE")
+            if steps is not None:
+                sql = successors.carry_out(
+                    self._connection.execute, sql, steps, self._add_successor
+                )
             for name, rows in deletes.items():
                 cursor.executemany(f'DELETE FROM "{sql[name]}" WHERE key = ?', rows)
             for name, rows in puts.items():
-                if name != successors.STEPS:
-                    cursor.executemany(_put(sql[name]), rows)
+                cursor.executemany(_put(sql[name]), rows)
             name = ""
             self._commit()
             self._sql = sql
-        except apsw.CorruptError as error:
-            if name:
+        except BaseException as error:
+            if name and isinstance(error, apsw.CorruptError):
                 self.condition.damaged[name] = str(error)
-            if connection.in_transaction:
-                connection.execute("ROLLBACK")
-            raise
-        except BaseException:
-            if connection.in_transaction:
-                connection.execute("ROLLBACK")
+            if self._connection.in_transaction:
+                self._connection.execute("ROLLBACK")
             raise
 
-    def _commit(self) -> None:
+    def _commit(self, statement: str = "COMMIT", row: Row = None) -> None:
         """After an error while it syncs, a commit may lie whole in the log, and would count when
         the file is opened again. Another one in its place rules that out, if the disk takes it."""
         try:
-            self._cursor.execute("COMMIT")
+            self._cursor.execute(statement, row)
         except apsw.Error as error:
             if self._connection.in_transaction:
                 self._connection.execute("ROLLBACK")
