@@ -148,6 +148,10 @@ PAGE_BYTES = 256 * 1024
 """About so much is read at once by who goes through all rows of such a table: fewer rows where
 they are large."""
 
+CLEARED_BYTES = 512 * 1024
+"""Rows of about so many bytes are deleted at once of a table that a snapshot has replaced: the node
+does nothing else meanwhile."""
+
 KEYS_AT_ONCE = 32
 """Keys whose rows one statement reads. Each number of them is a statement to be kept prepared."""
 

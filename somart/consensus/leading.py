@@ -231,6 +231,7 @@ def _rejected(raft: Raft, reply: AppendReply, progress: Progress) -> None:
     if progress.state == "probe" and reply.match != progress.next - 1:
         return
     index, _ = raft.log.conflict_before(reply.hint, reply.hint_term)
+    index = min(index, reply.hint)  # who needs a snapshot is not sent entries first, in vain
     index = min(index, reply.match - 1) if index >= reply.match else index
     progress.probe()
     progress.next = max(index, progress.match) + 1

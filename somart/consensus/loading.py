@@ -3,6 +3,9 @@ forgotten.
 
 The log is kept until such a member has caught up. Otherwise it would need another snapshot as soon
 as it has this one.
+
+Clients go first. A write or a read takes several turns of the leader's event loop, and would wait
+for pieces in each of them. So one piece is read at a time, and if possible while nobody waits.
 """
 
 from __future__ import annotations
@@ -30,6 +33,10 @@ LOG_BYTES = 4 * 64 * 1024 * 1024
 """A log with more bytes is cut even if members still load a snapshot."""
 SILENT_MS = 10_000
 """The log is not kept for a member that has been silent for longer."""
+YIELD_MS = 10
+"""A piece waits for clients no longer than this: a leader that is never idle has to send, too."""
+CALM_MS = 2
+"""After a write or a read the next piece waits so long: the answer has yet to leave."""
 
 
 @dataclass(slots=True)
@@ -41,6 +48,32 @@ class Loading:
     tables: Source
     chunk_bytes: int
     _sent: dict[str, Sending] = field(default_factory=dict)
+    wanted: dict[str, tuple[int, int, int]] = field(default_factory=dict)
+    """By member the piece that has yet to be read, as `send` takes it; the oldest wish first."""
+    _calm_at: int = 0
+    _sent_at: int = 0
+
+    @property
+    def due(self) -> int:
+        """When to read the next piece that is wanted. Pieces do not wait for clients that write so
+        much that the log may be cut before the snapshot has arrived."""
+        soonest = self._sent_at + 1
+        if 2 * self.raft.log.size > LOG_BYTES:
+            return soonest
+        return max(soonest, min(self._calm_at, self._sent_at + YIELD_MS))
+
+    def send_due(self, now: int) -> None:
+        """Sends one piece that is wanted, if its time has come."""
+        raft = self.raft
+        if raft.applied < raft.log.last or raft.rounds or raft.out.reads:
+            self._calm_at = now + CALM_MS
+        if now < self.due:
+            return
+        to = next(iter(self.wanted))
+        wish, progress = self.wanted.pop(to), raft.progress.get(to)
+        if progress is not None and progress.state == "snapshot":  # it still lacks one
+            self._sent_at = now
+            self.send(to, *wish, now)
 
     def send(self, to: str, index: int, offset: int, round_number: int, now: int) -> None:
         """Sends the piece that begins at `offset` of the snapshot up to `index` (0: of the newest
@@ -77,6 +110,7 @@ class Loading:
     def forget(self) -> None:
         """The state has been replaced, so the snapshots under way are worthless."""
         self._sent.clear()
+        self.wanted.clear()
 
     def awaited(self, kept: int, now: int) -> int:
         """Up to which index the log may be forgotten although members load a snapshot. A member

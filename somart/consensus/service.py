@@ -14,6 +14,7 @@ from typing import Protocol
 import msgspec
 
 from .core import Output, Raft, Role
+from .cutting import cut_at
 from .failures import Failure as Failure
 from .failures import Oversized as Oversized
 from .loading import Loading, Source
@@ -151,6 +152,8 @@ class Service:
         self._last_stored = raft.log.last if stored is None else stored
         self._dirty = False
         self._flush_at = 0
+        self._written = 0
+        """The bytes of the entries that were applied since rows were last stored."""
         self._loading = Loading(raft, state, tables, config.chunk_bytes)
         self._receiving: Receiving | None = None
         self._latest: SnapshotChunk | None = None
@@ -242,6 +245,10 @@ class Service:
         at = self.raft.wakeup()
         if self.pending or self._reads or self._joining is not None:
             at = min(at, self._sweep_at)
+        if self._stage is not None:
+            return at  # the rest waits for `written`
+        if self._loading.wanted:
+            at = min(at, self._loading.due)
         return min(at, self._flush_at) if self._dirty else at
 
     def tick(self, now: int) -> None:
@@ -360,6 +367,8 @@ class Service:
         if self._joining is not None:
             joining, self._joining = self._joining, None
             self._ask(joining)
+        if self._loading.wanted:
+            self._loading.send_due(now)
         write: Changes | None = None
         while write is None:
             output = self.raft.take()
@@ -413,8 +422,8 @@ class Service:
             self._install(last, output)
         for chunk in output.chunks and since_last_beginning(output.chunks):
             self._receive_chunk(chunk)
-        for wanted in output.snapshots:
-            self._loading.send(*wanted, self.now)
+        for to, index, offset, round_number in output.snapshots:
+            self._loading.wanted[to] = index, offset, round_number
         stored = output.state is not None or output.truncate is not None or output.entries
         if not stored and not self._extra and not self._flush_due():
             self._sends += output.messages
@@ -444,24 +453,10 @@ class Service:
     def _compact(self, changes: Changes) -> None:
         """Cuts a long log. Only entries are forgotten that are applied according to `changes`."""
         log, awaited = self.raft.log, self._loading.awaited(self.config.kept_entries, self.now)
-        large = log.size > self.config.log_bytes
-        if large or len(log.entries) > self.config.log_entries:
-            before = log.snapshot_index
-            kept = self._recent() if large else self.config.kept_entries
-            at_once = before + self.config.log_entries
-            self.raft.compact(min(self.raft.applied - kept, awaited, at_once))
+        before, written, self._written = log.snapshot_index, self._written, 0
+        self.raft.compact(min(cut_at(log, self.raft.applied, written, self.config), awaited))
+        if log.snapshot_index > before:
             write_snapshot(changes, log, before)
-
-    def _recent(self) -> int:
-        """How many entries to keep of a log with many bytes: few, with less than half of them."""
-        log, size, kept = self.raft.log, 0, 0
-        applied = self.raft.applied - log.snapshot_index
-        for entry in reversed(log.entries[:applied]):
-            size += len(entry.data)
-            if kept >= self.config.kept_entries // 100 or 2 * size > self.config.log_bytes:
-                break
-            kept += 1
-        return kept
 
     # --- applying --------------------------------------------------------------------------------
 
@@ -470,6 +465,7 @@ class Service:
             self._dirty, self._flush_at = True, self.now + self.config.flush_ms
         if entry.kind != "data":
             return
+        self._written += len(entry.data)
         for raw in msgspec.msgpack.decode(entry.data, type=list[bytes]):
             for command in unpack(raw):
                 before = self.state.revision

@@ -24,6 +24,8 @@ class ServiceConfig:
     """A longer log is cut to `kept_entries`, a little at a time, as that holds up the loop."""
     log_bytes: int = 64 * 1024 * 1024
     kept_entries: int = 5_000
+    cut_bytes: int = 1024 * 1024
+    """Entries of about so many bytes are forgotten at once, unless more were just written."""
     chunk_bytes: int = 256 * 1024
     in_flight: int = 4_096
     command_bytes: int = limits.STRONG_BYTES

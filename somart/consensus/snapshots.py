@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator
+from itertools import chain
 
 import msgspec
 
@@ -31,9 +32,14 @@ _MANY = b"\xdd"
 """The first byte of an array whose length has four bytes."""
 
 
+def _array_of(number: int) -> bytes:
+    """What stands before so many items."""
+    return _MANY + number.to_bytes(4, "big")
+
+
 class Sending:
-    """A snapshot up to an entry of the log, for one member. `rows` has `number` rows, which are
-    read only as pieces are asked for."""
+    """A snapshot up to an entry of the log, for one member. `rows` has `number` rows. They are
+    read, and the changes encoded, only as pieces are asked for: there may be millions of both."""
 
     def __init__(
         self,
@@ -45,11 +51,10 @@ class Sending:
         rows: Iterator[Placed],
     ) -> None:
         self.index, self.term = index, term
-        self._rows = rows
-        self._left = number
-        self._buffer = bytearray(_ARRAY_OF_3)
-        self._buffer += _encoder.encode(state) + _encoder.encode(changes)
-        self._buffer += _MANY + number.to_bytes(4, "big")
+        self._parts: Iterator[object] = chain(changes, (msgspec.Raw(_array_of(number)),), rows)
+        self._left = len(changes) + 1 + number
+        self._buffer = bytearray(_ARRAY_OF_3) + _encoder.encode(state)
+        self._buffer += _array_of(len(changes))
         self._offset = 0
         self._pieces: deque[tuple[int, bytes, bool]] = deque(maxlen=REPEATED)
 
@@ -64,10 +69,10 @@ class Sending:
     def _next(self, size: int) -> tuple[bytes, bool]:
         buffer = self._buffer
         while self._left and len(buffer) < size:
-            _encoder.encode_into(next(self._rows), buffer, -1)
+            _encoder.encode_into(next(self._parts), buffer, -1)
             self._left -= 1
         if not self._left:
-            self._rows = iter(())  # who has read all of it holds nothing up
+            self._parts = iter(())  # who has read all of it holds nothing up
         data = bytes(buffer[:size])
         del buffer[:size]
         done = not buffer and not self._left
@@ -122,7 +127,7 @@ class Receiving:
             if parts:
                 break
             end, number = at, number + 1
-        rows = _rows.decode(_MANY + number.to_bytes(4, "big") + buffer[:end])
+        rows = _rows.decode(_array_of(number) + buffer[:end])
         del buffer[:end]
         self._left = left - number
         return rows

@@ -8,6 +8,7 @@ given up, is `#gone.SQLNAME` there until its rows are deleted, some at a time.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import closing
 from typing import TYPE_CHECKING, Any, Literal
 
 from .. import limits
@@ -73,10 +74,8 @@ def clear_some(connection: apsw.Connection, sql: dict[str, str]) -> bool:
         return False
     table = sql[gone]
     with connection:
-        connection.execute(
-            f'DELETE FROM "{table}" WHERE rowid IN (SELECT rowid FROM "{table}" LIMIT ?)',
-            (limits.ROWS_PER_PAGE,),
-        )
+        if (last := _last_to_go(connection, table)) is not None:
+            connection.execute(f'DELETE FROM "{table}" WHERE rowid <= ?', (last,))
         empty = not connection.execute(f'SELECT 1 FROM "{table}" LIMIT 1').fetchall()
         if empty:
             connection.execute(f'DROP TABLE "{table}"')
@@ -84,3 +83,14 @@ def clear_some(connection: apsw.Connection, sql: dict[str, str]) -> bool:
     if empty:
         del sql[gone]
     return True
+
+
+def _last_to_go(connection: apsw.Connection, table: str) -> int | None:
+    """The id of the last row of those that are deleted at once: fewer where they are large, since
+    all their pages are read for that. None if there is no row."""
+    last, room = None, limits.CLEARED_BYTES
+    sizes = f'SELECT rowid, length(CAST(value AS BLOB)) FROM "{table}" ORDER BY rowid LIMIT ?'
+    with closing(connection.execute(sizes, (limits.ROWS_PER_PAGE,))) as rows:
+        while room > 0 and (row := next(rows, None)) is not None:
+            last, room = row[0], room - row[1]
+    return last

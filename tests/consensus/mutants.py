@@ -376,7 +376,7 @@ MUTANTS: dict[str, Mutant] = {
     "compacts what it has not applied": Mutant(
         service,
         "Service._compact",
-        "self.raft.compact(min(self.raft.applied - kept, awaited, at_once))",
+        "self.raft.compact(min(cut_at(log, self.raft.applied, written, self.config), awaited))",
         "log.compact(log.last)",
         (H,),
     ),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from typing import Any
 
 import pytest
@@ -90,7 +91,7 @@ def test_heartbeats_do_not_wait_for_the_disk_unless_their_term_does() -> None:
 
 
 def test_a_log_of_large_entries_is_cut_by_its_bytes() -> None:
-    config = ServiceConfig(log_bytes=300_000, entry_bytes=100_000, flush_ms=10)
+    config = ServiceConfig(log_bytes=300_000, entry_bytes=100_000, flush_ms=10, cut_bytes=1)
     world = World(("a",), 1, config)
     world.until(lambda: world.leader() is not None)
     for _ in range(12):
@@ -98,3 +99,17 @@ def test_a_log_of_large_entries_is_cut_by_its_bytes() -> None:
         world.until(lambda answers=answers: bool(answers))
         world.run(50)
         assert world.nodes["a"].service.raft.log.size <= 400_000
+
+
+def test_small_writes_cut_the_large_entries_before_them_one_at_a_time() -> None:
+    config = ServiceConfig(log_entries=20, kept_entries=2, cut_bytes=1_000, flush_ms=10)
+    world = World(("a",), 1, config)
+    world.until(lambda: world.leader() is not None)
+    log, sizes = world.nodes["a"].service.raft.log, []
+    for size in [60_000] * 8 + [5] * 40:
+        answers = propose(world, "a", size)
+        world.until(lambda answers=answers: bool(answers))
+        world.run(50)
+        sizes.append(log.size // 60_000)
+    assert (max(sizes), sizes[-1]) == (8, 0)
+    assert all(after >= before - 1 for before, after in pairwise(sizes))

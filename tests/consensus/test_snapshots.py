@@ -6,12 +6,13 @@ import msgspec
 from hunts import chunk_upto, lead, member, turn
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
-from service_cluster import MemoryTables
+from service_cluster import MemoryTables, World
 
 from somart.consensus.leading import send_entries
-from somart.consensus.loading import Loading
+from somart.consensus.loading import YIELD_MS, Loading
 from somart.consensus.messages import Append, AppendReply, Entry, SnapshotChunk, SnapshotReply
 from somart.consensus.progress import PIECES
+from somart.consensus.service import Service
 from somart.consensus.snapshots import Receiving, Sending
 from somart.consensus.state import Change
 
@@ -93,9 +94,66 @@ def test_a_piece_that_is_asked_for_twice_asks_for_no_others() -> None:
     for _ in range(3):
         progress.waiting = False
         send_entries(service.raft, "c")
-    sent = [one for _, one in service.poll(0).sends if isinstance(one, SnapshotChunk)]
-    assert len({chunk.offset for chunk in sent}) == PIECES
-    assert len(sent) <= 3 + PIECES
+    sent = [chunk for now in range(100) for chunk in pieces_at(service, now)]
+    assert len({chunk.offset for chunk in sent}) == len(sent) == PIECES
+
+
+def pieces_at(service: Service, now: int) -> list[SnapshotChunk]:
+    return [one for _, one in service.poll(now).sends if isinstance(one, SnapshotChunk)]
+
+
+def times_of_pieces(reading: bool) -> list[int]:
+    """When a leader sends the first pieces, if it is polled only when it asks for that."""
+    world = World(("a", "b", "c"), 1)
+    world.until(lambda: world.leader() is not None)
+    world.run(500)
+    service, begin = world.leader().service, world.now
+    for number in range(500):
+        service.tables.write("t", f"k{number}", ("v" * 100, "string", 0, 0), 1)
+    if reading:
+        service.read(lambda _: None, begin)  # nobody answers
+    other = next(name for name in world.nodes if name != service.node)
+    service.raft.progress[other].send_snapshot(0)
+    send_entries(service.raft, other)
+    times, now = [], begin
+    assert not pieces_at(service, now)
+    while len(times) < PIECES:
+        now = max(now, service.wakeup())
+        assert now < begin + world.raft.election_ms
+        service.tick(now)
+        times += [now for _ in pieces_at(service, now)]
+    return [time - times[0] for time in times]
+
+
+def test_pieces_are_read_one_at_a_time_and_wait_for_clients_but_not_for_long() -> None:
+    assert times_of_pieces(reading=False) == [0, 1, 2]
+    assert times_of_pieces(reading=True) == [0, YIELD_MS, 2 * YIELD_MS]
+
+
+def test_pieces_do_not_wait_when_the_log_is_about_to_be_cut(monkeypatch) -> None:
+    monkeypatch.setattr("somart.consensus.loading.LOG_BYTES", 1)
+    assert times_of_pieces(reading=True) == [0, 1, 2]
+
+
+def test_the_first_piece_costs_no_more_than_others_however_much_has_changed() -> None:
+    window = tuple(Change(revision, (("t", "k"),), ()) for revision in range(1_000))
+    sending = Sending(1, 1, b"", (*window, object()), 0, iter(()))  # that has no encoding
+    assert len(sending.piece(0, 100)[0]) == 100
+
+
+def test_who_lacks_what_the_log_has_forgotten_is_sent_no_entries_first() -> None:
+    service = member()
+    lead(service)
+    raft = service.raft
+    for _ in range(5):
+        raft.propose(b"large", raft.now)
+    raft.log.compact(raft.log.last - 2)
+    raft.take()
+    progress = raft.progress["c"]
+    progress.probe()
+    progress.next = raft.log.last + 1
+    raft.step(AppendReply(raft.term, "c", False, raft.log.last, 0, 0, 0), raft.now)
+    assert (raft.out.early, progress.state) == ([], "snapshot")
 
 
 def test_what_the_log_has_overtaken_does_not_stay_on_disk() -> None:

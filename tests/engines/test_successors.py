@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from somart import limits
 from somart.engines.database import Database
 from somart.engines.strong import StrongTables
 from somart.memory.cache import Cache
@@ -122,4 +123,19 @@ def test_a_table_that_comes_while_a_snapshot_does_is_emptied(tmp_path: Path) -> 
     node = Node(tmp_path)
     node.add("New.data", False)
     assert node.rows() == sorted([*NEW, *LOG], key=str)
+    node.database.close()
+
+
+def test_large_rows_that_were_replaced_are_deleted_a_few_at_a_time(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    value = "x" * (limits.CLEARED_BYTES // 2)
+    rows = [("C.data", f"k{number}", (value, "string", 1, 0)) for number in range(7)]
+    node.database.write(node.tables.stage(rows, True))
+    name = node.database._sql["C.data#next"]
+    node.database.write(node.tables.give_up())
+    left = []
+    while name in node.database._sql.values():
+        left += node.database._connection.execute(f'SELECT count(*) FROM "{name}"').fetchone()
+        assert node.database.clear_some()
+    assert sorted(set(left)) == [1, 3, 5, 7]
     node.database.close()

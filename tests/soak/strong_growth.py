@@ -2,15 +2,20 @@
 
     python tests/soak/strong_growth.py [megabytes]
 
-Clients of each node write and read all the while. Prints for each phase how long it took, the
-longest wait of a client for a node that was there all the time, and the most memory that each node
-has had. Ends with 1 when an acknowledged write is missing.
+Clients of each node write and read all the while. Prints for each phase how long it took, how long
+requests have waited, and the most memory that each node has had. Ends with 1 when an acknowledged
+write is missing.
+
+No write is quicker than the disk, and a disk that is shared with other machines stalls now and
+then. So a file beside the nodes' is synced all the while, and its longest wait is printed, too.
 """
 
 from __future__ import annotations
 
+import gc
 import http.client
 import json
+import os
 import sys
 import tempfile
 import threading
@@ -19,6 +24,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import NamedTuple
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cluster"))
 
@@ -43,7 +49,9 @@ name = "nodes"
 ROW = 4_000
 BATCH = 2_000
 PACE_SECONDS = 0.02
+REST_SECONDS = 10
 PATIENCE_SECONDS = 1_200
+GOAL_SECONDS = 0.2
 
 
 def memory(node: Node) -> int:
@@ -54,6 +62,37 @@ def memory(node: Node) -> int:
     return int(line.split()[1]) // 1_000
 
 
+class Wait(NamedTuple):
+    seconds: float
+    end: float
+
+    @staticmethod
+    def since(begin: float) -> Wait:
+        end = time.perf_counter()
+        return Wait(end - begin, end)
+
+    def overlaps(self, other: Wait) -> bool:
+        return self.end - self.seconds < other.end and other.end - other.seconds < self.end
+
+
+class Probe(threading.Thread):
+    """Syncs one block of a file again and again, and notes how long it has waited."""
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__(daemon=True)
+        self.path = folder / "probe"
+        self.waits: list[Wait] = []
+        self.over = threading.Event()
+
+    def run(self) -> None:
+        with self.path.open("wb", buffering=0) as file:
+            while not self.over.wait(PACE_SECONDS):
+                begin = time.perf_counter()
+                os.pwrite(file.fileno(), bytes(ROW), 0)
+                os.fsync(file.fileno())
+                self.waits.append(Wait.since(begin))
+
+
 class Client(threading.Thread):
     """Writes and reads in turn, and notes how long it has waited."""
 
@@ -61,7 +100,8 @@ class Client(threading.Thread):
         super().__init__(daemon=True)
         self.node, self.size = node, size
         self.written: dict[str, str] = {}
-        self.waits: list[float] = []
+        self.waits: list[Wait] = []
+        """Of each request: a write, a read, a write …"""
         self.refused: Counter[int] = Counter()
         self.over = threading.Event()
 
@@ -71,44 +111,65 @@ class Client(threading.Thread):
         while not self.over.wait(PACE_SECONDS):
             number += 1
             key, value = f"{self.node.name}-{number % 500}", str(number)
-            begin = time.perf_counter()
             status = self._post(connection, "put", {"key": key, "value": value})
             if status == 200:
                 self.written[key] = value
-            else:
-                self.refused[status] += 1
             self._post(connection, "look", {"key": f"key{number * 7_919 % self.size}"})
-            self.waits.append(time.perf_counter() - begin)
 
     def _post(
         self, connection: http.client.HTTPConnection, handler: str, args: dict[str, str]
     ) -> int:
+        begin = time.perf_counter()
         connection.request("POST", f"/{handler}", json.dumps(args))
         answer = connection.getresponse()
         answer.read()
+        self.waits.append(Wait.since(begin))
+        if answer.status != 200:
+            self.refused[answer.status] += 1
         return answer.status
+
+
+def report(clients: list[Client], probe: Probe) -> str:
+    waits = sorted(wait for client in clients for wait in client.waits)
+    turn = max(
+        write.seconds + read.seconds
+        for client in clients
+        for write, read in zip(client.waits[::2], client.waits[1::2], strict=True)
+    )
+    refused = sum((client.refused for client in clients), Counter())
+    lines = [
+        f"  {len(waits)} requests: longest {ms(waits[-1].seconds)}, "
+        f"99 % below {ms(waits[len(waits) * 99 // 100].seconds)}; "
+        f"longest write and read together {ms(turn)}; refused {dict(refused)}",
+        f"  longest sync of a bare file {ms(max(probe.waits).seconds)}",
+    ]
+    for wait in waits:
+        if wait.seconds > GOAL_SECONDS:
+            disk = max((one.seconds for one in probe.waits if one.overlaps(wait)), default=0)
+            lines.append(f"  MISSED: {ms(wait.seconds)}; the bare file meanwhile {ms(disk)}")
+    return "\n".join(lines)
+
+
+def ms(seconds: float) -> str:
+    return f"{seconds * 1_000:.0f} ms"
 
 
 @contextmanager
 def phase(what: str, nodes: list[Node], size: int) -> Iterator[None]:
     """Clients are at work meanwhile; then it is told how they fared."""
     clients = [Client(node, size) for node in nodes]
-    for client in clients:
-        client.start()
+    probe = Probe(nodes[0].folder.parent)
+    threads = [*clients, probe]
+    for thread in threads:
+        thread.start()
     begin = time.perf_counter()
     yield
     taken = time.perf_counter() - begin
-    for client in clients:
-        client.over.set()
-    for client in clients:
-        client.join(60)
-    waits = sorted(wait for client in clients for wait in client.waits)
-    most, usual = waits[-1] * 1_000, waits[len(waits) * 99 // 100] * 1_000
-    longest = f"longest {most:.0f} ms, 99 % below {usual:.0f} ms"
-    refused = sum((client.refused for client in clients), Counter())
-    print(
-        f"{what}: {taken:.1f} s; {len(waits)} turns of clients: {longest}; refused {dict(refused)}"
-    )
+    for thread in threads:
+        thread.over.set()
+    for thread in threads:
+        thread.join(60)
+    print(f"{what}: {taken:.1f} s\n{report(clients, probe)}", flush=True)
     for client in clients:
         for key, value in client.written.items():
             found = client.node.request("POST", "/look", {"key": key}).body
@@ -119,6 +180,7 @@ def main(megabytes: int) -> None:
     rows = megabytes * 1_000_000 // ROW
     with tempfile.TemporaryDirectory() as folder:
         package = build(CELL, Path(folder) / "program", MANIFEST)
+        gc.freeze()  # a collection among the compiler's objects would count as a wait of clients
         with Cluster(package, Path(folder)) as cluster:
             first, second = cluster.grow(), cluster.grow()
             first.patience = 120
@@ -129,6 +191,8 @@ def main(megabytes: int) -> None:
                 assert answer.status == 200, answer
             print(f"{rows:,} rows, {time.perf_counter() - begin:.1f} s")
             told(cluster.nodes)
+            with phase("at once after the last 8 MB", [first, second], rows):
+                threading.Event().wait(REST_SECONDS)
             with phase("a node joins", [first, second], rows):
                 third = cluster.add()
                 third.start("--join", first.bus)
@@ -139,6 +203,8 @@ def main(megabytes: int) -> None:
                 until(lambda: first.sees()[third.name] != "alive", "it is missed")
                 third.start()
                 wait(third, rows)
+            with phase("all three serve", cluster.nodes, rows):
+                threading.Event().wait(REST_SECONDS)
             told(cluster.nodes)
 
 
