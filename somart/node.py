@@ -9,10 +9,11 @@ import random
 import secrets
 import socket
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import redirect_stdout, suppress
 from dataclasses import replace
 from functools import partial
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -20,17 +21,12 @@ import trio
 
 from .auth.credentials import Credentials, credentials_of
 from .auth.secrets import MissingSecret
+from .banner import banner, shown_host
 from .certificate import mismatch
-from .cluster.alone import Alone
-from .cluster.assembly import Addresses
-from .cluster.backup import BackupError
-from .cluster.boot import ClusterNode, in_cluster
+from .cluster.alone import Addresses, Alone, in_cluster
 from .cluster.bus.bus import Bus
 from .cluster.bus.links import Links
-from .cluster.copying import backup_of
 from .cluster.hearsay import ask_for_troubles
-from .cluster.joining import BootError
-from .cluster.recovering import RECOVER, begin_anew, keep, refusal
 from .collecting import rare_collections
 from .engines.base import Engine
 from .engines.condition import no_room
@@ -38,7 +34,6 @@ from .engines.standalone import StandaloneEngine
 from .errors import SomaError
 from .idempotency import Answers
 from .options import DEFAULT_HOST, MAX_PORT, ServeOptions, make_parser, options_of
-from .program.machine import forgotten_machines
 from .running.app import App
 from .running.dispatch import Dispatcher
 from .running.reviewing import DROP, LIST, RETRY, drop, overview, try_again
@@ -47,11 +42,11 @@ from .running.troubles import TROUBLES
 from .serve.console import Console
 from .serve.http import HttpServer
 from .serve.log import LogFile, ServerLog, printable
-from .serve.loglines import INFO, WARNING
 from .serve.neighbours import Ask
 from .serve.routing import start_hook
 from .serve.site import JOIN_SECONDS, Site, SiteOptions, Standing, served_cell
-from .stopping import Signals, Stopper, deep_thread, recursion_limit
+from .stacks import recursion_limit
+from .stopping import Signals, Stopper, deep_thread
 from .telemetry import telemetry_of
 from .wire.clocks import SystemClock
 from .wire.handshake import Hello
@@ -60,11 +55,9 @@ from .wire.options import BUS_OFFSET, join_address
 from .wire.protection import ProtectionError, protection_of, require_protection
 
 if TYPE_CHECKING:
+    from .cluster.boot import ClusterNode
     from .program.cell import Cell
     from .program.spec import ProgramSpec
-
-VERSION = "0.1.0"
-
 
 ROOM_SECONDS = 1.0
 """Between two looks whether a full disk has room again."""
@@ -213,6 +206,11 @@ class Node:
         """What makes this process a node of a cluster, if it is to be one."""
         if not in_cluster(self._spec, self._options):
             return None
+        from .cluster.backup import BackupError  # a node alone starts sooner without these
+        from .cluster.boot import ClusterNode
+        from .cluster.joining import BootError
+        from .cluster.recovering import begin_anew
+
         try:
             begin_anew(self._options.data, self._log.line)
             return ClusterNode(self._spec, self._options, self._hear, stopper.request)
@@ -292,7 +290,7 @@ class Node:
         if self._member is not None:
             site.console.neighbours.ask = self._ask_member
         server = HttpServer(site, self._options.limits)
-        self._banner(app)
+        banner(self._log, app, self._cell, self._options, self.http_port)
         self._log.line(bus_line)
         async with trio.open_nursery() as serving:
             serving.start_soon(self._end_now, stopper, serving.cancel_scope)
@@ -484,12 +482,19 @@ class Node:
             concealed=_nothing if member is None else member.concealed,
             status=lambda: json.dumps(self._standing().status()),
             command=partial(self._obey, app),
-            backup=partial(backup_of, self._spec, app.engine, member.id if member else name),
+            backup=partial(self._backup, app, member.id if member else name),
         )
         if member is not None:
             app.node = member.id
             member.run_with(bus)
         return bus
+
+    async def _backup(self, app: App, node: str) -> Iterator[bytes]:
+        """Requests go on while its modules are read for the first time."""
+        await trio.to_thread.run_sync(import_module, ".cluster.copying", __package__)
+        from .cluster.copying import backup_of
+
+        return await backup_of(self._spec, app.engine, node)
 
     async def _obey(self, app: App, wanted: Command) -> Done | Status:
         """Carries out the command of an operator."""
@@ -506,17 +511,21 @@ class Node:
             return Done(f"{count} {'call' if count == 1 else 'calls'} {done}", not count)
         if self._member is None:
             return Done("this is not a node of a cluster", True)
+        from .cluster.recovering import RECOVER
+
         if wanted.name == RECOVER:
             return await self._recover(app, self._member, wanted.member)
         return await self._member.command(wanted)
 
     async def _recover(self, app: App, member: ClusterNode, lost: str) -> Done:
         """Begins anew without a majority, by the word of an operator: see `recovering.py`."""
+        from .cluster.recovering import keep, refusal
+
         problem = refusal(member.status(), filter(None, lost.split(",")))
         if problem:
             return Done(problem, True)
         try:
-            await keep(await backup_of(self._spec, app.engine, member.id), self._options.data)
+            await keep(await self._backup(app, member.id), self._options.data)
         except (SomaError, OSError) as error:
             return Done(f"nothing is changed: {error}", True)
         self._log.line(f"warning: cluster: told to go on without {lost}, which are gone for good")
@@ -526,7 +535,7 @@ class Node:
 
     def _addresses(self, with_bus: bool) -> Addresses:
         """Where others find this node."""
-        host = self._options.cluster.advertise or self._shown_host().strip("[]")
+        host = self._options.cluster.advertise or shown_host(self._options.host).strip("[]")
         if host in ("0.0.0.0", "::"):
             host = socket.gethostname()
         bus = join_address(host, self.bus_port or 0) if with_bus else ""
@@ -542,40 +551,9 @@ class Node:
 
         server = SocketServer(site, self._options.limits)
         nursery.start_soon(server.serve, listeners)
-        self._log.line(f"websocket: listening on ws://{self._shown_host()}:{self.socket_port}")
+        host = shown_host(self._options.host)
+        self._log.line(f"websocket: listening on ws://{host}:{self.socket_port}")
         return server.stop
-
-    # --- banner ----------------------------------------------------------------------------------
-
-    def _shown_host(self) -> str:
-        host = self._options.host
-        if host in ("127.0.0.1", "::1", "localhost"):
-            return "localhost"
-        return f"[{host}]" if ":" in host else host
-
-    def _banner(self, app: App) -> None:
-        cell, line = self._cell, partial(self._log.record, INFO)
-        line(f"soma serve v{VERSION}")
-        line(f"cell: {cell.soma_name}")
-        line(f"handlers: [{', '.join(cell.soma_handlers)}]")
-        if (scale := cell.soma_scale) is not None:
-            shard = scale.shard or "none"
-            line(f"scale: replicas={scale.replicas} shard={shard} consistency={scale.consistency}")
-        line(f"database: {self._database(app)}")
-        url = f"http://{self._shown_host()}:{self.http_port}"
-        line(f"listening on {url}")
-        line(f"dashboard: {url}/__soma/")
-        if self._shown_host() != "localhost":
-            text = f"other machines can reach {self._options.host}; nobody has to log in"
-            self._log.record(WARNING, text)
-        if forgotten := " and ".join(f"'{name}'" for name in forgotten_machines(app)):
-            text = f"the states of {forgotten} are gone at a restart: no slot is [persistent]"
-            self._log.record(WARNING, text)
-        line("---")
-
-    def _database(self, app: App) -> Path:
-        path = getattr(app.engine, "database_path", None)
-        return path if isinstance(path, Path) else self._options.data / "soma.db"
 
 
 def _nothing_runs() -> None:

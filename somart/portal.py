@@ -18,11 +18,9 @@ from typing import Any, Generic, TypeVar
 import trio
 
 from .errors import UNAVAILABLE, UNKNOWN, SomaError
+from .stacks import start_deep
 
 T = TypeVar("T")
-
-STACK_BYTES = 512 * 1024 * 1024
-"""Address space for handlers that call themselves; `sys.setrecursionlimit` says how deeply."""
 
 
 class Portal(Generic[T]):
@@ -47,11 +45,7 @@ class Portal(Generic[T]):
         self._context: Context
         # A thread that nobody waits for: a program that ends without `close` shall end.
         self._thread = threading.Thread(target=self._run, name=f"soma {name}", daemon=True)
-        before = threading.stack_size(STACK_BYTES)
-        try:
-            self._thread.start()
-        finally:
-            threading.stack_size(before)
+        start_deep(self._thread)
         try:
             self._begun.result()
         except KeyboardInterrupt:  # it may take long to read all data

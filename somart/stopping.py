@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import resource
 import signal
 import socket
 import sys
@@ -13,26 +12,7 @@ from typing import Any
 
 import trio
 
-STACK_BYTES = 512 * 1024 * 1024
-"""Address space for deep recursion of handlers, the same as under `soma run`."""
-RECURSION_LIMIT = 220_000
-"""Frames that such a stack holds."""
-_SHARE = 16
-"""Where `ulimit` bounds the address space, the stack takes one part in so many."""
-_M_ARENA_MAX = -8
-"""The option of `mallopt` for the number of heaps."""
-
-
-def stack_bytes() -> int:
-    """The size of the stack on which handlers run."""
-    bounds = (resource.getrlimit(kind)[0] for kind in (resource.RLIMIT_AS, resource.RLIMIT_DATA))
-    shares = [bound // _SHARE >> 20 << 20 for bound in bounds if bound != resource.RLIM_INFINITY]
-    return min([STACK_BYTES, *shares])
-
-
-def recursion_limit() -> int:
-    """The frames that this stack holds."""
-    return RECURSION_LIMIT * stack_bytes() // STACK_BYTES
+from .stacks import start_deep
 
 
 def deep_thread(body: Callable[[], None]) -> None:
@@ -49,25 +29,11 @@ def deep_thread(body: Callable[[], None]) -> None:
                 with suppress(BlockingIOError):  # full: then there is something to wake up from
                     waker.send(b"\0")
 
-        if resource.getrlimit(resource.RLIMIT_AS)[0] != resource.RLIM_INFINITY:
-            _share_one_heap()
-        before = threading.stack_size(stack_bytes())
-        try:
-            thread = threading.Thread(target=whole, name="soma")
-            thread.start()
-        finally:
-            threading.stack_size(before)
+        thread = threading.Thread(target=whole, name="soma")
+        start_deep(thread)
         while not ended.is_set():
             woken.recv(64)
         thread.join()
-
-
-def _share_one_heap() -> None:
-    """Else glibc reserves 64 MiB of address space for each thread, and hardly uses them."""
-    with suppress(ImportError, OSError, AttributeError):  # other libraries do not
-        import ctypes
-
-        ctypes.CDLL(None).mallopt(_M_ARENA_MAX, 1)
 
 
 @contextmanager

@@ -1,9 +1,11 @@
-"""Remembers what `check` and `verify` said by content, so that saying it again costs milliseconds.
+"""Remembers by content what `check` and `verify` said, and what `serve` compiled, so that doing it
+again costs milliseconds.
 
 An entry names the files that the outcome depends on with their digests, among them the manifest,
 which may be missing. For a program with imports it also names the `.cell` files below its folder:
 a file that appears can change what an import means. The compiler's own files are part of the key,
-and for `verify` those of the runtime, whose rules it examines.
+and for `verify` and `serve` those of the runtime. What `serve` finds here is run, so an entry
+counts only if nobody else can have written it.
 """
 
 from __future__ import annotations
@@ -13,7 +15,7 @@ import json
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -26,6 +28,10 @@ ENTRY_BYTES_MAX = 4 * 1024 * 1024
 TREE_FILES_MAX = 2000
 TREE_ENTRIES_MAX = 20_000  # a program in a home directory shall not have all of it searched
 ENTRIES_MAX = 1000
+_OTHERS_WRITE = 0o022
+
+Digests = dict[str, str | None]
+"""By the name of a file; None for one that is missing."""
 
 
 class Outcome(NamedTuple):
@@ -53,6 +59,9 @@ def kept(path: str, form: str, whole: bool = False) -> Any:
     changed. `whole` is for what depends on all of the compiler and of the runtime."""
     try:
         with _entry_file(path, form, whole).open(encoding="utf-8") as file:
+            status = os.fstat(file.fileno())
+            if status.st_uid != os.geteuid() or status.st_mode & _OTHERS_WRITE:
+                return None
             entry = json.loads(file.read(ENTRY_BYTES_MAX))
         same = all(_digest(Path(name)) == digest for name, digest in entry["files"].items())
         if same and entry["tree"] in (None, _tree(path)):
@@ -65,12 +74,36 @@ def kept(path: str, form: str, whole: bool = False) -> Any:
 def keep(path: str, form: str, sources: Iterable[str], data: Any, whole: bool = False) -> None:
     """Keeps JSON about a program for `kept`. Nothing is kept when a file cannot be read, or the
     cache not written."""
-    names = [*dict.fromkeys([path, *sources])]
+    try:
+        files = {name: _digest(Path(name)) for name in (path, *sources, _manifest(path))}
+    except (OSError, ValueError):
+        return
+    keep_digests(path, form, files, data, whole)
+
+
+def manifest_digest(path: str) -> Digests | None:
+    """That of a program's manifest, to be taken before it is read. None if it cannot be read."""
+    try:
+        return {_manifest(path): _digest(Path(_manifest(path)))}
+    except (OSError, ValueError):
+        return None
+
+
+def digests_read(sources: dict[str, str]) -> Digests:
+    """Those of the texts as they were read: a file may have been saved again since."""
+    return {
+        name: hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()
+        for name, text in sources.items()
+    }
+
+
+def keep_digests(path: str, form: str, files: Digests, data: Any, whole: bool = False) -> None:
+    """As `keep`, for who has the digests of the sources and of the manifest."""
+    names = files.keys() - {_manifest(path)}
     root = Path(path).resolve().parent
     if any(not Path(name).resolve().is_relative_to(root) for name in names):
         return  # found through the working directory or a shared library: too much to watch
     try:
-        files = {n: _digest(Path(n)) for n in (*names, str(Path(path).parent / "soma.toml"))}
         tree = _tree(path) if len(names) > 1 else None
         text = json.dumps({"files": files, "tree": tree, "outcome": data})
         if len(text) < ENTRY_BYTES_MAX:
@@ -170,6 +203,10 @@ def _fingerprint(folders: Iterable[Path], below: bool = False) -> str:
     return ",".join(sorted(stats))
 
 
+def _manifest(path: str) -> str:
+    return str(Path(path).parent / "soma.toml")
+
+
 def _digest(path: Path) -> str | None:
     try:
         return hashlib.sha256(path.read_bytes()).hexdigest()
@@ -193,7 +230,8 @@ def _tree(path: str) -> str:
 def _write(target: Path, text: str) -> None:
     target.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
     part = target.with_name(f"{target.name}.{os.getpid()}.part")  # tempfile takes 8 ms to import
-    part.write_text(text, encoding="utf-8")
+    with open(part, "w", encoding="utf-8", opener=partial(os.open, mode=0o600)) as file:
+        file.write(text)
     os.replace(part, target)
     _forget_oldest(target.parent)
 

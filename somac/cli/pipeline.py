@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,15 +15,17 @@ if TYPE_CHECKING:
     from somart.program.spec import ProgramSpec
 
     from ..manifest import Manifest
+    from ..modules import Modules
 
 
 @dataclass(frozen=True)
 class Unit:
-    """A program that was read, with its manifest."""
+    """A program that was read, with its manifest. `remarked`: something was said about them."""
 
     path: Path
     program: Program
     manifest: Manifest
+    remarked: bool = False
 
 
 def read(path: str) -> Unit | None:
@@ -36,7 +38,7 @@ def read(path: str) -> Unit | None:
     manifest, diagnostics = load_manifest(path)
     if report_diagnostics(diagnostics):
         return None
-    return Unit(Path(path), loaded.program, manifest)
+    return Unit(Path(path), loaded.program, manifest, bool(loaded.diagnostics or diagnostics))
 
 
 def read_runnable(path: str) -> Unit | None:
@@ -57,12 +59,14 @@ def read_runnable(path: str) -> Unit | None:
     unit = read(path)
     if unit is None:
         return None
-    native, steps = native_errors(unit.program), step_errors(unit.program)
-    others = (*later_errors(unit.program), *time_errors(unit.program))
-    if report_diagnostics((*native, *steps, *others, *access_errors(unit.program))):
+    program = unit.program
+    errors = (*native_errors(program), *step_errors(program), *later_errors(program))
+    errors += (*time_errors(program), *access_errors(program))
+    if report_diagnostics(errors):
         return None
-    report_diagnostics((*duplicate_handlers(unit.program), *misspelt_on_slots(unit.program)))
-    return unit
+    warnings = (*duplicate_handlers(program), *misspelt_on_slots(program))
+    report_diagnostics(warnings)
+    return replace(unit, remarked=True) if errors or warnings else unit
 
 
 def static_folder(unit: Unit) -> Path:
@@ -72,7 +76,12 @@ def static_folder(unit: Unit) -> Path:
 
 def compile_in_memory(unit: Unit) -> ProgramSpec:
     """Generates a program's modules and imports them without writing a file."""
-    from ..codegen import generate, load_in_memory
+    return compile_modules(unit).load()
+
+
+def compile_modules(unit: Unit) -> Modules:
+    """Generates them."""
+    from ..codegen import generate, modules_of
 
     with progress("compiling"):
-        return load_in_memory(generate(unit.program, unit.manifest, runtime="somart"))
+        return modules_of(generate(unit.program, unit.manifest, runtime="somart"))

@@ -9,10 +9,6 @@ import threading
 from collections.abc import Callable
 from typing import NoReturn
 
-# A Soma activation is a Python frame, at times with C frames between (a lambda inside `map`).
-# 512 MiB is address space, not memory: only what a deep recursion touches is ever used.
-STACK_BYTES = 512 * 1024 * 1024
-RECURSION_LIMIT = 220_000
 INTERRUPTED = 130
 BROKEN_PIPE = 141
 
@@ -53,12 +49,14 @@ def with_deep_stack(work: Callable[[], int]) -> int:
     Ctrl-C and SIGTERM end the wait with exit code 130 (or 143): the program is abandoned where it
     is, its last transaction undone like that of a killed process.
     """
+    from somart.stacks import recursion_limit, start_deep
+
     outcome: list[int] = []
     failure: list[BaseException] = []
 
     def body() -> None:
         limit = sys.getrecursionlimit()
-        sys.setrecursionlimit(RECURSION_LIMIT)
+        sys.setrecursionlimit(max(recursion_limit(), limit))
         try:
             outcome.append(work())
         except BaseException as error:
@@ -67,10 +65,8 @@ def with_deep_stack(work: Callable[[], int]) -> int:
             sys.setrecursionlimit(limit)  # it counts for all threads, and theirs are shallow
 
     sys.set_int_max_str_digits(0)
-    before = threading.stack_size(STACK_BYTES)
     thread = threading.Thread(target=body, name="soma", daemon=True)
-    thread.start()
-    threading.stack_size(before)
+    start_deep(thread)
     try:
         thread.join()
     except KeyboardInterrupt:

@@ -2,25 +2,12 @@
 
 from __future__ import annotations
 
-import io
-import signal
-import subprocess
-import sys
+import gc
 from argparse import ArgumentParser
 from collections.abc import Sequence
-from contextlib import redirect_stderr
-from dataclasses import replace
-from types import FrameType
+from pathlib import Path
 
-from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.load import Loaded
-from .checking import explained
-from .pipeline import Unit, compile_in_memory, read_runnable, static_folder
 from .subject import stored_program
-from .terminal import remark, report_diagnostics
-from .watching import Watch
-
-MISUSE = 2  # exit code of a wrong command line
 
 
 def serve_parser() -> ArgumentParser:
@@ -38,69 +25,24 @@ def serve_parser() -> ArgumentParser:
 
 def serve(words: Sequence[str]) -> int:
     """`soma serve FILE [options]` (spec 3 §8): until a signal ends it. Misuse exits with 2."""
-    from somart.node import serve_program
-    from somart.options import options_of
+    gc.disable()  # what is imported stays: the collector would go through it again and again
+    try:
+        from somart.node import serve_program
+        from somart.options import options_of
 
-    from .evidence import evidence_of
-
+        from .compiled import compiled
+    finally:
+        gc.enable()
     parser = serve_parser()
     found = parser.parse_args(list(words))
     path = stored_program(found.file)
     if found.watch:
-        return _watch(path, [word for word in words if word not in ("-w", "--watch")])
-    unit = read_runnable(path)
-    if unit is None:
+        from .restarting import serve_watching
+
+        return serve_watching(path, [word for word in words if word not in ("-w", "--watch")])
+    program = compiled(path)
+    if program is None:
         return 1
-    spec = replace(compile_in_memory(unit), evidence=evidence_of(unit.program))
-    options = options_of(parser, found, static_folder(unit).resolve(), spec.manifest)
+    spec = program.spec()
+    options = options_of(parser, found, Path(program.static).resolve(), spec.manifest)
     return serve_program(spec, options)
-
-
-def _watch(path: str, words: Sequence[str]) -> int:
-    """Serves in a process of its own. When a file of the program has changed, another takes its
-    place, if the new version can run: a slip while one writes must not end the service."""
-    command = [sys.executable, "-m", "somac", "serve", *words]
-    signal.signal(signal.SIGTERM, _interrupt)  # the process of its own must not outlive this one
-    with redirect_stderr(io.StringIO()):  # that process says what is wrong at first
-        first = read_runnable(path)
-    watch, known = Watch(path, first), _errors(first)
-    child = subprocess.Popen(command)
-    try:
-        while child.poll() != MISUSE:
-            changed = watch.changed()
-            unit = read_runnable(path) if changed else None
-            errors = _errors(unit)
-            new = [error for text, error in errors.items() if text not in known]
-            if unit is not None and not (child.poll() is None and report_diagnostics(new)):
-                known = errors
-                remark(f"{changed} changed: starting again")
-                watch = Watch(path, unit)
-                _end(child)
-                child = subprocess.Popen(command)
-            elif changed and child.poll() is None:
-                remark(f"{changed} changed: the version before goes on serving")
-        return MISUSE
-    except KeyboardInterrupt:
-        return 0
-    finally:
-        _end(child)
-
-
-def _errors(unit: Unit | None) -> dict[str, Diagnostic]:
-    """What `check` refuses, by its words. A program is served with such errors, so only new ones
-    hold a version back."""
-    from ..check import check
-
-    if unit is None:
-        return {}
-    found = explained(Loaded(unit.program, ()), check(unit.program, unit.manifest), unit.manifest)
-    return {error.message: error for error in found if error.severity is Severity.ERROR}
-
-
-def _end(child: subprocess.Popen[bytes]) -> None:
-    child.terminate()
-    child.wait()
-
-
-def _interrupt(_number: int, _frame: FrameType | None) -> None:
-    raise KeyboardInterrupt

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING
 
 from ..auth.credentials import Credentials, credentials_of
 from ..auth.secrets import MissingSecret
-from ..cluster.alone import Alone
-from ..cluster.assembly import Addresses
+from ..cluster.alone import Addresses, Alone
 from ..errors import SomaError
 from ..inside import LOG
 from ..options import limits_of

@@ -1,8 +1,11 @@
-"""A node that is in no cluster, as it shows itself: the only member."""
+"""Whether a node is in no cluster, and how it shows itself then: as the only member.
+
+Such a node starts without importing replication and consensus, so nothing here may.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from ..promises.phase import SINGLE
 from .members.table import ALIVE, READY
@@ -10,7 +13,30 @@ from .members.table import ALIVE, READY
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from .assembly import Addresses
+    from ..options import ServeOptions
+    from ..program.spec import ProgramSpec
+
+ID_FILE = "node.id"
+"""The file in which a member of a cluster keeps its id."""
+
+
+class Addresses(NamedTuple):
+    """Where others find the bus and the HTTP server of this node."""
+
+    bus: str
+    http: str
+
+
+def replicas_of(spec: ProgramSpec) -> int:
+    """The most replicas that a cell declares; 0 when no cell has a `scale` section."""
+    return max((c.soma_scale.replicas for c in spec.all_cells if c.soma_scale), default=0)
+
+
+def in_cluster(spec: ProgramSpec, options: ServeOptions) -> bool:
+    """Whether the node is one of a cluster: asked to join, declared to have replicas, or one
+    already by its data (spec 3 §6 [do])."""
+    wanted = bool(options.cluster.join) or replicas_of(spec) > 1 or options.etcd is not None
+    return wanted or (options.data / ID_FILE).exists()
 
 
 class Alone:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from ..consensus.core import RaftConfig
 from ..wire.clocks import Clock
 from ..wire.config import ClusterConfig
+from .alone import Addresses
 from .carrying import Carrying
 from .driver import Driver
 from .feed import Feed
@@ -31,14 +32,6 @@ if TYPE_CHECKING:
     from ..engines.cluster import ClusterEngine
     from ..program.events import EventHub
     from ..program.spec import ProgramSpec
-
-
-@dataclass(frozen=True, slots=True)
-class Addresses:
-    """Where others find the bus and the HTTP server of this node."""
-
-    bus: str
-    http: str
 
 
 @dataclass(frozen=True, slots=True)

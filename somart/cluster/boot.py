@@ -19,11 +19,12 @@ from ..wire.clocks import Clock, SystemClock
 from ..wire.handshake import Hello
 from ..wire.messages import Command, Done
 from ..wire.outputs import Send
+from .alone import ID_FILE, Addresses
 from .announcing import Announcer, Readiness, StampsAhead
-from .assembly import Addresses, Assembled, Setting, voters_of
+from .assembly import Assembled, Setting, voters_of
 from .carrying import Carrying
 from .driver import Driver
-from .joining import BootError, prepare, replicas_of
+from .joining import BootError, prepare
 from .leadership import Leadership
 from .leaving import Leaving
 from .members.belonging import Belonging
@@ -48,15 +49,7 @@ if TYPE_CHECKING:
 
 READY_POLL_SECONDS = 0.02
 
-ID_FILE = "node.id"
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
-
-
-def in_cluster(spec: ProgramSpec, options: ServeOptions) -> bool:
-    """Whether the node is one of a cluster: asked to join, declared to have replicas, or one
-    already by its data (spec 3 §6 [do])."""
-    wanted = bool(options.cluster.join) or replicas_of(spec) > 1 or options.etcd is not None
-    return wanted or (options.data / ID_FILE).exists()
 
 
 def node_id(data: Path, given: str | None, clock: Clock) -> str:

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ..engines.stamped import set_aside
+from .alone import replicas_of
 from .bringing import Brought
 
 if TYPE_CHECKING:
@@ -21,11 +22,6 @@ _SEEDS = "leave --join out (or SOMA_SEEDS, or seeds in soma.toml)"
 
 class BootError(Exception):
     """The node cannot become one of a cluster; the text is for the terminal."""
-
-
-def replicas_of(spec: ProgramSpec) -> int:
-    """The most replicas that a cell declares; 0 when no cell has a `scale` section."""
-    return max((c.soma_scale.replicas for c in spec.all_cells if c.soma_scale), default=0)
 
 
 def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]) -> None:

@@ -8,7 +8,8 @@ from typing import Any
 from zlib import crc32
 
 from .. import limits
-from ..cluster.assembly import Addresses, Assembled, Setting
+from ..cluster.alone import Addresses
+from ..cluster.assembly import Assembled, Setting
 from ..cluster.members.table import Change
 from ..cluster.replication.departing import Departure, staying
 from ..consensus.messages import ServiceMessage

@@ -16,7 +16,8 @@ from cluster_cells import ManualClock, Shop
 from shells import Bystander, InGoodStanding
 
 from somart import App, Cell, ProgramSpec, SomaError, handler, limits
-from somart.cluster.assembly import Addresses, Assembled, Setting
+from somart.cluster.alone import Addresses
+from somart.cluster.assembly import Assembled, Setting
 from somart.consensus.core import HardState, Raft, RaftConfig
 from somart.consensus.log import Log
 from somart.consensus.messages import Configuration

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from somart.cluster.boot import ID_FILE, BootError, ClusterNode, in_cluster, node_id
+from somart.cluster.alone import ID_FILE, in_cluster
+from somart.cluster.boot import BootError, ClusterNode, node_id
 from somart.options import ServeOptions
 from somart.program.spec import ProgramSpec
 

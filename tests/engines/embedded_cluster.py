@@ -13,7 +13,7 @@ import trio
 from etcd_apps import until
 
 from somart import App, ProgramSpec
-from somart.cluster.assembly import Addresses
+from somart.cluster.alone import Addresses
 from somart.cluster.boot import ClusterNode
 from somart.cluster.bus.bus import Bus
 from somart.options import ServeOptions

@@ -15,7 +15,8 @@ from etcd_apps import nodes
 from shells import Bystander
 
 from somart import App, ProgramSpec, SomaError
-from somart.cluster.assembly import Addresses, Assembled, Setting
+from somart.cluster.alone import Addresses
+from somart.cluster.assembly import Assembled, Setting
 from somart.engines.cluster import ClusterEngine
 from somart.engines.standalone import StandaloneEngine
 from somart.errors import NO_QUORUM

@@ -118,7 +118,8 @@ def test_check_imports_only_what_checking_needs(
 ) -> None:
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path))
     loaded = modules_after(["check", "examples/pricing/app.cell"])
-    assert not loaded & {"jinja2", "black", "trio", "typer", "rich", "apsw", "somart"}
+    assert not loaded & {"jinja2", "black", "trio", "typer", "rich", "apsw"}
+    assert {name for name in loaded if name.startswith("somart")} == {"somart", "somart.stacks"}
 
 
 @pytest.mark.slow

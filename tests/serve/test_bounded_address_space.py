@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
 RECURSING = """
 import sys
-from somart.stopping import deep_thread, recursion_limit
+from somart.stacks import recursion_limit
+from somart.stopping import deep_thread
 
 def down(depth):
     reached.append(depth)
@@ -25,14 +27,50 @@ def body():
 reached = []
 deep_thread(body)
 """
+PROGRAM = """cell Deep {
+    on run() {
+        print(down(1000))
+        print((try { ever(0) }).error)
+    }
+    on down(n: Int) { if n == 0 { 0 } else { down(n - 1) + 1 } }
+    on ever(n: Int) { [1] |> map(x => ever(n + 1)) }
+}
+"""
+EMBEDDING = """
+from contextlib import asynccontextmanager
+from somart.portal import Portal
+
+@asynccontextmanager
+async def life():
+    yield "open"
+
+portal = Portal(life(), "deep", 0)
+print(portal.value)
+portal.close()
+"""
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="others do not keep to the bounds")
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="other systems do not keep to these bounds")
+def bounded(option: str, *words: str) -> str:
+    """What Python prints that has 512 MiB."""
+    shell = ["sh", "-c", f'ulimit {option} 524288 && exec "$@"', "sh"]
+    ran = subprocess.run([*shell, sys.executable, *words], capture_output=True, timeout=60)
+    assert (ran.returncode, ran.stderr) == (0, b"")
+    return ran.stdout.decode()
+
+
 @pytest.mark.parametrize("option", ["-v", "-d"])
 def test_handlers_get_a_stack_that_fits_and_cannot_overflow_it(option: str) -> None:
-    bounded = ["sh", "-c", f'ulimit {option} 524288 && exec "$@"', "sh"]
-    ran = subprocess.run(
-        [*bounded, sys.executable, "-c", RECURSING], capture_output=True, text=True, timeout=60
-    )
-    assert (ran.returncode, ran.stderr) == (0, "")
-    assert int(ran.stdout) > 512
+    assert int(bounded(option, "-c", RECURSING)) > 512
+
+
+def test_so_do_those_of_soma_run(tmp_path: Path) -> None:
+    (tmp_path / "deep.cell").write_text(PROGRAM)
+    depth, error, *_ = bounded("-v", "-m", "somac", "run", str(tmp_path / "deep.cell")).splitlines()
+    assert depth == "1000"
+    assert "stack overflow" in error
+
+
+def test_so_do_those_of_a_program_inside_another_one() -> None:
+    assert bounded("-v", "-c", EMBEDDING) == "open\n"
