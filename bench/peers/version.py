@@ -114,12 +114,8 @@ def http(stack: ExitStack) -> Cases:
 
     options = ("-p", "PORT", "--quiet", "--data")
     plain = stack.enter_context(serving.running("plain", "soma_app.py", "grouped", *options, "a"))
-    port = serving.free_port()
-    command = [sys.executable, "-m", "somac", "serve", str(TYPED), "-p", str(port), *options[2:]]
-    typed = serving.Server("typed", [*command, "b"], port)
-    stack.callback(typed.process.wait)
-    stack.callback(typed.process.terminate)
-    typed.wait_until_it_listens()
+    soma = str(Path(sys.executable).with_name("soma"))
+    typed = stack.enter_context(serving.running("typed", soma, "serve", str(TYPED), *options, "b"))
     return {
         "JSON POST": partial(once, plain, "add"),
         "durable put": partial(once, plain, "put"),
