@@ -39,7 +39,7 @@ def _array_of(number: int) -> bytes:
 
 class Sending:
     """A snapshot up to an entry of the log, for one member. `rows` has `number` rows. They are
-    read, and the changes encoded, only as pieces are asked for: there may be millions of both."""
+    read, and the changes encoded, only as pieces are asked for."""
 
     def __init__(
         self,

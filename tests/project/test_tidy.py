@@ -95,9 +95,9 @@ def test_only_the_command_line_prints() -> None:
 
 
 def test_data_is_never_executed() -> None:
-    """`exec` has one place: the loader of freshly generated modules."""
+    """`exec` has one place: the loader of generated modules."""
     found = [hit for path in SHIPPED for hit in calls(path, {"eval", "exec"})]
-    assert all(hit.startswith("somac/codegen/") and hit.endswith("exec()") for hit in found), found
+    assert all(h.startswith("somac/modules.py:") and h.endswith("exec()") for h in found), found
     assert len(found) <= 1, found
 
 
