@@ -65,6 +65,7 @@ class Driver:
         self._rng = rng
         self._raft_config = raft or RaftConfig()
         self._service_config = service or ServiceConfig()
+        self._agendas = core.agendas
         self._autopilot_at = 0
         self._judges_at = 0
         self._outputs: list[Output] = []
@@ -216,7 +217,8 @@ class Driver:
 
     def next_wakeup(self) -> int:
         """When to tick."""
-        at = self.core.next_wakeup()
+        members, replication = self._agendas
+        at = min(members.first, replication.first)
         service = self.log.service
         if service is None:
             return at

@@ -18,7 +18,7 @@ from .. import limits
 from ..memory.spans import Span
 from ..memory.table import Entry
 from ..promises.merge import moved
-from .breathing import PART, in_parts
+from .breathing import PART, with_pauses
 from .proposal import APPENDED, Command, IdRange, Key, Proposal, Row, Spanning, TransactionId
 
 WINDOW = 10_000
@@ -202,9 +202,11 @@ class State:
             self.ticks[schedule] = (due, term)
         shapes: dict[str, None] = {}
         keys: list[tuple[str, Key]] = []
+        writes: Iterable[tuple[str, Key, Row | None]] = proposal.writes
         if len(proposal.writes) > PART:
-            self.on_many({table for table, _, _ in proposal.writes})
-        for table, key, row in in_parts(proposal.writes, self.breathe):
+            self.on_many({table for table, _, _ in writes})
+            writes = with_pauses(writes, self.breathe)
+        for table, key, row in writes:
             if key == APPENDED:
                 key = self._next_record(table)
             keys.append((table, key))

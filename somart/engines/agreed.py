@@ -13,7 +13,7 @@ from collections.abc import Callable
 from itertools import product
 
 from .. import limits
-from ..consensus.breathing import PART, in_parts, with_pauses
+from ..consensus.breathing import PART, with_pauses
 from ..consensus.proposal import (
     APPENDED,
     Emitted,
@@ -248,8 +248,9 @@ class Agreed:
         steps: tuple[Steps, ...] = ()
         for table, pending in transaction.writes.items():
             if table.agreed:
-                news = []
-                for key, entry in in_parts(sorted(pending.data.items()), self._order.breathe):
+                news, items = [], sorted(pending.data.items())
+                many = len(items) > PART
+                for key, entry in with_pauses(items, self._order.breathe) if many else items:
                     row = None if entry is None else row_of(entry)
                     fresh = table.log and key >= NEW_RECORDS
                     if not fresh:

@@ -334,7 +334,7 @@ class StandaloneEngine:
         caller sees to it that they are written."""
         commits = self.commits
         ticket = commits.last = commits.last + 1
-        if self._journal is not None:
+        if self._journal is not None and self._journal.keeps:
             self._journal.take(ticket, changes)
         for table, _, _, _ in undo:
             if table.rules.persistent:
@@ -444,7 +444,7 @@ class StandaloneEngine:
                 for (name, key), row in commit.changes.items():
                     if name in on_disk:
                         on_disk[name].stored(key, commit.ticket, row)
-        if self._journal is not None:
+        if self._journal is not None and self._journal.keeps:
             self._journal.stored(self.commits.settled)
 
     def lost(self, commits: list[Commit]) -> None:

@@ -180,7 +180,7 @@ class Connection:
         self._parser.requests.clear()
         ticket = ended[2]
         settled, failure = ticket == DURABLE, None
-        if alone and not settled:
+        if alone and ticket > DURABLE:  # those below wait for other nodes
             settled, failure = server.settler.at_once(ticket)
         if settled:
             response = server.site.answer(request, ended, failure, self._pipe.address)

@@ -96,6 +96,9 @@ class ClusterCore:
             self.me, config, clock, rng, engine.replica, store, membership.bell, host.wake
         )
         self.context = context
+        self.agendas = membership.agenda, context.agenda
+        """That of the membership runs first: the other parts then act on the members as they are
+        now."""
         self.journal = journal = Journal(context, store)
         self.seen = seen = Seen(store, journal)
         self.continuity = Continuity(context, store, journal, seen, membership, self._renamed)
@@ -254,9 +257,8 @@ class ClusterCore:
         self.context.agenda.run(self.context.clock.monotonic())
 
     def next_wakeup(self) -> int:
-        """When `tick` has something to do, by the monotonic clock. The membership has an agenda of
-        its own, which runs first: the other parts then act on the members as they are now."""
-        return min(self.membership.agenda.first, self.context.agenda.first)
+        """When `tick` has something to do, by the monotonic clock."""
+        return min(agenda.first for agenda in self.agendas)
 
     def take(self) -> list[Output]:
         """What is to be done now. A change of this node's own record is durable before anything
