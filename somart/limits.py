@@ -284,6 +284,9 @@ after once or twice that time. That bounds their memory, and what a start has to
 BACKLOG_PAGE_BYTES = 500
 """What a page counts for besides its lines: a start reads about so many in the time for one row."""
 
+BACKLOG_LOOSE_BYTES = 256 * 1024
+"""So many bytes of pages are sorted by shelf at once, in some ms: page by page takes longer."""
+
 BACKLOG_SHELF_BYTES = 48 * 1024
 """With so many bytes waiting for it, a shelf gets them at once."""
 

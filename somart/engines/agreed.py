@@ -31,6 +31,7 @@ from ..errors import NO_QUORUM, SomaError
 from ..memory.places import ROUGH, place
 from ..memory.spans import Span
 from ..memory.table import Moved, Table
+from ..program.annals import Move
 from ..program.transaction import Transaction
 from ..ticks import TICK
 from ..values.jsontext import to_json
@@ -248,7 +249,8 @@ class Agreed:
         steps: tuple[Steps, ...] = ()
         for table, pending in transaction.writes.items():
             if table.agreed:
-                news, items = [], sorted(pending.data.items())
+                news: list[Move] = []
+                items = sorted(pending.data.items())
                 many = len(items) > PART
                 for key, entry in with_pauses(items, self._order.breathe) if many else items:
                     row = None if entry is None else row_of(entry)
@@ -258,9 +260,9 @@ class Agreed:
                     elif row is not None:
                         writes.append((table.name, APPENDED, row))
                     if entry.__class__ is Moved:
-                        news.append(entry.news)
+                        news += entry.news
                 if news and table.beside is not None:
-                    steps += ((table.name, "".join(news), table.beside.mark),)
+                    steps += ((table.name, table.beside.tell(news), table.beside.mark),)
 
         due, events = TICK.get(), self._emitted(transaction)
         spanning = bool(spans) or (len(writes) > FEW_WRITES and self._order.takes_spans())

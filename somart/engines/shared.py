@@ -320,6 +320,9 @@ class Shared:
         expected = self.next_ticket
         rows = {} if self._core is None else self._core.on_batch(writes)
         undo = self._local.apply(transaction)
+        for change, write in zip(plan, writes, strict=True):
+            if write.past and (beside := change.table.beside) is not None:
+                beside.add(write.past, expected)
         ticket = self._finish(changes, plan, rows, undo)
         assert ticket in (expected, DURABLE), "on_batch must not make a commit of its own"
         ticket = max(ticket, transaction.wait_for)
@@ -390,10 +393,11 @@ class Shared:
         table, versions, key, entry, version, _ = change
         assert version is not None
         row = None if table.rules.encrypted else changes.get((table.name, key))
-        if entry.__class__ is Moved:
+        if entry.__class__ is Moved and table.beside is not None:
+            past, entry.news = table.beside.tell(entry.news), ()  # here they are these lines, too
             wire, after = to_wire(version), number_of(versions.get(key))
             return Write(
-                table.name, key, wire, "string", entry.value, entry.written, 0, entry.news, after
+                table.name, key, wire, "string", entry.value, entry.written, 0, past, after
             )
         if row is None:
             return write_from(table.name, key, version, entry)

@@ -316,9 +316,9 @@ class StandaloneEngine:
                 else:
                     entry.revision = revision
                     undo.append((table, key, table.put(key, entry), entry))
-                    if entry.__class__ is Moved and table.beside is not None:
+                    if entry.__class__ is Moved and entry.news and table.beside is not None:
                         table.beside.add(entry.news, self.commits.last + 1)
-                        entry.news = ""
+                        entry.news = ()
         if transaction.uses is not None:
             places.update((place, before) for place, (before, _) in transaction.uses.items())
         return Ordered(undo, places) if places else undo

@@ -21,6 +21,7 @@ from .eviction import Order
 from .properties import PLAIN, SlotRules
 
 if TYPE_CHECKING:
+    from ..program.annals import Move
     from .indexfile import Journal
     from .ondisk import Rows
 
@@ -63,12 +64,12 @@ class Added(Entry):
 
 
 class Moved(Entry):
-    """The state of an entity, with the lines that its commit adds to the history. Who is `beside`
-    its table takes them when the commit is applied."""
+    """The state of an entity, with the moves that its commit adds to the history. Who is `beside`
+    its table takes them when the commit is made."""
 
     __slots__ = ("news",)
 
-    def __init__(self, value: Any, written: int, news: str) -> None:
+    def __init__(self, value: Any, written: int, news: Sequence[Move]) -> None:
         self.value = value
         self.written = written
         self.expires = 0
@@ -122,8 +123,12 @@ class Beside(Protocol):
         """All histories as they are now, as rows for `shelves`: how many there are, and these, each
         made when it is asked for. Raises SomaError."""
 
-    def add(self, lines: str, ticket: int) -> None:
-        """Takes the lines of a commit of this node: they are stored with it, or lost with it."""
+    def tell(self, moves: Sequence[Move]) -> str:
+        """The lines of some moves, for other nodes."""
+
+    def add(self, news: Sequence[Move] | str, ticket: int) -> None:
+        """Takes the moves of a commit of this node, or their lines: they are stored with it, or
+        lost with it."""
 
     def hear(self, lines: str) -> None:
         """Takes lines that count whatever this node's disk does: they are stored with the next

@@ -9,12 +9,52 @@ that comes twice does no harm: whoever has the same lines has the same histories
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Sequence
+from functools import lru_cache
 
-FIRST_MARK = 10**18
+from ..printable import printable
+from .causes import Cause
+
+_FIRST_MARK = 10**18
 """That of the time 0. All marks have as many digits, so that they sort as texts."""
-MARKS_IN_A_MS = 100_000
-_DIGITS = len(str(FIRST_MARK))
+_IN_A_MS = 100_000
+_DIGITS = len(str(_FIRST_MARK))
 _ESCAPED = "\x7f"
+_WORD = 100
+"""Characters of a name in a line: users and addresses come from outside."""
+
+Move = tuple[str, str, int, Cause, str]
+"""A transition that has no line yet: entity, state, time, why, and on which node."""
+
+
+def written(moves: Sequence[Move], home: str, after: int) -> tuple[str, int]:
+    """The lines of some moves of entities of a cell, with marks beyond one; and the last mark. Many
+    at once take much less time than each by itself."""
+    first = max(after + 1, mark_at(moves[-1][2]))
+    time, room = time_of(first), _IN_A_MS - first % _IN_A_MS
+    lines = [
+        f"{entity if entity.isprintable() else name_of(entity)}\t{mark}\t{time - now}\t{state}\t"
+        f"{told(home, cause.cell, cause.handler, cause.by, node)}"
+        for mark, (entity, state, now, cause, node) in enumerate(moves[:room], first)
+    ]
+    rest, last = "", first + len(lines) - 1
+    if len(moves) > room:
+        rest, last = written(moves[room:], home, last)
+    return "".join(lines) + rest, last
+
+
+@lru_cache(maxsize=1_024)
+def told(home: str, cell: str, handler: str, by: str, node: str) -> str:
+    """The end of a line: handler, caller and node, as the history of an entity of a cell names
+    them."""
+    name = handler if cell in (home, "") else f"{cell}.{handler}"
+    return f"{_word(name)}\t{_word(by)}\t{_word(node)}\n"
+
+
+def _word(text: str) -> str:
+    if text.isprintable():
+        return text[:_WORD]
+    return printable(text).encode("utf-8", "backslashreplace").decode()[:_WORD]
 
 
 def name_of(entity: str) -> str:
@@ -31,12 +71,12 @@ def mark_of(line: str) -> int:
 
 def mark_at(time: int) -> int:
     """The first mark of a time, in ms since the epoch."""
-    return FIRST_MARK + max(0, time) * MARKS_IN_A_MS
+    return _FIRST_MARK + max(0, time) * _IN_A_MS
 
 
 def time_of(mark: int) -> int:
     """The time in a mark."""
-    return (mark - FIRST_MARK) // MARKS_IN_A_MS
+    return (mark - _FIRST_MARK) // _IN_A_MS
 
 
 def lines_of(name: str, text: str) -> str:

@@ -11,7 +11,7 @@ Without a database the lines stay in memory.
 from __future__ import annotations
 
 from collections import OrderedDict, deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, islice
 from typing import NamedTuple
@@ -21,7 +21,7 @@ from .. import limits
 from ..errors import SomaError
 from ..memory.properties import SlotRules
 from ..memory.table import Beneath, Entry, Key, StoredRows, Table
-from .annals import joined, lines_of, mark_of, name_of, newest
+from .annals import Move, joined, lines_of, mark_of, name_of, newest, written
 from .shelves import SHELVES_AT_THE_TOP, TOP_SHIFT, Shelves, Stored, key_of, top_shelf
 
 PAGES, SHELVES = ".#pages", ".#shelves"
@@ -47,22 +47,25 @@ class Backlog:
     """See above, and `memory.table.Beside`. Of each entity it keeps `keep` lines, each for `life`
     ms."""
 
-    def __init__(self, states: str, keep: int, life: int, clock: Callable[[], int]) -> None:
+    def __init__(
+        self, states: str, cell: str, keep: int, life: int, clock: Callable[[], int]
+    ) -> None:
         self.pages = Table(states + PAGES, _DURABLE, log=True)
         self.shelves = Table(states + SHELVES, _DURABLE)
         self.mark = 0
         """The largest that it has seen."""
         self.unread = False
         """Whether `ready` has something to do."""
-        self._keep, self._life, self._clock = keep, life, clock
+        self._cell, self._keep, self._life, self._clock = cell, keep, life, clock
         self._database: Beneath | None = None
         self._shelves: Shelves | None = None
         self._forget()
 
     def _forget(self) -> None:
-        self._own: list[str] = []
-        self._tickets: list[int] = []
-        """Lines of commits that wait, and the tickets of these."""
+        self._own: list[tuple[int, str]] = []
+        """Lines of commits that wait, with the tickets of these."""
+        self._moves: list[tuple[int, Sequence[Move]]] = []
+        """The same for those that have no lines yet."""
         self._heard: dict[str, None] = {}
         self._agreed: list[str] = []
         self._group: _Group | None = None
@@ -72,6 +75,9 @@ class Backlog:
         """The first page of each such share, the oldest first. Without a database: its size when it
         was last cut."""
         self._full: dict[int, None] = {}
+        self._loose: list[str] = []
+        self._sorted = 0
+        """The newest pages, whose lines are in no share yet; and the key of the first of them."""
         self._kept: deque[int] = deque()
         """The keys of the pages. Each is larger than the one before by the room that this takes."""
         self._next = self._stale = 0
@@ -93,6 +99,7 @@ class Backlog:
         assert self._database is not None
         self._shares = [b""] * SHELVES_AT_THE_TOP
         self._begun, self._full, self._kept = OrderedDict(), {}, deque()
+        self._loose, self._sorted = [], 0
         for page, entry in sorted(self._database.load(self.pages), key=lambda row: row[0]):
             self._take_in(page, entry.value)
             self.mark = max(self.mark, entry.written)
@@ -115,30 +122,32 @@ class Backlog:
         self.ready()
         name, shelves = name_of(entity), self._on_disk()
         share = self._shares[crc32(name.encode()) >> TOP_SHIFT]
-        waiting = lines_of(name, share.decode() + self._unstored())
+        waiting = lines_of(name, share.decode() + self._in_no_share())
         return joined(self._wanted(waiting if shelves is None else waiting + shelves.lines(name)))
 
-    def _unstored(self) -> str:
+    def _in_no_share(self) -> str:
         group = () if self._group is None else (self._group.own, *self._group.heard)
-        return "".join(chain(group, self._own, self._heard, self._agreed))
+        self._give_lines(0)
+        own = (lines for _, lines in self._own)
+        return "".join(chain(self._loose, group, own, self._heard, self._agreed))
 
     def copy(self) -> tuple[int, Iterator[tuple[Key, Entry]]]:
         """See `Beside.copy`."""
         self.ready()
-        unstored: dict[int, bytearray] = {}
-        for line in self._unstored().encode().splitlines(keepends=True):
+        loose: dict[int, bytearray] = {}
+        for line in self._in_no_share().encode().splitlines(keepends=True):
             number = crc32(line.partition(b"\t")[0]) >> TOP_SHIFT
-            unstored.setdefault(number, bytearray()).extend(line)
+            loose.setdefault(number, bytearray()).extend(line)
         shelves = self._on_disk()
-        numbers = sorted({*unstored, *self._begun, *(shelves.used() if shelves else ())})
-        return len(numbers), self._copied(numbers, unstored, self.mark)
+        numbers = sorted({*loose, *self._begun, *(shelves.used() if shelves else ())})
+        return len(numbers), self._copied(numbers, loose, self.mark)
 
     def _copied(
-        self, numbers: list[int], unstored: dict[int, bytearray], mark: int
+        self, numbers: list[int], loose: dict[int, bytearray], mark: int
     ) -> Iterator[tuple[Key, Entry]]:
         for number in numbers:
             shelf, shelves = top_shelf(number), self._on_disk()
-            text = (unstored.get(number, b"") + self._shares[number]).decode()
+            text = (loose.get(number, b"") + self._shares[number]).decode()
             text += "" if shelves is None else shelves.all_under(shelf)
             if self.mark > mark:
                 text = joined([line for line in text.split("\n") if mark_of(line) <= mark])
@@ -147,13 +156,26 @@ class Backlog:
 
     # --- new lines -------------------------------------------------------------------------------
 
-    def add(self, lines: str, ticket: int) -> None:
+    def tell(self, moves: Sequence[Move]) -> str:
+        """See `Beside.tell`."""
+        lines, self.mark = written(moves, self._cell, self.mark)
+        return lines
+
+    def add(self, news: Sequence[Move] | str, ticket: int) -> None:
         """See `Beside.add`."""
         if self._database is None:
-            self._keep_in_memory(lines)
+            self._keep_in_memory(news if isinstance(news, str) else self.tell(news))
+        elif isinstance(news, str):
+            self._own.append((ticket, news))
         else:
-            self._own.append(lines)
-            self._tickets.append(ticket)
+            self._moves.append((ticket, news))
+
+    def _give_lines(self, ticket: int) -> None:
+        """To the moves that have none; all at once if they are of commits up to that one."""
+        waiting, self._moves = self._moves, []
+        if waiting and waiting[-1][0] <= ticket:
+            waiting = [(ticket, [move for _, moves in waiting for move in moves])]
+        self._own += [(own, self.tell(moves)) for own, moves in waiting]
 
     def hear(self, lines: str) -> None:
         """See `Beside.hear`."""
@@ -209,18 +231,26 @@ class Backlog:
 
     def _take_in(self, page: int, text: str) -> None:
         """A page is stored."""
+        if not self._loose:
+            self._sorted = page
         self._kept.append(page)
         self._next = page + len(text) + limits.BACKLOG_PAGE_BYTES
-        self._sort_in(text, page)
+        self._loose.append(text)
+        if self._next - self._sorted >= limits.BACKLOG_LOOSE_BYTES:
+            self._sort_loose()
+
+    def _sort_loose(self) -> None:
+        self._sort_in("".join(self._loose), self._sorted)
+        self._loose, self._sorted = [], self._next
 
     # --- writing ---------------------------------------------------------------------------------
 
     def writes(self, ticket: int, changes: StoredRows) -> None:
         """See `Beside.writes`."""
-        if not (self._own or self.waits):
+        if not (self._moves or self._own or self.waits):
             return
         if not self._is_sound():  # the node says so; such rows would take other commits along
-            self._own, self._tickets, self._heard = [], [], {}
+            self._own, self._moves, self._heard = [], [], {}
             return
         own, heard, self._heard = self._own_up_to(ticket), self._heard, {}
         text, page = own + "".join(heard), self._next
@@ -240,16 +270,17 @@ class Backlog:
         return not (damaged and {self.pages.name, self.shelves.name} & damaged.keys())
 
     def _own_up_to(self, ticket: int) -> str:
-        tickets = self._tickets
-        end = len(tickets)
-        while end and tickets[end - 1] > ticket:
-            end -= 1
-        text = "".join(self._own[:end])
-        del self._own[:end], tickets[:end]
-        return text
+        self._give_lines(ticket)
+        own = self._own
+        self._own = [later for later in own if later[0] > ticket]
+        return "".join([lines for at, lines in own if at <= ticket])
+
+    def _needed(self) -> int:
+        """The first page with lines that are on no shelf."""
+        return next(iter(self._begun.values()), self._sorted)
 
     def _is_due(self) -> bool:
-        return bool(self._full) or self._is_old(next(iter(self._begun.values()), self._next))
+        return bool(self._full) or self._is_old(self._needed())
 
     def _is_old(self, page: int, share: float = 1) -> bool:
         return page < self._stale or self._next - page > limits.BACKLOG_BYTES * share
@@ -259,6 +290,8 @@ class Backlog:
         that is quick, since rows that are written together share pages of the file."""
         if (shelves := self._on_disk()) is None:
             return []
+        if self._is_old(self._sorted):
+            self._sort_loose()
         now = self._clock()
         stored: Stored = {}
         shelved: dict[int, None] = {}
@@ -282,7 +315,7 @@ class Backlog:
 
     def _delete_pages(self, changes: StoredRows) -> int:
         """Deletes some of the pages whose lines are all on shelves, and gives their number."""
-        kept, needed = self._kept, next(iter(self._begun.values()), self._next)
+        kept, needed = self._kept, self._needed()
         many = len(kept) > limits.BACKLOG_PAGES and kept[limits.BACKLOG_PAGES] <= needed
         if not (many or (kept and kept[0] < min(needed, self._stale))):
             return 0
@@ -294,7 +327,7 @@ class Backlog:
         """See `Beside.settled`."""
         group, self._group = self._group, None
         if not stored:
-            self._own, self._tickets = [], []
+            self._own, self._moves = [], []
             if group is not None:
                 self._heard.update(group.heard)
         elif group is not None:

@@ -8,14 +8,12 @@ kept, each for a time.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from functools import lru_cache
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..memory.properties import SlotRules
 from ..memory.table import Entry, Moved, Table
-from ..printable import printable
-from .annals import FIRST_MARK, MARKS_IN_A_MS, joined, mark_of, name_of, time_of
+from .annals import Move, joined, mark_of, time_of, told
 from .backlog import Backlog
 from .causes import BY_HAND, Cause
 from .transaction import Transaction
@@ -35,9 +33,6 @@ _MOST = 1_000
 """All lines of an entity are shown at once, and go to a new node in one message."""
 
 _DAY_MS = 86_400_000
-_WORD = 100
-"""Characters of a name in a line: users and addresses come from outside."""
-
 _NOBODY = Cause("", "")
 
 
@@ -64,43 +59,35 @@ class Chronicle:
         self._life = int(settings.get("days", DAYS) * _DAY_MS)
         rules = SlotRules(persistent=states.durable, ttl=DAYS * _DAY_MS)  # each row has its own end
         self.table = engine.table(states.name + HISTORY, rules)
-        self._backlog = Backlog(states.name, self._keep, self._life, engine.clock)
+        self._backlog = Backlog(states.name, cell, self._keep, self._life, engine.clock)
         if not states.rows_only:
             states.beside = self._backlog
 
     def entry(self, transaction: Transaction, instance: str, state: str, now: int) -> Entry:
-        """The entry of an entity that comes into a state, to be written now. The line of its
+        """The entry of an entity that comes into a state, to be written now. The step of its
         history goes along with it, or is written here."""
         if self._keep < 1:
             return Entry(state, now)
-        cause, states, backlog = transaction.cause or _NOBODY, self._states, self._backlog
-        told = _told(self._cell, cause.cell, cause.handler, cause.by, transaction.app.node)
+        move = instance, state, now, transaction.cause or _NOBODY, transaction.app.node
+        states = self._states
         if states.rows_only:
-            return self._in_a_row(transaction, instance, Entry(state, now), told)
-        if backlog.unread:
-            backlog.ready()
-        mark, ahead = FIRST_MARK + now * MARKS_IN_A_MS, 0
-        if mark <= backlog.mark:
-            ahead = (backlog.mark + 1 - mark) // MARKS_IN_A_MS
-            mark = backlog.mark + 1
-        backlog.mark = mark
-        name = instance if instance.isprintable() else name_of(instance)  # sooner without a call
-        line = f"{name}\t{mark}\t{ahead}\t{state}\t{told}"
+            return self._in_a_row(transaction, move)
+        if self._backlog.unread:
+            self._backlog.ready()  # so that this call is told if they are damaged
         pending = transaction.writes.get(states)
         if pending is not None and isinstance(own := pending.data.get(instance), Moved):
-            line = self._last(own.news + line)
-        return Moved(state, now, line)
+            return Moved(state, now, (*own.news, move)[-self._keep :])
+        return Moved(state, now, (move,))
 
-    def _in_a_row(self, transaction: Transaction, instance: str, entry: Entry, told: str) -> Entry:
-        now, row = entry.written, transaction.read(self.table, instance)
-        past = f"{'' if row is None else row.value}{now}\t{entry.value}\t{told}"
+    def _in_a_row(self, transaction: Transaction, move: Move) -> Entry:
+        instance, state, now, cause, node = move
+        row = transaction.read(self.table, instance)
+        past = f"{'' if row is None else row.value}{now}\t{state}\t"
+        past += told(self._cell, cause.cell, cause.handler, cause.by, node)
+        kept = joined(past.split("\n")[-self._keep - 1 : -1])
         end = (now // _DAY_MS + 1) * _DAY_MS + self._life  # the same for a day's rows
-        transaction.write(self.table, instance, Entry(self._last(past), now, end))
-        return entry
-
-    def _last(self, lines: str) -> str:
-        """Those lines of one entity that are kept."""
-        return joined(lines.split("\n")[-self._keep - 1 : -1])
+        transaction.write(self.table, instance, Entry(kept, now, end))
+        return Entry(state, now)
 
     def of(self, instance: str, now: int) -> list[Step]:
         """The steps that are known of an entity, the oldest first. Where nodes have moved it at the
@@ -145,7 +132,7 @@ def _steps_of_lines(lines: str) -> list[Step]:
     found = []
     for line in lines.split("\n"):
         ahead, *words = line.split("\t")[2:] or [""]
-        if words and ahead.isdecimal():
+        if words and ahead.removeprefix("-").isdecimal():
             found.append(_step(time_of(mark_of(line)) - int(ahead), words))
     return found
 
@@ -153,17 +140,3 @@ def _steps_of_lines(lines: str) -> list[Step]:
 def _step(at: int, words: list[str]) -> Step:
     """A later version may have more to say of it."""
     return Step(at, *words[: len(Step._fields) - 1])
-
-
-@lru_cache(maxsize=1_024)
-def _told(home: str, cell: str, handler: str, by: str, node: str) -> str:
-    """The end of a line: handler, caller and node, as the history of an entity of a cell names
-    them."""
-    name = handler if cell in (home, "") else f"{cell}.{handler}"
-    return f"{_word(name)}\t{_word(by)}\t{_word(node)}\n"
-
-
-def _word(text: str) -> str:
-    if text.isprintable():
-        return text[:_WORD]
-    return printable(text).encode("utf-8", "backslashreplace").decode()[:_WORD]

@@ -18,6 +18,9 @@ from lives import compiled
 from somart import App, SomaError, StandaloneEngine, limits
 from somart.cluster.backup import Copy, restore
 from somart.engines.condition import storage_error
+from somart.program.annals import mark_at, newest, written
+from somart.program.causes import Cause
+from somart.program.chronicle import _steps_of_lines
 from somart.program.shelves import TOP, hash_of
 
 KEEP = 4
@@ -111,6 +114,7 @@ def shrink(patch: pytest.MonkeyPatch, backlog: int) -> None:
     small = {
         "BACKLOG_BYTES": backlog,
         "BACKLOG_PAGES": 2,
+        "BACKLOG_LOOSE_BYTES": 700,
         "BACKLOG_FEW": 1,
         "BACKLOG_PAGE_BYTES": 50,
     }
@@ -209,6 +213,15 @@ def test_commits_behind_a_full_group_keep_their_steps_to_themselves(
     node.restart("crashed")
     assert node.histories() == {**after, "aa": []}
     node.app.close()
+
+
+def test_more_moves_than_a_ms_has_marks_keep_their_times_and_their_order() -> None:
+    cause = Cause("", "turn", "\ud800\t")
+    moves = [("a", "lit", now, cause, "") for now in (7, 9, 8)]
+    lines, last = written(moves, "Lamps", mark_at(11) - 3)
+    assert newest(lines, 3, 0) == lines.splitlines()
+    assert last == mark_at(11)
+    assert [step.at for step in _steps_of_lines(lines.encode().decode())] == [7, 9, 8]
 
 
 def test_histories_in_rows_are_continued(tmp_path: Path) -> None:
