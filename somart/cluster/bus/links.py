@@ -12,8 +12,7 @@ from __future__ import annotations
 
 import random
 from collections import OrderedDict, deque
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -86,15 +85,7 @@ class _Cause(NamedTuple):
 
 
 _CAUSE: ContextVar[_Cause | None] = ContextVar("somart_cause", default=None)
-
-
-@contextmanager
-def _because_of(cause: _Cause) -> Iterator[None]:
-    token = _CAUSE.set(cause)
-    try:
-        yield
-    finally:
-        _CAUSE.reset(token)
+"""Set by hand: a context manager would cost a tenth of a signal."""
 
 
 class Links:
@@ -400,15 +391,20 @@ class _Link:
         except (InvalidJSON, Unfit, SomaError) as error:
             return await self._done(signal, str(error))
         cause = _Cause(signal, args, self._channel)
-        with _because_of(cause):
-            try:
-                ended = self._app.begin(cell.soma_name, signal.name, args, BUS)
-                if ended is not None:
-                    return await self._later(cause, ended)
+        token = _CAUSE.set(cause)
+        try:
+            ended = self._app.begin(cell.soma_name, signal.name, args, BUS)
+            if ended is None:
                 await self._drain()
                 await self._app.invoke(cell.soma_name, signal.name, args, BUS)
-            except SomaError as error:
-                return await self._done(signal, str(error))
+            elif self._running or ended[2] != DURABLE:
+                return await self._later(cause, ended)
+            else:
+                return self._end(signal, ended, None)
+        except SomaError as error:
+            return await self._done(signal, str(error))
+        finally:
+            _CAUSE.reset(token)
         await self._done()
 
     async def _done(self, signal: Signal | None = None, reason: str | None = None) -> None:
@@ -420,8 +416,6 @@ class _Link:
         self._count += 1
 
     async def _later(self, cause: _Cause, ended: Ended) -> None:
-        if not self._running and ended[2] == DURABLE:
-            return self._end(cause, ended, None)
         try:
             self._room.acquire_nowait()  # without a turn of the event loop
         except trio.WouldBlock:
@@ -455,16 +449,23 @@ class _Link:
     async def _settle(self, cause: _Cause, ended: Ended) -> None:
         """Waits until the commit of a handler is durable. After a conflict with another transaction
         the handler runs once more."""
-        lost = None
+        lost: SomaError | None = None
+        again = False
         try:
             if ended[2] != DURABLE:
                 await self._app.engine.wait_durable(ended[2])
         except SomaError as error:
             lost = error
         except Conflict:
-            with _because_of(cause):
-                return await self._again(cause)
-        self._end(cause, ended, lost)
+            again = True
+        token = _CAUSE.set(cause)
+        try:
+            if again:
+                await self._again(cause)
+            else:
+                self._end(cause.signal, ended, lost)
+        finally:
+            _CAUSE.reset(token)
 
     async def _again(self, cause: _Cause) -> None:
         self._count += 1
@@ -476,16 +477,15 @@ class _Link:
             self._links.failed(signal, str(error))
             self._failed += 1
 
-    def _end(self, cause: _Cause, ended: Ended, lost: SomaError | None) -> None:
+    def _end(self, signal: Signal, ended: Ended, lost: SomaError | None) -> None:
         self._count += 1
-        with _because_of(cause):
-            try:
-                if lost is not None:
-                    raise lost
-                self._app.end(ended)
-            except SomaError as error:
-                self._links.failed(cause.signal, str(error))
-                self._failed += 1
+        try:
+            if lost is not None:
+                raise lost
+            self._app.end(ended)
+        except SomaError as error:
+            self._links.failed(signal, str(error))
+            self._failed += 1
 
     def _answer(self) -> None:
         if self._count:
