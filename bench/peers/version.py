@@ -24,7 +24,7 @@ from typing import Any
 Cases = dict[str, Callable[[], float]]
 
 TYPED = Path(__file__).resolve().parents[1] / "typed.cell"
-SECONDS = 0.4
+SECONDS = 0.25
 """Of a round of requests. The speed of a shared machine changes less within a short pair."""
 
 
