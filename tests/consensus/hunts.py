@@ -371,6 +371,17 @@ def own_log_counts_when_stored() -> None:
     assert len(answers) == 1
 
 
+def logs_differ_where_one_begins() -> None:
+    """The member has another entry in the place of the last one that the leader has forgotten."""
+    service = member()
+    lead(service)
+    raft = service.raft
+    raft.compact(2)
+    raft.progress["c"].next = 3
+    service.receive(AppendReply(1, "c", False, 2, 2, 0, 0), service.now)
+    assert raft.progress["c"].state == "snapshot"
+
+
 HUNTS = {
     hunt.__name__.replace("_", " "): hunt
     for hunt in (
@@ -389,6 +400,7 @@ HUNTS = {
         a_snapshot_beside_entries,
         a_snapshot_that_is_late,
         own_log_counts_when_stored,
+        logs_differ_where_one_begins,
         power_is_lost,
         histories,
         leases,

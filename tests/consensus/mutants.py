@@ -222,7 +222,7 @@ MUTANTS: dict[str, Mutant] = {
         "_rejected",
         "min(index, reply.match - 1) if index >= reply.match else index",
         "index",
-        (G,),
+        ("logs differ where one begins",),
     ),
     "hints ignored": Mutant(
         leading,
