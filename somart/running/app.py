@@ -268,8 +268,11 @@ class App:
         """The same under trio, for handlers of any colour; commits of many callers are grouped.
         `by` says who calls."""
         owner, info, method, _ = self._resolve(cell, handler, args)
-        with caused(owner.soma_path, info.name, by):
-            return await self.run(owner, info.is_async, method, args)
+        token = CAUSE.set(Cause(owner.soma_path, info.name, by))  # as `caused`, only sooner
+        try:
+            return await self.finish(owner, await self.settled(owner, info.is_async, method, args))
+        finally:
+            CAUSE.reset(token)
 
     async def run(
         self, owner: Cell, is_async: bool, body: Body, args: Sequence[Value] = ()
@@ -298,30 +301,25 @@ class App:
     ) -> Ended:
         """Runs it up to its durable commit: `finish` gives the result. Raises SomaError when the
         commit fails."""
+        lost = 0
         try:
-            return await self._settled(owner, is_async, body, args)
+            while lost < limits.COMMIT_RUNS:
+                ended = await self._run_once(owner, is_async, body, args)
+                try:
+                    if ended[2] != DURABLE:
+                        await self.engine.wait_durable(ended[2])
+                    return ended
+                except Conflict as conflict:  # another was first: what it wrote is here now
+                    lost += not isinstance(conflict, Busy)
+                    pause = self.engine.pause_after(lost)
+                finally:
+                    del ended  # an error in it would keep this frame, and the frame the error
+                if pause:
+                    await _sleep(pause)
+            raise _too_many_conflicts()
         except SomaError as error:
             self.tallies.count(CAUSE.get(), error)
             raise
-
-    async def _settled(
-        self, owner: Cell, is_async: bool, body: Body, args: Sequence[Value]
-    ) -> Ended:
-        lost = 0
-        while lost < limits.COMMIT_RUNS:
-            ended = await self._run_once(owner, is_async, body, args)
-            try:
-                if ended[2] != DURABLE:
-                    await self.engine.wait_durable(ended[2])
-                return ended
-            except Conflict as conflict:  # another was first: what it wrote is here now
-                lost += not isinstance(conflict, Busy)
-                pause = self.engine.pause_after(lost)
-            finally:
-                del ended  # an error in it would keep this frame, and the frame the error
-            if pause:
-                await _sleep(pause)
-        raise _too_many_conflicts()
 
     async def _run_once(
         self, owner: Cell, is_async: bool, body: Body, args: Sequence[Value]
