@@ -149,6 +149,7 @@ def take_turns(question: str, sides: list[Side], rows: int, same: bool) -> list[
             begin = clock()
             answers.append(ask(question, calls))
             taken.append((clock() - begin) / 1000 / len(calls))
+        assert question != "claim" or all(map(all, answers)), "no job is left: make new data"
         if same and question != "set":
             assert answers[0] == answers[1], f"{question}: {answers}"[:2_000]
     return [statistics.median(taken[1:]) for taken in times]
