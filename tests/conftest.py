@@ -3,9 +3,10 @@
 import os
 import signal
 
+from own_network import own_network
 from required import pytest_runtest_makereport
 
-__all__ = ["pytest_runtest_makereport"]
+__all__ = ["own_network", "pytest_runtest_makereport"]
 
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # A shell has started the tests in the background. What they start would inherit that, and no

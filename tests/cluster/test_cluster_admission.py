@@ -101,6 +101,7 @@ def somac(*words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=30)
 
 
+@pytest.mark.usefixtures("own_network")
 def test_no_bus_on_other_addresses_without_protection(cluster: MakeCluster, tmp_path: Path) -> None:
     nodes = cluster("eventual")
     node = nodes.add()
@@ -114,29 +115,13 @@ def test_no_bus_on_other_addresses_without_protection(cluster: MakeCluster, tmp_
         node.stop()
 
 
-def test_others_do_not_see_the_cluster(cluster: MakeCluster) -> None:
+def test_others_do_not_see_the_cluster(own_network: str, cluster: MakeCluster) -> None:
     """The page of the members is for this machine only, like the status page."""
     nodes = cluster("eventual")
     here = nodes.add()
     here.start("--host", "0.0.0.0", "--insecure")
     here.wait_ready()
-    address = outside_address()
-    if address is None:
-        pytest.skip("this machine has no address but loopback")
-    far = nodes.add(name="far", port=here.port, address=address)
+    far = nodes.add(name="far", port=here.port, address=own_network)
     assert far.request("GET", "/__soma/cluster").status == 403
     assert far.request("GET", "/__soma/ready").status == 200
     assert here.status()["members"][0]["id"] == "n1"
-
-
-def outside_address() -> str | None:
-    """An address of this machine that is not loopback."""
-    import socket
-
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        try:
-            probe.connect(("192.0.2.1", 9))  # sends nothing
-        except OSError:
-            return None
-        address = str(probe.getsockname()[0])
-    return None if address.startswith("127.") else address

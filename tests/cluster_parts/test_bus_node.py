@@ -146,12 +146,14 @@ def test_the_bus_line_follows_the_banner(tmp_path: Path) -> None:
         assert alone.process.end() == 0
 
 
+@pytest.mark.usefixtures("own_network")
 def test_without_protection_other_machines_do_not_reach_the_bus(tmp_path: Path) -> None:
     with node(tmp_path, "--host", "0.0.0.0") as exposed:
         line = exposed.process.line("bus: listening")
         assert line.endswith(" for this machine only: it has neither secret nor TLS")
 
 
+@pytest.mark.usefixtures("own_network")
 def test_a_secret_opens_the_bus_to_those_who_know_it(tmp_path: Path) -> None:
     secret = tmp_path / "secret"
     secret.write_text("a long enough secret of this test\n")
