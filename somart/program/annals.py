@@ -27,20 +27,23 @@ Move = tuple[str, str, int, Cause, str]
 """A transition that has no line yet: entity, state, time, why, and on which node."""
 
 
-def written(moves: Sequence[Move], home: str, after: int) -> tuple[str, int]:
+def written(moves: Sequence[Move], home: str, mark: int) -> tuple[str, int]:
     """The lines of some moves of entities of a cell, with marks beyond one; and the last mark. Many
     at once take much less time than each by itself."""
-    first = max(after + 1, mark_at(moves[-1][2]))
-    time, room = time_of(first), _IN_A_MS - first % _IN_A_MS
-    lines = [
-        f"{entity if entity.isprintable() else name_of(entity)}\t{mark}\t{time - now}\t{state}\t"
-        f"{told(home, cause.cell, cause.handler, cause.by, node)}"
-        for mark, (entity, state, now, cause, node) in enumerate(moves[:room], first)
-    ]
-    rest, last = "", first + len(lines) - 1
-    if len(moves) > room:
-        rest, last = written(moves[room:], home, last)
-    return "".join(lines) + rest, last
+    lines, then, end, ahead = [], None, 0, 0
+    for entity, state, now, cause, node in moves:
+        mark += 1
+        if now != then or mark == end:
+            first = _FIRST_MARK + now * _IN_A_MS
+            if mark < first:
+                mark = first
+            ahead = (mark - first) // _IN_A_MS
+            then, end = now, first + (ahead + 1) * _IN_A_MS
+        lines.append(
+            f"{entity if entity.isprintable() else name_of(entity)}\t{mark}\t{ahead}\t{state}\t"
+            f"{told(home, cause.cell, cause.handler, cause.by, node)}"
+        )
+    return "".join(lines), mark
 
 
 @lru_cache(maxsize=1_024)

@@ -21,7 +21,7 @@ from .. import limits
 from ..errors import SomaError
 from ..memory.properties import SlotRules
 from ..memory.table import Beneath, Entry, Key, StoredRows, Table
-from .annals import Move, joined, lines_of, mark_of, name_of, newest, written
+from .annals import Move, joined, lines_of, mark_at, mark_of, name_of, newest, written
 from .shelves import SHELVES_AT_THE_TOP, TOP_SHIFT, Shelves, Stored, key_of, top_shelf
 
 PAGES, SHELVES = ".#pages", ".#shelves"
@@ -52,7 +52,7 @@ class Backlog:
     ) -> None:
         self.pages = Table(states + PAGES, _DURABLE, log=True)
         self.shelves = Table(states + SHELVES, _DURABLE)
-        self.mark = 0
+        self.mark = mark_at(0)
         """The largest that it has seen."""
         self.unread = False
         """Whether `ready` has something to do."""

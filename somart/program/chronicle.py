@@ -132,7 +132,7 @@ def _steps_of_lines(lines: str) -> list[Step]:
     found = []
     for line in lines.split("\n"):
         ahead, *words = line.split("\t")[2:] or [""]
-        if words and ahead.removeprefix("-").isdecimal():
+        if words and ahead.isdecimal():
             found.append(_step(time_of(mark_of(line)) - int(ahead), words))
     return found
 

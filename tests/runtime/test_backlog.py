@@ -217,11 +217,11 @@ def test_commits_behind_a_full_group_keep_their_steps_to_themselves(
 
 def test_more_moves_than_a_ms_has_marks_keep_their_times_and_their_order() -> None:
     cause = Cause("", "turn", "\ud800\t")
-    moves = [("a", "lit", now, cause, "") for now in (7, 9, 8)]
+    moves = [("a", "lit", now, cause, "") for now in (9, 8, 8)]
     lines, last = written(moves, "Lamps", mark_at(11) - 3)
     assert newest(lines, 3, 0) == lines.splitlines()
     assert last == mark_at(11)
-    assert [step.at for step in _steps_of_lines(lines.encode().decode())] == [7, 9, 8]
+    assert [step.at for step in _steps_of_lines(lines.encode().decode())] == [9, 8, 8]
 
 
 def test_histories_in_rows_are_continued(tmp_path: Path) -> None:
