@@ -24,7 +24,7 @@ from ..files import make_folder, make_private, private
 from ..memory.codec import decode, encode
 from ..memory.crypto import Cipher, check_key, load_key
 from ..memory.sqlite import connect
-from ..memory.table import Entry, Key, Table
+from ..memory.table import Entry, Key, StoredRows, Table
 from . import successors
 from .condition import WAY_OUT, Condition, damaged_error, storage_error
 
@@ -33,8 +33,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 Row = tuple[Any, ...] | None
-Changes = dict[tuple[str, Key], Row]
-"""By table name and key: the row to store, or None to delete it."""
+Changes = StoredRows
 
 DATABASE = "soma.db"
 RESTORING = "soma.restoring"

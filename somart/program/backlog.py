@@ -69,6 +69,9 @@ class Backlog:
         self._heard: dict[str, None] = {}
         self._agreed: list[str] = []
         self._group: _Group | None = None
+        self._forget_pages()
+
+    def _forget_pages(self) -> None:
         self._shares: list[bytes | bytearray] = [b""] * SHELVES_AT_THE_TOP
         """By shelf its lines that are on pages only. Those that have any are bytearrays."""
         self._begun: OrderedDict[int, int] = OrderedDict()  # a dict is slow to find its first
@@ -97,9 +100,7 @@ class Backlog:
         if not self.unread:
             return
         assert self._database is not None
-        self._shares = [b""] * SHELVES_AT_THE_TOP
-        self._begun, self._full, self._kept = OrderedDict(), {}, deque()
-        self._loose, self._sorted = [], 0
+        self._forget_pages()  # an earlier try may have read some
         for page, entry in sorted(self._database.load(self.pages), key=lambda row: row[0]):
             self._take_in(page, entry.value)
             self.mark = max(self.mark, entry.written)
