@@ -2,16 +2,21 @@
 
 The standard decorator compiles several methods per class when the class is made, which for all the
 nodes of a syntax tree takes longer than checking a program. Here one class carries the methods of
-all. `dataclasses.fields` and `replace` work as for any dataclass.
+all, and only a class that gets many instances has its constructor compiled. `dataclasses.fields`
+and `replace` work as for any dataclass.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import MISSING, Field, FrozenInstanceError, field, make_dataclass
+from itertools import count
 from typing import Any, dataclass_transform
 
 Setter = Callable[[Any, Any], None]
+
+_MANY = 500
+"""To make so many instances in the general way takes as long as to compile a constructor."""
 
 
 class _LazyFields:
@@ -21,10 +26,14 @@ class _LazyFields:
     def __get__(self, _instance: object, owner: FrozenType) -> dict[str, Field[Any]]:
         known = owner.made_fields
         if known is None:
-            shape = [(name, kind, owner.defaults[name]) for name, kind in owner.kinds.items()]
-            made: Any = make_dataclass(owner.__name__, shape)
-            known = owner.made_fields = made.__dataclass_fields__
+            known = owner.made_fields = _as_dataclass(owner).__dataclass_fields__
         return known
+
+
+def _as_dataclass(cls: FrozenType) -> Any:
+    """A frozen dataclass of the same shape, whose constructor fits this class, too."""
+    shape = [(name, kind, cls.defaults[name]) for name, kind in cls.kinds.items()]
+    return make_dataclass(cls.__name__, shape, frozen=True, eq=False, repr=False)
 
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
@@ -39,6 +48,7 @@ class FrozenType(type):
     made_fields: dict[str, Field[Any]] | None
     positional: tuple[str, ...]  # the fields that may be given without a name
     setters: tuple[Setter, ...]
+    instances: Iterator[int]  # counts those that were made in the general way
 
     def __new__(mcs, name: str, bases: tuple[type, ...], namespace: dict[str, Any]) -> FrozenType:
         own: dict[str, str] = namespace.get("__annotations__", {})
@@ -60,13 +70,15 @@ class FrozenType(type):
         cls.kinds, cls.defaults = kinds, defaults
         cls.compared = tuple(key for key in cls.kinds if cls.defaults[key].compare)
         cls.in_repr = tuple(key for key in cls.kinds if cls.defaults[key].repr)
-        cls.made_fields = None
+        cls.made_fields, cls.instances = None, count(1)
         plain: tuple[str, ...] = namespace["__match_args__"]
         cls.positional = plain
         cls.setters = tuple([getattr(cls, key).__set__ for key in plain])
         if plain and next(iter(kinds)) == "span" and len(plain) <= len(_QUICK):
             span: Setter = cls.span.__set__  # type: ignore[attr-defined]
             cls.__init__ = _QUICK[len(plain) - 1](span, *cls.setters)  # type: ignore[misc]
+        elif bases and "__init__" not in namespace:  # that of a base may be for its fields alone
+            cls.__init__ = Frozen.__init__  # type: ignore[misc]
         return cls
 
 
@@ -77,18 +89,21 @@ class Frozen(metaclass=FrozenType):
 
     def __init__(self, *args: Any, **given: Any) -> None:
         """Fields in their order, or by name."""
-        for setter, value in zip(self.__class__.setters, args, strict=False):
+        cls = self.__class__
+        for setter, value in zip(cls.setters, args, strict=False):
             setter(self, value)
         self._set_others(len(args), given)
+        if next(cls.instances) == _MANY and cls.__init__ is Frozen.__init__:
+            cls.__init__ = _as_dataclass(cls).__init__  # type: ignore[method-assign]
 
-    def _set_others(self, count: int, given: dict[str, Any]) -> None:
-        """Sets what does not stand among the first `count` fields: to what is given, or its
+    def _set_others(self, number: int, given: dict[str, Any]) -> None:
+        """Sets what does not stand among the first `number` fields: to what is given, or its
         default. Raises TypeError when these do not fit."""
         cls = self.__class__
-        if count > len(cls.setters):
-            raise TypeError(f"{cls.__name__}() got {count} arguments: too many")
+        if number > len(cls.setters):
+            raise TypeError(f"{cls.__name__}() got {number} arguments: too many")
         for name in cls.kinds:
-            if name in cls.positional[:count]:
+            if name in cls.positional[:number]:
                 continue
             value = given.pop(name, cls.defaults[name].default)
             if value is MISSING:
