@@ -172,6 +172,7 @@ def _entry_file(path: str, form: str, whole: bool) -> Path:
     return cache_folder() / f"check-{hashlib.sha256(key.encode()).hexdigest()[:40]}.json"
 
 
+@cache
 def _compiler() -> str:
     """A fingerprint of the compiler's files, so that a changed compiler forgets what it said."""
     package = Path(__file__).resolve().parent.parent
