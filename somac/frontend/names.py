@@ -11,9 +11,9 @@ LONG_BEGINNING = 5  # shorter ones begin words of their own
 
 def nearest(name: str, known: Iterable[str]) -> str | None:
     """The known name that looks most like `name`, or that begins alike."""
-    candidates = sorted({k for k in known if k != name})
-    found = difflib.get_close_matches(name, candidates, n=1, cutoff=0.65)
-    if found:
+    letters = set(name)
+    candidates = sorted({k for k in known if k != name and not (k and letters.isdisjoint(k))})
+    if candidates and (found := difflib.get_close_matches(name, candidates, n=1, cutoff=0.65)):
         return found[0]
     if len(name) < SHORTEST_PREFIX:
         return None

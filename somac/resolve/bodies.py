@@ -96,6 +96,8 @@ def _timers(cell: n.Cell) -> Iterator[Body]:
 def _arrow_bodies(cell: n.Cell) -> Iterator[Body]:
     for machine in sections(cell, n.Machine):
         for arrow in machine.transitions:
+            if arrow.guard is None and arrow.effect is None:
+                continue
             title = f"{arrow.source} -> {arrow.target}"
             if arrow.guard is not None:
                 yield Body(cell, "guard", f"guard of {title}", arrow.guard, MACHINE_NAMES)

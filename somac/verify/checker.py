@@ -63,7 +63,7 @@ class Checker:
             return bytearray(b"\x01" * size) if op == "true" else bytearray(size)
         if op == "atom":
             found = bytearray(size)
-            for number in self.graph.named.get(formula.name, ()):
+            for number in self.graph.named(formula.name):
                 found[number] = 1
             return found
         if op == "!":
@@ -125,14 +125,14 @@ class Checker:
             starts = either(cores, both(inside, graph.ends))
             return graph.backward(members(starts), inside)
         found = bytearray(inside)
-        left = array("l", bytes(array("l").itemsize * len(graph)))  # ways on, still
-        leaving = []
+        left = array("l", [0]) * len(graph)  # ways on, still
+        leaving, ends = [], graph.ends
         for state, targets in enumerate(graph.successors):
             if found[state]:
                 for target in targets:
                     if inside[target]:
                         left[state] += 1
-                if not left[state] and not graph.ends[state]:
+                if not left[state] and not ends[state]:
                     leaving.append(state)
         while leaving:
             gone = leaving.pop()
@@ -140,7 +140,7 @@ class Checker:
             for source in graph.predecessors[gone]:
                 if found[source]:
                     left[source] -= 1
-                    if not left[source] and not graph.ends[source]:
+                    if not left[source] and not ends[source]:
                         leaving.append(source)
         return found
 

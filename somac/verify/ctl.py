@@ -157,19 +157,18 @@ class _Parser:
         return left
 
     def chain(self, symbol: str) -> Formula:
-        def operand() -> Formula:
-            return self.chain("&") if symbol == "|" else self.unary()
-
-        operands = [operand()]
-        while self.peek() == symbol:
+        operands = []
+        while True:
+            operands.append(self.chain("&") if symbol == "|" else self.unary())
+            if self.peek() != symbol:
+                break
             self.at += 1
-            operands.append(operand())
         return operands[0] if len(operands) == 1 else Formula(symbol, tuple(operands))
 
     def unary(self) -> Formula:
         prefixes = []
-        while self.peek() in ("!", *UNARY):
-            prefixes.append(self.peek())
+        while (prefix := self.peek()) == "!" or prefix in UNARY:
+            prefixes.append(prefix)
             self.at += 1
             if self.depth + len(prefixes) > DEPTH_MAX:
                 raise self.wrong(f"more than {DEPTH_MAX} nested operators")

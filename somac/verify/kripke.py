@@ -45,13 +45,20 @@ class Kripke:
         """The number of each state by name."""
         return {name: number for number, name in enumerate(self.names)}
 
-    @cached_property
-    def named(self) -> dict[str, tuple[int, ...]]:
-        """The numbers of all states of each name: a lifecycle's state may be there more than once
+    def named(self, name: str) -> tuple[int, ...]:
+        """The numbers of all states of a name: a lifecycle's state may be there more than once
         (`conduct`)."""
-        found: dict[str, tuple[int, ...]] = {}
-        for number, name in enumerate(self.names):
-            found[name] = (*found.get(name, ()), number)
+        last = self.index.get(name)
+        return () if last is None else (*self._earlier.get(name, ()), last)
+
+    @cached_property
+    def _earlier(self) -> dict[str, list[int]]:
+        """By name, the states that `index` does not give."""
+        found: dict[str, list[int]] = {}
+        if len(self.index) < len(self.names):
+            for number, name in enumerate(self.names):
+                if self.index[name] != number:
+                    found.setdefault(name, []).append(number)
         return found
 
     @cached_property

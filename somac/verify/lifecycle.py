@@ -78,22 +78,20 @@ class Lifecycle:
     @cached_property
     def arrows(self) -> dict[tuple[int, int], n.Transition]:
         """The arrow that a step takes: of several, the first, as at run time (§2.3)."""
-        found: dict[tuple[int, int], n.Transition] = {}
-        order = {id(arrow): at for at, arrow in enumerate(self.machine.transitions)}
-        for edge in self.edges:
-            key = (edge.source, edge.target)
-            known = found.get(key)
-            if known is None or order[id(edge.arrow)] < order[id(known)]:
-                found[key] = edge.arrow
-        return found
+        edges = self.edges
+        if self.wildcard_targets:  # their edges stand behind all others
+            order = {id(arrow): at for at, arrow in enumerate(self.machine.transitions)}
+            edges = sorted(edges, key=lambda edge: order[id(edge.arrow)])
+        return {(edge.source, edge.target): edge.arrow for edge in reversed(edges)}
 
 
 def state_names(machine: n.Machine) -> list[str]:
     """The states of a machine in order of first mention."""
-    mentioned = [machine.initial]
+    mentioned = {machine.initial: None}
     for arrow in machine.transitions:
-        mentioned += (arrow.source, arrow.target)
-    return [name for name in dict.fromkeys(mentioned) if name != "*"]
+        mentioned[arrow.source] = mentioned[arrow.target] = None
+    mentioned.pop("*", None)
+    return list(mentioned)
 
 
 def _edges(machine: n.Machine, index: dict[str, int]) -> Iterator[Edge]:

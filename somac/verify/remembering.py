@@ -58,5 +58,5 @@ def shape(graph: Kripke) -> list[Any]:
 def nameless(formula: Formula, graph: Kripke) -> list[Any]:
     """A formula with the numbers of states for their names."""
     if formula.op == "atom":
-        return ["atom", *graph.named.get(formula.name, ())]
+        return ["atom", *graph.named(formula.name)]
     return [formula.op, *(nameless(part, graph) for part in formula.args)]

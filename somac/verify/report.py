@@ -67,11 +67,11 @@ class Check(Frozen):
 
 
 def passed(message: str, about: About | None = None) -> Check:
-    return Check("pass", message, about=about)
+    return Check("pass", message, (), about)
 
 
 def warned(message: str, about: About | None = None) -> Check:
-    return Check("warning", message, about=about)
+    return Check("warning", message, (), about)
 
 
 def failed(message: str, *trace: str, about: About | None = None) -> Check:
@@ -107,6 +107,12 @@ class Verdict(Frozen):
     loop: int | None = None  # where among the steps a lasso begins again
     doubtful: bool = False
     demand: Demand | None = field(default=None, compare=False)
+
+    def on(self, demand: Demand | None, doubt: str = "") -> Verdict:
+        """The same as the answer to a demand; with a `doubt` it says that, and is no proof."""
+        message, doubtful = doubt or self.message, bool(doubt) or self.doubtful
+        shown = self.counter_example, self.witness, self.steps, self.loop
+        return Verdict(self.property, self.passed, message, *shown, doubtful, demand)
 
 
 def status_of(verdict: Verdict) -> str:

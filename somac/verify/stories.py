@@ -12,7 +12,7 @@ from somart.promises.merge import tick
 from ..frontend.frozen import Frozen
 from .explorer import Trace
 from .lifecycle import Lifecycle
-from .refinement import Driver, takers
+from .refinement import Driver, Takers
 from .replicas import CLOCKS, Merging, MergingSystem
 from .report import Step, Survival, Verdict
 
@@ -115,7 +115,7 @@ def _acknowledged(story: Story, system: MergingSystem, before: Merging, after: M
 
 def _steps(story: Story, path: Sequence[int]) -> tuple[Step, ...]:
     names = story.life.names
-    return takers(story.driver, story.life, [(names[a], names[b]) for a, b in pairwise(path)])
+    return Takers(story.driver, story.life).of([(names[a], names[b]) for a, b in pairwise(path)])
 
 
 def on_replicas(

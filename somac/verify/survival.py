@@ -20,7 +20,7 @@ from .membership import NODES, examined
 from .named import Named, followed
 from .progress import CONVERGE, prospects
 from .properties import Demand, Demands
-from .refinement import Driver, callers, takers
+from .refinement import Driver, Takers, callers
 from .remembering import Memory, shape
 from .replicas import Finding, LoggingSystem, MergingSystem, Observer, Setting, Watch, taken
 from .report import About, Check, Survival, aside, failed, passed, warned
@@ -190,7 +190,7 @@ class _Judge:
         told: set[str] = set()
         for edge in (edge for edge in edges if edge in twice):
             source, target = (self.life.names[state] for state in edge)
-            (step,) = takers(self.driver, self.life, [(source, target)])
+            (step,) = Takers(self.driver, self.life).of([(source, target)])
             new = [name for name in step.takers or ("what follows from it",) if name not in told]
             if new:
                 who = " and ".join(f"`{name}`" if name in step.takers else name for name in new)
@@ -207,7 +207,7 @@ class _Judge:
             worst = min(lost, key=self._mildness)
             a, b, c, d = (names[cast(int, state)] for state in worst[1:])
             text = f"acknowledged transitions can be lost: {a} → {b} to a concurrent {c} → {d}"
-            loser, winner = takers(self.driver, self.life, [(a, b), (c, d)])
+            loser, winner = Takers(self.driver, self.life).of([(a, b), (c, d)])
             who = [(step.takers or ("",))[0] for step in (loser, winner)]
             yield self.told(worst, warned(text, About("lost", (*who, b, d), loser.place)))
         else:

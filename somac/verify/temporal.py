@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
+from functools import cached_property
 
 from ..frontend.diagnostics import Diagnostic, Severity
 from .checker import Checker, vacuous
@@ -14,7 +14,7 @@ from .evidence import Explainer, Trace, words
 from .fairness import Fair
 from .kripke import Kripke, members
 from .properties import Arrow, Demand, Demands
-from .refinement import Driver, takers
+from .refinement import Driver, Takers
 from .rendering import listed
 from .report import Step, Verdict
 from .structure import nobody_leads_on
@@ -56,7 +56,7 @@ class Judge:
     def verdicts(self) -> Iterator[Verdict]:
         """`deadlock_free`, then the properties in the order of the manifest's keys."""
         demanded = Demand("deadlock_free") if self.demands.deadlock_free else None
-        yield replace(self.deadlock_free(), demand=demanded)
+        yield self.deadlock_free().on(demanded)
         decide = {
             "eventually": self.eventually,
             "never": self.never,
@@ -70,8 +70,7 @@ class Judge:
             doubt = self.doubts.of(demand, self.checker) if verdict.passed else ""
             if doubt == RESTART:
                 self.diagnostics.append(self.doubts.remark())
-            verdict = replace(verdict, demand=demand)
-            yield replace(verdict, message=doubt, doubtful=True) if doubt else verdict
+            yield verdict.on(demand, doubt)
 
     def deadlock_free(self) -> Verdict:
         stuck = self.conduct.stranded
@@ -115,7 +114,7 @@ class Judge:
         text = f"after('{start}', {predicate})"
         begins = self.reached(start)
         if not begins:
-            if start in self.graph.named:
+            if start in self.graph.index:
                 self.doubt(demand, f"state '{start}' is unreachable: '{text}' says nothing")
             return Verdict(text, True, f"state '{start}' is unreachable (vacuously true)")
         for state in begins:
@@ -134,7 +133,7 @@ class Judge:
 
     def _reaching(self, start: int, demand: Demand) -> Trace | None:
         """A path of at least one step to the forbidden state."""
-        goals = self.graph.named.get(demand.names[0], ())
+        goals = self.graph.named(demand.names[0])
         if start in goals and start in self.life.loops:
             return Trace((start, start))  # at run time `* -> x` also leads from x to x
         found = [
@@ -173,10 +172,10 @@ class Judge:
 
     def reached(self, name: str) -> list[int]:
         """The numbers of a state, if instances come to it."""
-        return [state for state in self.graph.named.get(name, ()) if self.graph.reachable[state]]
+        return [state for state in self.graph.named(name) if self.graph.reachable[state]]
 
     def path_to(self, name: str) -> Trace:
-        goals = self.graph.named[name]
+        goals = self.graph.named(name)
         path = self.graph.shortest_path(self.graph.initial, goals.__contains__)
         return Trace(tuple(path or ()))
 
@@ -193,7 +192,11 @@ class Judge:
     def steps(self, trace: Trace) -> tuple[Step, ...]:
         names = self.graph.names
         edges = [(names[source], names[target]) for source, target in trace.edges()]
-        return takers(self.driver, self.life, edges)
+        return self._takers.of(edges)
+
+    @cached_property
+    def _takers(self) -> Takers:
+        return Takers(self.driver, self.life)
 
     def doubt(self, demand: Demand, message: str) -> None:
         text = f"soma.toml: {message} (state machine '{self.life.name}')"
