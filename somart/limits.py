@@ -259,6 +259,9 @@ INDEX_PAUSE_SECONDS = 1.0
 INDEX_CHANGES = 200
 """The file of an index takes so many changes of rows at once."""
 
+INDEX_LOG_BYTES = 1024 * 1024
+"""Its log is given up beyond this size while no write succeeds."""
+
 INDEX_SHARE = 8
 """What more than one row in so many may answer is not asked of an index: all are read."""
 

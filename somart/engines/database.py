@@ -12,7 +12,7 @@ import re
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from functools import lru_cache, partial
+from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
@@ -299,8 +299,7 @@ class Database:
             return None
         from .rows import SqlRows
 
-        run, reveal = partial(self._ask, table), partial(self._value, table)
-        return SqlRows(table, name, run, self._change, reveal)
+        return SqlRows(table, name, self._ask, self._change, self._value)
 
     def _value(self, table: Table, key: Key, tag: str, value: Any) -> Any:
         try:
@@ -366,6 +365,8 @@ class Database:
         stored = entry.value
         if stored.__class__ is str and stored.isascii():  # as `encode` has it, only sooner
             tag = "string"
+        elif stored.__class__ is int:
+            tag, stored = "int", str(stored)
         else:
             tag, stored = encode(stored)
         value: str | bytes = stored

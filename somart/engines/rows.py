@@ -21,10 +21,10 @@ if TYPE_CHECKING:
     from ..memory.ondisk import Items, Known
     from ..memory.table import Key, Table
 
-Run = Callable[[str, Sequence[Any]], list[tuple[Any, ...]]]
-"""Runs a statement and gives its rows. Raises SomaError, for damaged data too."""
-Reveal = Callable[["Key", str, Any], Any]
-"""The value of a row: from its key, its tag, and what is stored."""
+Ask = Callable[["Table", str, Sequence[Any]], list[tuple[Any, ...]]]
+"""Runs a statement that reads a table, and gives its rows. Raises SomaError, for damage too."""
+Reveal = Callable[["Table", "Key", str, Any], Any]
+"""The value of a table's row: from its key, its tag, and what is stored."""
 
 _RESERVED = "{0} >= '__' AND {0} < '_`'"
 """Keys that begin with two underscores: what follows an underscore is a backquote."""
@@ -35,15 +35,19 @@ class SqlRows:
     transaction."""
 
     def __init__(
-        self, table: Table, name: str, run: Run, change: Callable[[str], None], reveal: Reveal
+        self, table: Table, name: str, ask: Ask, change: Callable[[str], None], reveal: Reveal
     ) -> None:
         self._ends = table.rules.ttl is not None
         self._name = name
-        self._run = run
+        self._table = table
+        self._ask = ask
         self._change = change
         self._reveal = reveal
         self._one = f'SELECT value, type, written, expires FROM "{name}" WHERE key = ?'
         self._any = f'SELECT 1 FROM "{name}" WHERE key = ?'
+
+    def _run(self, sql: str, args: Sequence[Any]) -> list[tuple[Any, ...]]:
+        return self._ask(self._table, sql, args)
 
     # --- numbers ---------------------------------------------------------------------------------
 
@@ -102,23 +106,25 @@ class SqlRows:
 
     def read(self, key: Key) -> Kept | None:
         """See `Rows`."""
+        table = self._table
         try:
-            found = self._run(self._one, (key,))
+            found = self._ask(table, self._one, (key,))
         except UnicodeEncodeError:
             return None  # half a character is in no stored key
         if not found:
             return None
-        value, tag, written, expires = found[0]
-        return self._kept(self._reveal(key, tag, value), written, expires, size_of(tag, value))
+        stored, tag, written, expires = found[0]
+        value = self._reveal(table, key, tag, stored)
+        return self._kept(value, written, expires, size_of(tag, stored))
 
     def some(self, keys: Sequence[Key]) -> Items:
         """See `Rows`."""
         return self._items(self._run(_some(self._name, len(keys)), keys))
 
     def _items(self, rows: list[tuple[Any, ...]]) -> Items:
-        kept, reveal = self._kept, self._reveal
+        kept, reveal, table = self._kept, self._reveal, self._table
         return [
-            (key, kept(reveal(key, tag, value), written, expires, size_of(tag, value)))
+            (key, kept(reveal(table, key, tag, value), written, expires, size_of(tag, value)))
             for key, value, tag, written, expires in rows
         ]
 

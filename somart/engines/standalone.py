@@ -89,7 +89,7 @@ class StandaloneEngine:
         self._journal: Journal | None = None
         """Of the indexes that lie on disk."""
         if self.data_dir is not None and self.disk.has_files:
-            self._journal = Journal(self.data_dir, keep=alone)
+            self._journal = Journal(self.data_dir, self.commits, keep=alone)
 
     @property
     def database_path(self) -> Path | None:
@@ -290,7 +290,8 @@ class StandaloneEngine:
                 if not (table.log or key.isascii()):
                     check_key(key)
                 changes[name, key] = None if entry is None else database.row(table, key, entry)
-            table.dead = []
+            if table.dead:
+                table.dead = []
         return changes
 
     def mind_damage(self, table: Table) -> None:
@@ -332,19 +333,19 @@ class StandaloneEngine:
     ) -> int:
         """Queues rows for the disk, and gives their ticket; see `Commit`. With `unnoticed` the
         caller sees to it that they are written."""
-        commits = self.commits
+        commits, cache = self.commits, self.cache
         ticket = commits.last = commits.last + 1
-        if self._journal is not None and self._journal.keeps:
-            self._journal.take(ticket, changes)
         for table, _, _, _ in undo:
             if table.rules.persistent:
                 table.ticket = ticket
         commits.waiting.append(Commit(ticket, changes, undo, take_back))
-        if on_disk := self.cache.large:
+        if on_disk := cache.large:
             for name, key in changes:
                 if name in on_disk:
                     on_disk[name].queued(key, ticket)
-        self.cache.wrote(len(changes), self._move_to_disk)
+        cache.written += len(changes)
+        if cache.written >= cache.every:
+            cache.look(self._move_to_disk)
         if self.disk.eager and not unnoticed:
             self.disk.queued(commits)
         return ticket
@@ -426,7 +427,9 @@ class StandaloneEngine:
             commits.check(ticket)
 
     def complete(self, group: list[Commit]) -> None:
-        """See `Holder.complete`: the histories of entities."""
+        """See `Holder.complete`: the histories of entities. The files of indexes are told, too."""
+        if self._journal is not None and self._journal.users:
+            self._journal.announce()
         for beside in self._besides:
             beside.writes(group[-1].ticket, group[-1].changes)
 

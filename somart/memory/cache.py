@@ -43,8 +43,9 @@ class Cache:
         self._tables: list[StoredTable] = []
         self._whole = 0
         self._used = 0
-        self._every = max(1, min(1_000, bound // _LOOK_BYTES))
-        self._written = 0
+        self.every = max(1, min(1_000, bound // _LOOK_BYTES))
+        self.written = 0
+        """Who writes rows counts them here, and calls `look` after `every` so many."""
         self._uncollected = 0
         self._spared = max(1, min(_LOOK_BYTES, bound // 256))
         """So many bytes of rows go together."""
@@ -58,14 +59,11 @@ class Cache:
         others = sum(one.size for one in self._tables if one is not table)
         return max(0, self.bound * 3 // 4 - others)
 
-    def wrote(self, rows: int, move: Callable[[StoredTable], None]) -> None:
-        """So many rows were written. Now and then that makes the tables in memory too large: `move`
-        is told which ones have to go to disk."""
-        self._written += rows
-        if self._written < self._every:
-            return
-        self._uncollected += self._written
-        self._written = 0
+    def look(self, move: Callable[[StoredTable], None]) -> None:
+        """Enough rows were `written`. That may have made the tables in memory too large: `move` is
+        told which ones have to go to disk."""
+        self._uncollected += self.written
+        self.written = 0
         if self.large and self._uncollected >= limits.COLLECT_ROWS:  # rows go for those that come
             self._uncollected = 0
             collect_young()

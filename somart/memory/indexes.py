@@ -197,7 +197,8 @@ class Indexes:
 
     def _let_go(self) -> None:
         if self._file is not None and self.table.journal is not None:
-            self.table.journal.users.remove(self.keep)
+            journal = self.table.journal
+            journal.users = tuple(user for user in journal.users if user is not self)
         self._memory, self._file, self._sorts = None, None, {}
         self._last, self._whole, self._forms = None, False, {}
         self._shapes = set()
@@ -377,7 +378,7 @@ class Indexes:
         assert self.table.journal is not None
         self._file, self._memory, self._sorts = file, file.connection, file.sorts
         self._forms = {}
-        self.table.journal.users.append(self.keep)
+        self.table.journal.users += (self,)
 
     def adopt(self) -> Path | None:
         """The data have just been opened: what the last process left may fit. Gives its file."""
@@ -389,9 +390,18 @@ class Indexes:
         self._errors = (*_ERRORS, apsw.Error)
         file = self._new_file()
         with suppress(*self._errors):
-            if file.adopt():
+            if file.adopt(self._mend):
                 self._left = file
         return None if self._left is None else file.path
+
+    def _mend(self, memory: apsw.Connection, key: Key, steps: Iterable[Step]) -> None:
+        """Gives a row the places that it has as it is stored, whichever steps it had taken."""
+        row, state = _stored(self.table, key), self._state_in(_stored(self.machine, key))
+        for number, before, after in steps:
+            tree = self._numbered[number]
+            now = None if row is None else self._places(tree, key, row.value, state)
+            self._apply(memory, key, [(number, old, None) for old in (before, after, now)])
+            self._apply(memory, key, [(number, None, now)])
 
     def _take_over(self) -> None:
         """The file that was left is in use from now on, or of no use any more."""
@@ -409,6 +419,14 @@ class Indexes:
         except self._errors:
             pass  # it is damaged
         file.remove()
+
+    def announce(self) -> None:
+        """Tells the log of the file what is about to be stored."""
+        try:
+            if self._whole and self._file is not None:
+                self._file.announce()
+        except self._errors:
+            self._give_up()
 
     def keep(self) -> None:
         """Writes into the file what it lacks, if that is much."""
@@ -542,6 +560,13 @@ class Indexes:
         except self._errors:
             self._give_up()
             return None
+
+
+def _stored(table: Table | None, key: Key) -> Entry | None:
+    """A row as the database has it, before its table is in use. Raises SomaError."""
+    database = None if table is None or table.journal is None else table.journal.database
+    rows = None if table is None or database is None else database.rows_of(table)
+    return None if rows is None else rows.read(key)
 
 
 def _in_memory() -> apsw.Connection:

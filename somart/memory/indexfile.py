@@ -1,9 +1,9 @@
 """The file in which the indexes of one table on disk lie, and how it outlives its process.
 
 Indexes change at once, in memory and in the file's cache; the file takes many changes together.
-What it lacks when a process is killed stands in a log in the database, stored with the rows: the
-next process takes it from there. The file is not synced before the node ends, so it fits only as
-long as the computer runs. If anything else may have written the data, the indexes are made anew.
+Which rows it may lack when a process is killed stands in a log (`indexlog.py`): the next process
+looks them up in the data. The file is not synced before the node ends, so it fits only as long as
+the computer runs. If anything else may have written the data, the indexes are made anew.
 """
 
 from __future__ import annotations
@@ -19,19 +19,21 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from .. import limits
+from ..errors import SomaError
 from ..files import private
-from .codec import quick_writer
+from .indexlog import IndexLog, records
 from .places import Place
-from .properties import SlotRules
-from .table import Entry, Key, Table
+from .table import Key, Table
 
 if TYPE_CHECKING:
     import apsw
 
+    from .ondisk import Rows
+
 DATA = "soma.db"
 PREFIX = "soma.index-"
-_FORMAT = 2
-"""Of what stands in an index; another one whenever a value gets another place."""
+_FORMAT = 3
+"""Of an index and its log; another one whenever a value gets another place."""
 _BOOT = Path("/proc/sys/kernel/random/boot_id")
 
 Places = tuple[Place | None, ...]
@@ -57,19 +59,31 @@ class Database(Protocol):
     def condition(self) -> Condition:
         """What is wrong with it."""
 
-    def prepare(self, tables: Iterable[Table]) -> None:
-        """Makes room for tables."""
+    def rows_of(self, table: Table) -> Rows | None:
+        """What is stored of a table."""
 
-    def load(self, table: Table) -> Iterable[tuple[Key, Entry]]:
-        """What is in a table."""
+
+class Tickets(Protocol):
+    """What is needed of the commits."""
+
+    last: int
+
+
+class User(Protocol):
+    """Indexes that have a file. None of it raises anything."""
+
+    def announce(self) -> None:
+        """Commits are about to be stored."""
+
+    def keep(self) -> None:
+        """Commits have been stored."""
 
 
 @dataclass(slots=True)
 class Change:
-    """What one write has changed. `ticket` is that of its commit, `number` its place in the log."""
+    """What one write has changed. `ticket` is that of its commit."""
 
     ticket: int
-    number: int
     key: Key
     steps: list[Step]
 
@@ -78,19 +92,13 @@ class Journal:
     """What an engine and the index files of its tables tell each other. If it stores rows later
     than others see them, it does not `keep` the files for the next process."""
 
-    def __init__(self, folder: Path, keep: bool = True) -> None:
+    def __init__(self, folder: Path, commits: Tickets, keep: bool = True) -> None:
         self.folder = folder
+        self.commits = commits
         self.keeps = keep
-        self.rows: dict[tuple[str, Key], tuple[Any, ...] | None] = {}
-        """What is to be stored with the next commit."""
-        self.ticket = 1
-        """That of the next commit."""
         self.settled = 0
-        """That of the last one of which it is known whether it is stored."""
-        self.number = 0
-        """The last one in a log."""
-        self.users: list[Callable[[], None]] = []
-        """Are called when commits have been stored."""
+        """The ticket of the last commit of which it is known whether it is stored."""
+        self.users: tuple[User, ...] = ()
         self.database: Database | None = None
         self.found = ("", "")
 
@@ -113,18 +121,16 @@ class Journal:
         """Whether the data are as they are here, and not with a commit that has failed."""
         return self.database is not None and not self.database.condition.doubt
 
-    def take(self, ticket: int, changes: dict[tuple[str, Key], tuple[Any, ...] | None]) -> None:
-        """Adds to the changes of that commit what it has to store for the indexes."""
-        self.ticket = ticket + 1
-        if self.rows:
-            changes.update(self.rows)
-            self.rows = {}
+    def announce(self) -> None:
+        """Commits are about to be stored."""
+        for user in self.users:
+            user.announce()
 
     def stored(self, ticket: int) -> None:
         """All commits up to that one are."""
         self.settled = ticket
-        for use in tuple(self.users):
-            use()
+        for user in self.users:
+            user.keep()
 
     def mark(self, ended: bool = False) -> dict[str, Any]:
         """What a file has to say of the data, to fit them."""
@@ -167,15 +173,6 @@ def _boot() -> str:
         return ""
 
 
-def _line(key: Key, steps: list[Step], sorts: dict[str, int]) -> str:
-    """A change as JSON. The quick writer has no infinities, which are places too: it writes null
-    for them, as for the places of a row that comes or goes."""
-    text = quick_writer()((key, steps, sorts)).decode()
-    if "null" in text and text.count("null") != sum(step.count(None) for step in steps):
-        return json.dumps((key, steps, sorts))
-    return text
-
-
 class IndexFile:
     """See above. `about` is what the indexes depend on besides the data, and `apply` carries out
     steps. Everything here may raise apsw.Error, OSError or SomaError."""
@@ -184,7 +181,9 @@ class IndexFile:
         self.path = journal.folder / f"{PREFIX}{sha256(table.encode()).hexdigest()[:16]}"
         self.connection: apsw.Connection
         self._journal = journal
-        self._log = Table(f"{table}#index", SlotRules(persistent=True), log=True)
+        self._log_path = self.path.with_name(f"{self.path.name}-log")
+        self._log: IndexLog | None = None
+        """Without one the file serves no process that comes after a kill."""
         self._about = [_FORMAT, about]
         self.sorts: dict[str, int] = {}
         """Those that columns have had."""
@@ -192,6 +191,8 @@ class IndexFile:
         self._apply = apply
         self._since: deque[Change] = deque()
         """What the file lacks."""
+        self._unannounced: list[tuple[Key, list[Step]]] = []
+        """What the log lacks of that."""
         self._unlogged = 0
         """Commits up to this one are in no log."""
         self._whole = False
@@ -203,11 +204,6 @@ class IndexFile:
         """An empty file, or a copy of indexes in memory. Before it has all rows nobody could use
         it, so it needs no journal."""
         self.remove()
-        database = self._journal.database
-        if self._journal.keeps and database is not None:
-            database.prepare([self._log])
-            for number, _ in database.load(self._log):
-                self._pass(number)
         open(self.path, "xb", opener=private).close()
         self._open("OFF")
         if source is not None:
@@ -215,46 +211,32 @@ class IndexFile:
                 copy.step()
         self.connection.execute("BEGIN EXCLUSIVE")
 
-    def adopt(self) -> bool:
-        """Takes over what the last process has left, if it fits. Else there is no file."""
-        database = self._journal.database
-        assert database is not None
-        log = list(database.load(self._log))
-        for number, _ in log:
-            self._pass(number)
+    def adopt(self, mend: Apply) -> bool:
+        """Takes over what the last process has left, if it fits. Else there is no file. `mend` puts
+        a row where it belongs, whichever of some steps were carried out."""
         if not self.path.exists():
             return False
         import apsw
 
         try:
             self._open("WAL")
-            mark, about, sorts, position = json.loads(
+            mark, about, sorts = json.loads(
                 str(self.connection.execute("SELECT mark FROM about").fetchall()[0][0])
             )
             if about == json.loads(json.dumps(self._about)) and self._journal.fits(mark):
                 self.sorts.update(sorts)
-                self._journal.number = max(self._journal.number, position)
                 self.connection.execute("BEGIN EXCLUSIVE")
-                for number, entry in log:
-                    if number > position:
-                        self._take(json.loads(entry.value))
+                for changes, fresh in () if mark["ended"] else records(self._log_path):
+                    self.sorts.update(fresh)
+                    for key, steps in changes:
+                        mend(self.connection, key, steps)
                 self._whole = True
                 self.keep()
                 return True
-        except (apsw.Error, OSError, ValueError, IndexError):
+        except (apsw.Error, OSError, SomaError, ValueError, TypeError, IndexError):
             pass  # it was being made, or is not ours
         self.remove()
         return False
-
-    def _pass(self, number: int) -> None:
-        """That entry of the log is of no use any more; no other one gets its number."""
-        self._journal.number = max(self._journal.number, number)
-        self._journal.rows[self._log.name, number] = None
-
-    def _take(self, logged: Any) -> None:
-        key, steps, sorts = logged
-        self._apply(self.connection, key, steps)
-        self.sorts.update(sorts)
 
     def _open(self, journal: str) -> None:
         from .sqlite import connect
@@ -272,21 +254,24 @@ class IndexFile:
 
     def complete(self) -> None:
         """All rows are in the indexes. From now on changes are logged."""
-        self._unlogged = self._journal.ticket - 1
+        self._unlogged = self._journal.commits.last
 
     def log(self, key: Key, steps: list[Step]) -> None:
         """These steps were carried out for the next commit."""
-        journal = self._journal
-        if not journal.keeps:
-            return
+        if steps and self._journal.keeps:
+            self._since.append(Change(self._journal.commits.last + 1, key, steps))
+            self._unannounced.append((key, steps))
+
+    def announce(self) -> None:
+        """Writes into the log what it lacks: to be called before any of that is stored."""
         fresh = {} if self.sorts == self._logged else dict(self.sorts)
-        if not steps and not fresh:
-            return
-        self._logged.update(fresh)
-        journal.number += 1
-        text = _line(key, steps, fresh)
-        journal.rows[self._log.name, journal.number] = (journal.number, text, "string", 0, 0)
-        self._since.append(Change(journal.ticket, journal.number, key, steps))
+        changes, self._unannounced = self._unannounced, []
+        if (changes or fresh) and self._log is not None:
+            self._logged.update(fresh)
+            try:
+                self._log.append((changes, fresh))
+            except OSError:  # a full disk, on which questions still have to be answered
+                self._drop_log()
 
     @property
     def due(self) -> bool:
@@ -297,7 +282,8 @@ class IndexFile:
         return journal.keeps and journal.sure and self._unlogged <= journal.settled
 
     def keep(self) -> None:
-        """Writes into the file what is stored, and only that. The log forgets it then."""
+        """Writes into the file what is stored, and only that. The log begins anew then, so no
+        commit may be on its way to the disk that has changed the indexes."""
         late = self._take_out_unstored()
         if not self._whole:
             self.connection.execute("CREATE TABLE about(id INTEGER PRIMARY KEY, mark TEXT)")
@@ -305,23 +291,24 @@ class IndexFile:
             self.connection.execute("PRAGMA journal_mode = WAL").fetchall()
             self.connection.execute("BEGIN EXCLUSIVE")
             self._whole = True
-        position = late[0].number - 1 if late else self._journal.number
-        self._say(position)
+        self._say()
         self.connection.execute("BEGIN EXCLUSIVE")
         for change in late:
             self._apply(self.connection, change.key, change.steps)
-        for change in self._since:
-            self._journal.rows[self._log.name, change.number] = None
-        self._since = late
+        if self._log is None:
+            self._log = IndexLog(self._log_path)
+        self._log.clear()
+        self._since, self._logged = late, dict(self.sorts)
+        self._unannounced = [(change.key, change.steps) for change in late]
 
     def go_back(self) -> bool:
         """The commits that are not stored never will be. Whether the indexes are without them now:
         of those from before the log began nobody knows the steps."""
         if not self._journal.keeps or self._unlogged > self._journal.settled:
             return False
-        for change in self._take_out_unstored():
-            self._journal.rows.pop((self._log.name, change.number), None)
-        self._logged = {}
+        self._take_out_unstored()
+        if self._log is not None and self._log.size > limits.INDEX_LOG_BYTES:
+            self._drop_log()  # as long as nothing is stored, it would only grow
         return True
 
     def _take_out_unstored(self) -> deque[Change]:
@@ -334,9 +321,9 @@ class IndexFile:
             late.appendleft(change)
         return late
 
-    def _say(self, position: int, ended: bool = False) -> None:
+    def _say(self, ended: bool = False) -> None:
         """Ends the transaction with what the file holds."""
-        text = json.dumps([self._journal.mark(ended), self._about, self.sorts, position])
+        text = json.dumps([self._journal.mark(ended), self._about, self.sorts])
         self.connection.execute("INSERT OR REPLACE INTO about VALUES (0, ?)", (text,))
         self.connection.execute("COMMIT")
 
@@ -353,14 +340,20 @@ class IndexFile:
         for pragma in ("synchronous = FULL", "wal_checkpoint(TRUNCATE)"):
             self.connection.execute(f"PRAGMA {pragma}").fetchall()
         self.connection.execute("BEGIN EXCLUSIVE")
-        self._say(self._journal.number, ended=True)
+        self._say(ended=True)
         self.connection.close()
+        self._drop_log()
+
+    def _drop_log(self) -> None:
+        log, self._log = self._log, None
+        if log is not None:
+            log.close()
+        self._log_path.unlink(missing_ok=True)
 
     def remove(self) -> None:
         """Nobody needs it any more."""
-        for key in [key for key in self._journal.rows if key[0] == self._log.name]:
-            if self._journal.rows[key] is not None:
-                del self._journal.rows[key]
+        with suppress(OSError):
+            self._drop_log()
         if hasattr(self, "connection"):
             self.connection.close(True)
         for ending in ("", "-wal", "-shm", "-journal"):

@@ -32,6 +32,8 @@ _LEAST = size_of("string", "") + 50
 class StoredTable(Table):
     """See above, and `OnDisk`."""
 
+    __slots__ = ("_cache", "_disk", "_rows", "_since", "_unprepared", "_usual")
+
     def __init__(self, name: str, rules: SlotRules, log: bool, cache: Cache) -> None:
         self._disk: OnDisk | None = None
         self._rows: Rows | None = None

@@ -198,6 +198,42 @@ class Table:
     that wrote here and may not be durable yet.
     """
 
+    # Python finds attributes slowly in instances that have more than thirty without this.
+    __slots__ = (
+        "_entries",
+        "_expiry",
+        "_hidden",
+        "_loader",
+        "_overdue",
+        "_rest",
+        "_sorted",
+        "agreed",
+        "beside",
+        "census",
+        "dead",
+        "entry",
+        "going_back",
+        "has",
+        "indexes",
+        "journal",
+        "log",
+        "looked_through",
+        "many",
+        "name",
+        "next_key",
+        "observer",
+        "on_many",
+        "order",
+        "rng",
+        "rows_only",
+        "rules",
+        "shape",
+        "textual",
+        "ticket",
+        "version",
+        "watchers",
+    )
+
     entry: Callable[[Key], Entry | None]
     """The entry of a key, None when it is absent."""
     has: Callable[[Key], bool]

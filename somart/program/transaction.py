@@ -315,10 +315,11 @@ class Transaction:
             self.journal.append((pending, key, before))
         if entry is not None:
             entry.revision = -self.epoch
-        seen = table if self.far is None else self._seen(table)
-        if pending.shape == seen.shape and not hidden(key):
-            was = seen.has(key) if before is _MISSING else before is not None
-            pending.delta += (entry is not None) - was
+        if pending.shape != _STALE:  # somebody has counted
+            seen = self._seen(table)
+            if pending.shape == seen.shape and not hidden(key):
+                was = seen.has(key) if before is _MISSING else before is not None
+                pending.delta += (entry is not None) - was
         data[key] = entry
         if len(data) >= table.many:
             table.on_many(len(data))

@@ -196,7 +196,7 @@ class App:
         return found
 
     def _resolve(self, cell: str, handler: str, args: Sequence[Value]) -> Ready:
-        found = self.ready(cell, handler)
+        found = self._resolved.get((cell, handler)) or self.ready(cell, handler)
         if len(args) != len(found.info.params):
             found.info.check_count(len(args))
         return found
@@ -267,7 +267,22 @@ class App:
     ) -> Value:
         """The same under trio, for handlers of any colour; commits of many callers are grouped.
         `by` says who calls."""
-        owner, info, method, _ = self._resolve(cell, handler, args)
+        ready = self._resolve(cell, handler, args)
+        ended = None if ready.info.is_async else self.start(ready, args, by)
+        if ended is not None:  # the usual case, without the layers that waiting needs
+            try:
+                if ended[2] != DURABLE:
+                    await self.engine.wait_durable(ended[2])
+            except Conflict:
+                pass
+            except SomaError as error:
+                self.tallies.count(ended[0].cause, error)
+                raise
+            else:
+                return self.end(ended)
+            finally:
+                del ended  # an error in it would keep this frame, and the frame the error
+        owner, info, method, _ = ready
         token = CAUSE.set(Cause(owner.soma_path, info.name, by))  # as `caused`, only sooner
         try:
             return await self.finish(owner, await self.settled(owner, info.is_async, method, args))
@@ -407,6 +422,8 @@ class App:
         token = CURRENT.set(transaction)
         try:
             result = body(*args)
+            if caller is None:  # as `_commit`, only sooner
+                return transaction, result, self.engine.commit(transaction), None
             return transaction, result, self._commit(transaction), None
         except Exception as error:
             transaction.forget_uses()

@@ -25,20 +25,21 @@ def test_triggers_keep_the_numbers_of_any_table(before: list[str]) -> None:
     def put(keys: list[str]) -> None:
         base.executemany("INSERT INTO t1 VALUES (?, 1, 'int', 0, 0)", [(key,) for key in keys])
 
-    def run(sql: str, values: Any) -> list[tuple[Any, ...]]:
+    def run(_table: Table, sql: str, values: Any) -> list[tuple[Any, ...]]:
         return base.execute(sql, tuple(values)).fetchall()
 
     def change(script: str) -> None:
         base.execute(script)
 
     put(before)
-    rows = SqlRows(Table("C.m", SlotRules()), "t1", run, change, lambda _key, _tag, value: value)
+    rows = SqlRows(Table("C.m", SlotRules()), "t1", run, change, lambda *row: row[-1])
     reserved = sum(key.startswith("__") for key in before)
     assert rows.count() == (len(before) - reserved, reserved)
     put(["b", "__z"])
     base.execute("DELETE FROM t1 WHERE key = 'a'")
     visible = len({*before, "b"} - {"a", "__x", "__y"})
-    assert run("SELECT visible, reserved FROM soma_counts", ()) == [(visible, reserved + 1)]
+    counts = base.execute("SELECT visible, reserved FROM soma_counts").fetchall()
+    assert counts == [(visible, reserved + 1)]
 
 
 class Shelf(Cell):

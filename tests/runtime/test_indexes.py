@@ -22,6 +22,7 @@ from somart.engines.condition import storage_error
 from somart.engines.database import Database
 from somart.memory import indexfile
 from somart.memory.indexes import Indexes
+from somart.memory.indexlog import IndexLog
 from somart.memory.reading import Reader
 from somart.memory.spans import Span
 from somart.program.tape import Tape
@@ -272,6 +273,7 @@ def killed(app: App, folder: str) -> str:
             file = indexes._file
             if indexes._whole and file is not None and file._unlogged <= engine._journal.settled:
                 file.keep()
+        engine._journal.announce()
     copytree(folder, left)  # with the times of the files
     flush()
     app.close()
@@ -391,6 +393,72 @@ def test_the_log_of_a_killed_process_has_places_that_json_has_not(
         indexes = app.cells["Shop"].orders._reader.indexes  # type: ignore[attr-defined]
         assert indexes._left is not None
         assert trees(indexes) == anew(indexes)
+
+
+def taken_over(folder: Path) -> bool:
+    """Whether the next process keeps the indexes that it finds. Either way they are right."""
+    with App(STORED, StandaloneEngine(folder, cache=0)) as app:
+        indexes = app.cells["Shop"].orders._reader.indexes  # type: ignore[attr-defined]
+        kept = indexes._left is not None
+        indexes.ready()
+        assert trees(indexes) == anew(indexes)
+        return kept
+
+
+@pytest.mark.usefixtures("few")
+@pytest.mark.parametrize("stored", range(5))
+def test_a_log_may_tell_of_more_than_was_stored(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stored: int
+) -> None:
+    """A process is killed between the two, or while it writes the last record."""
+    monkeypatch.setattr(indexfile, "_identity", lambda _: "the copy is the same file")
+    calls = [("put", LOST), ("claim", ()), ("drop", ("k002",)), ("put", ("k1", {"id": "k1"}))]
+    with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
+        assert trees(fill(app, 5))
+        with monkeypatch.context() as patch:
+            for number, (name, args) in enumerate(calls):
+                if number == stored:
+                    patch.setattr(app.engine, "flush", lambda: None)
+                app.call("Shop", name, args)
+        app.engine._journal.announce()
+        for copy in ("whole", "cut"):
+            copytree(tmp_path / "data", tmp_path / copy)
+    (log,) = (tmp_path / "cut").glob("soma.index-*-log")
+    records = log.read_bytes()
+    log.write_bytes(records + records[:11])
+    assert taken_over(tmp_path / "whole")
+    assert taken_over(tmp_path / "cut")
+
+
+@pytest.mark.usefixtures("few")
+@pytest.mark.parametrize("trouble", ["no room for the log", "no write succeeds"])
+def test_without_their_log_indexes_serve_only_this_process(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, trouble: str
+) -> None:
+    """Until the file has all changes again."""
+
+    def full(*_: Any) -> None:
+        raise OSError("no room")
+
+    monkeypatch.setattr(indexfile, "_identity", lambda _: "the copy is the same file")
+    monkeypatch.setattr(limits, "INDEX_CHANGES", 30)
+    monkeypatch.setattr(limits, "INDEX_LOG_BYTES", 0)
+    with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
+        indexes = fill(app, 5)
+        assert trees(indexes)
+        with monkeypatch.context() as patch:
+            if trouble == "no write succeeds":
+                lose_a_commit(app)
+            else:
+                patch.setattr(IndexLog, "append", full)
+            app.call("Shop", "claim")
+        app.call("Shop", "claim")
+        assert indexes._whole
+        copytree(tmp_path / "data", tmp_path / "soon")
+        fill(app, 40)
+        copytree(tmp_path / "data", tmp_path / "later")
+    assert not taken_over(tmp_path / "soon")
+    assert taken_over(tmp_path / "later")
 
 
 @pytest.mark.usefixtures("few")
