@@ -25,8 +25,8 @@ from figures import Figure, print_table
 from processes import HERE, LIMIT_SECONDS, Server, _node, complete, leader_of, server, wait_for
 
 WRITES = 101
-GOAL = 164
-"""Half of what version 0566303 has."""
+GOAL = 197
+"""Half of the 395 that one write of version 0566303 was found to take."""
 PAUSE_SECONDS = 0.02
 """Between two writes, so that what follows upon one is not counted for the next."""
 

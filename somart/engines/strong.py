@@ -79,7 +79,8 @@ class StrongTables:
         found = self.tables.get(table)
         if found is None:
             return False
-        found.ready()
+        if found.loading:
+            found.ready()
         return found.has(key)
 
     def entry(self, table: str, key: Key) -> Entry | None:
@@ -110,7 +111,8 @@ class StrongTables:
         if found is None:
             return
         keeper = self._storing()
-        found.ready()
+        if found.loading:
+            found.ready()
         if row is None:
             found.drop(key)
             if keeper is not None:

@@ -160,7 +160,7 @@ class StoredTable(Table):
         if self.log and self._loader is not None and (last := rows.last()) is not None:
             self._continue_log(last)
         self._loader = self._rest = self._sorted = None
-        self._hidden, self._expiry = 0, []
+        self._hidden, self._expiry, self.loading = 0, [], False
         self._disk, self.entry, self.has = disk, disk.entry, disk.has
         if self.census is not None:  # it counts what is in memory
             self.census.clear()

@@ -216,6 +216,7 @@ class Table:
         "has",
         "indexes",
         "journal",
+        "loading",
         "log",
         "looked_through",
         "many",
@@ -251,6 +252,8 @@ class Table:
         self.next_key: Key = 1  # of a log; when it is textual, the last key
         self.rng = _RNG
         self.dead: list[Key] = []  # expired in memory, not yet deleted from the database
+        self.loading = False
+        """Whether `ready` has something to do, and what the table is told is not new, but read."""
         self._loader: Loader | None = None
         self._rest: Iterator[tuple[Key, Entry]] | None = None
         self._hidden = 0
@@ -301,11 +304,6 @@ class Table:
         return True
 
     @property
-    def loading(self) -> bool:
-        """Whether what it is told is not new, but read."""
-        return self._loader is not None
-
-    @property
     def durable(self) -> bool:
         return self.rules.persistent
 
@@ -313,7 +311,7 @@ class Table:
 
     def load_later(self, loader: Loader) -> None:
         """Forgets everything in memory; the next `ready` reads it again."""
-        self._loader = loader
+        self._loader, self.loading = loader, True
         self._rest = None
         self._entries = {}
         self._bind()
@@ -365,6 +363,7 @@ class Table:
                 gc.enable()
         if most is None or number < most:
             self._loader = self._rest = None
+            self.loading = False
             if self.log and self._entries:
                 self._continue_log(max(self._entries))
 

@@ -292,7 +292,8 @@ class Transaction:
                 return own
         if self.far is not None and self.far.knows(table, key):
             return self.far.entry(table, key)
-        table.ready()
+        if table.loading:
+            table.ready()
         if table.ticket > self.wait_for:
             self.wait_for = table.ticket
         find = table.entry  # an attribute, no method: it is called sooner by this way
@@ -305,7 +306,8 @@ class Transaction:
         """Buffers a value, or with None a deletion."""
         pending = self.writes.get(table)
         if pending is None:
-            table.ready()
+            if table.loading:
+                table.ready()
             pending = self.writes[table] = Pending(_STALE)
         data = pending.data
         before = data.get(key, _MISSING)
