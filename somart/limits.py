@@ -96,6 +96,10 @@ INLINE_COMMIT_SECONDS = 0.001
 """Commits run on the event loop while they are faster than this, which costs less than a thread
 and its fight for the interpreter's lock; else in a thread."""
 
+NEAR_RUNS = 32
+"""A handler of sharded memory that has run so often, and never asked another node, is run where its
+request is read. If it has to ask after all, it begins anew in a task, and stays there."""
+
 LONE_REQUESTS = 4
 """A connection that has sent so many requests with none of others between has a node for itself."""
 

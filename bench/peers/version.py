@@ -26,6 +26,8 @@ Cases = dict[str, Callable[[], float]]
 TYPED = Path(__file__).resolve().parents[1] / "typed.cell"
 SECONDS = 0.25
 """Of a round of requests. The speed of a shared machine changes less within a short pair."""
+CLUSTER_SECONDS = 0.75
+"""Nodes do much only now and then, and the system counts their time in steps of 10 ms."""
 
 
 def timed(work: Callable[..., object], *args: object) -> Callable[[], float]:
@@ -155,7 +157,7 @@ def three_nodes(cell: str, kinds: tuple[str, ...], stack: ExitStack) -> Cases:
 
     def once(kind: str, clients: int) -> float:
         asked = port + processes.BUS_ABOVE_HTTP if kind == "bus-put" else port
-        sample = cluster.load(kind, kind, nodes, str(asked), clients, SECONDS)
+        sample = cluster.load(kind, kind, nodes, str(asked), clients, CLUSTER_SECONDS)
         assert not sample.errors, sample
         return float(sample.cpu)
 

@@ -8,10 +8,11 @@ from typing import Protocol, TypeVar
 
 from ..errors import SomaError
 from ..memory.table import Entry, Key, Table
-from ..program.transaction import Far, Transaction
+from ..program.transaction import Far, InPlace, Transaction
 from ..promises.merge import Stamp
 from ..replica.replica import Replica, entry_of_write, from_wire, state_of
 from ..wire.messages import Write
+from .base import NotHere
 
 T = TypeVar("T")
 GotOne = Callable[[Write | SomaError | None], None]
@@ -93,13 +94,20 @@ class Elsewhere:
         """From now on there is somebody to ask. The replica learns the stamps of the answers."""
         self.remote, self._replica = remote, replica
 
+    async def _ask(
+        self, transaction: Transaction, ask: Callable[[Callable[[T | SomaError], None]], None]
+    ) -> T:
+        if type(transaction) is InPlace:
+            raise NotHere
+        return await answered(ask, self.waiter)
+
     async def fetch(self, transaction: Transaction, table: Table, key: Key) -> None:
         """Makes the transaction see a key of a sharded table; asks other nodes if need be. Raises
         SomaError when no owner of the key answers."""
         remote, name = self.remote, table.name
         if remote is None or knows_key(transaction, table, key) or remote.settled(name, key):
             return
-        write = await answered(partial(remote.get, name, key), self.waiter)
+        write = await self._ask(transaction, partial(remote.get, name, key))
         if write is not None and self._replica is not None:
             self._replica.observe(Stamp(*write.version.stamp))
         transaction.wait_for = max(transaction.wait_for, table.ticket)  # it may be of this node
@@ -112,7 +120,7 @@ class Elsewhere:
             return
         if far is not None and table in far.tables and (table in far.full or not values):
             return
-        writes = await answered(partial(remote.entries, table.name, values), self.waiter)
+        writes = await self._ask(transaction, partial(remote.entries, table.name, values))
         take_entries(transaction, table, writes, values, self._clock())
 
     async def fetch_count(self, transaction: Transaction, table: Table) -> None:
@@ -123,7 +131,7 @@ class Elsewhere:
         elif remote is not None and not remote.whole(table.name):
             far = far_of(transaction)
             if table not in far.counts:
-                far.counts[table] = await answered(partial(remote.count, table.name), self.waiter)
+                far.counts[table] = await self._ask(transaction, partial(remote.count, table.name))
 
 
 # --- what a transaction sees of it ---------------------------------------------------------------

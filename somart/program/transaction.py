@@ -498,6 +498,12 @@ def _laid_over(
     return [(key, found[key]) for key in chosen]
 
 
+class InPlace(Transaction):
+    """That of a handler which runs in no task, although some memory lies on other nodes only."""
+
+    __slots__ = ()
+
+
 class Outside(Transaction):
     """What an `[outside]` handler reads memory through. It is never committed: writing fails."""
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
 from .. import limits
-from ..engines.base import DURABLE, Busy, Conflict, Engine
+from ..engines.base import DURABLE, Busy, Conflict, Engine, NotHere
 from ..engines.standalone import StandaloneEngine
 from ..errors import CONFLICT, SomaError, as_soma_error, no_handler
 from ..memory.properties import SlotRules, rules_of
@@ -29,7 +29,7 @@ from ..program.machine import Machine
 from ..program.outbox import OUTBOX, Troubled
 from ..program.spec import HandlerInfo, ProgramSpec
 from ..program.tallies import Tallies
-from ..program.transaction import CURRENT, Outside, Transaction
+from ..program.transaction import CURRENT, InPlace, Outside, Transaction
 from ..steps import Steps, carry_out
 from ..values import Value
 from .calls import Calls, Expected
@@ -99,6 +99,8 @@ class App:
         self._resolved: dict[tuple[str, str], Ready] = {}
         self._turns = Turns()
         self._sharded = False
+        self._near: dict[Body, int] = {}
+        """Handlers of sharded memory that have never asked another node: how often they ran."""
         self.news = News(self)
         self._start()
 
@@ -192,6 +194,8 @@ class App:
             owner: Cell = method.__self__  # type: ignore[attr-defined]
             waits = info.is_async and (self._sharded or not info.memory_only)
             at_once = not (info.steps or info.outside or waits)
+            if waits and info.memory_only and not (info.steps or info.outside):
+                self._near[method] = 0
             found = self._resolved[cell, handler] = Ready(owner, info, method, at_once)
         return found
 
@@ -390,7 +394,9 @@ class App:
     def start(self, ready: Ready, args: Sequence[Value], by: str) -> Ended | None:
         """The same for a handler that has been found, with an argument for each parameter."""
         owner, info, method, at_once = ready
-        if not at_once or not self._turns.free(owner) or self.calls.caller() is not None:
+        if not (at_once or self._near.get(method, 0) >= limits.NEAR_RUNS):
+            return None
+        if not self._turns.free(owner) or self.calls.caller() is not None:
             return None
         cause = Cause(owner.soma_path, info.name, by)
         if info.is_async:
@@ -433,13 +439,16 @@ class App:
 
     def _attempt_at_once(self, body: Body, args: Sequence[Value], cause: Cause) -> Ended | None:
         """The same for a coroutine that has nothing to wait for; None on a conflict."""
-        transaction = Transaction(self, self.engine.tracks, None, cause)
+        kind = InPlace if self._sharded else Transaction
+        transaction = kind(self, self.engine.tracks, None, cause)
         token = CURRENT.set(transaction)
         try:
             result = drive(body(*args), "a handler of memory alone")
             return transaction, result, self._commit(transaction), None
-        except Conflict:
+        except Conflict as conflict:
             transaction.forget_uses()
+            if type(conflict) is NotHere:
+                del self._near[body]
             return None
         except Exception as error:
             transaction.forget_uses()
@@ -485,6 +494,10 @@ class App:
         finally:
             CURRENT.reset(token)
             self.calls.ended(transaction)
+            if body in self._near:
+                self._near[body] += 1
+                if transaction.far is not None:
+                    del self._near[body]
 
     async def _run_outside(self, body: Body, args: Sequence[Value]) -> Ended:
         """Runs beside everything else, in no transaction: it holds no turn, and writes nothing."""

@@ -12,7 +12,7 @@ import trio.testing
 from cluster_cells import ManualClock, Node
 from shells import Bystander
 
-from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, handler, invariant
+from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, handler, invariant, limits
 from somart.engines.cluster import ClusterEngine
 from somart.engines.remote import GotCount, GotMany, GotOne
 from somart.program.spec import ScaleSpec
@@ -244,3 +244,42 @@ def test_invariants_do_not_wait_for_other_nodes() -> None:
     with pytest.raises(SomaError, match="invariant"):
         node.call("Store", "put", ["stock", "c", 1])
     assert remote.asked == ["b", "b", "c"]
+
+
+class Counter(Cell):
+    soma_name = "Counter"
+    soma_scale = ScaleSpec(replicas=3, shard="stock", consistency="eventual", tolerance=1)
+    stock: Any = SlotDecl("stock", "Map<String, Int>", (), shared=True)
+
+    @handler("note", "key", "asks", memory_only=True)
+    async def note(self, key: Value, asks: Value) -> Value:
+        await self.stock.set(key, 1)
+        return await getattr(self.stock, asks[0])(*asks[1:]) if asks else None
+
+
+def counter() -> tuple[App, Owners]:
+    spec = ProgramSpec("counter", (Counter,))
+    engine = ClusterEngine(spec, "a", clock=ManualClock(), shell=Bystander())
+    app, owners = App(spec, engine), Owners(Node("b"))
+    engine.elsewhere.attach(owners, engine.shared.replica)
+    return app, owners
+
+
+@pytest.mark.parametrize("asks", [["get", "far"], ["keys"], ["len"]])
+def test_a_handler_runs_in_place_until_it_has_to_ask_others(asks: list[str]) -> None:
+    app, owners = counter()
+    for _ in range(limits.NEAR_RUNS):
+        assert app.begin("Counter", "note", ["k", []]) is None
+        app.call("Counter", "note", ["k", []])
+    assert app.begin("Counter", "note", ["here", []]) is not None
+    assert app.begin("Counter", "note", ["undone", asks]) is None
+    assert (owners.asked, app.Counter.stock.local.table.keys()) == ([], ["here", "k"])
+    assert app.begin("Counter", "note", ["k", []]) is None, "it would run twice again and again"
+
+
+def test_a_handler_that_has_asked_others_never_runs_in_place() -> None:
+    app, owners = counter()
+    for asks in (["get", "far"], *[[]] * 2 * limits.NEAR_RUNS):
+        app.call("Counter", "note", ["k", asks])
+    assert owners.asked == ["far"]
+    assert app.begin("Counter", "note", ["k", []]) is None
