@@ -221,6 +221,16 @@ def place(kept: Path | None, rows: int) -> Iterator[Path]:
         yield folder
 
 
+def recache(place: Path) -> None:
+    """Reads a file, or those of a folder, so that the system holds them as after long use. What was
+    read only once it would drop first."""
+    files = [path for path in (place, *place.rglob("*")) if path.is_file()]
+    for path in files * 2:
+        with suppress(FileNotFoundError), path.open("rb", buffering=0) as file:
+            while file.read(1 << 20):
+                pass
+
+
 class Line:
     """A connection to a service, with so little work of its own that times are the service's."""
 

@@ -131,7 +131,7 @@ def compare(question: str, small: Server, large: Server, rows: int, data: Path) 
     found: list[tuple[list[float], list[float]]] = [([], []) for _ in sides]
     for cold in (False, True):  # apart: what was taken out of the cache stays out
         if not cold:
-            recache(data)
+            jobs.recache(data)
         for _ in range(ROUNDS):
             for (node, number, uncached), (times, computed) in zip(sides, found, strict=True):
                 if uncached != cold:
@@ -144,14 +144,6 @@ def compare(question: str, small: Server, large: Server, rows: int, data: Path) 
     shown = [f"{taken:.0f} ({cpu:.0f})" for taken, cpu in medians]
     ratios = [f"{taken / medians[0][0]:7.2f}x" for taken, _ in medians]
     print(f"{question:12}{shown[0]:>14}{shown[1]:>14}{ratios[1]}{shown[2]:>14}{ratios[2]}")
-
-
-def recache(folder: Path) -> None:
-    """Reads the files of a folder, so that the system holds them as after long use."""
-    for path in folder.iterdir():
-        with path.open("rb", buffering=0) as file:
-            while file.read(1 << 20):
-                pass
 
 
 def one_by_one(

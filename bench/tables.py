@@ -1,8 +1,9 @@
 """What a slot costs by its size: calls of a job queue (`jobs.cell`) beside SQLite used by hand,
 and as a service beside FastAPI over PostgreSQL.
 
-Prints the CPU time of a call in microseconds, the median of rounds in which all sides take turns,
-and that of a start. Without the folder of PostgreSQL's programs there is no web service. The data
+Prints what a call takes in microseconds, the median of rounds in which all sides take turns, and
+what a start takes: by the clock, and of CPU time. The system has the files of all sides in its
+cache. Without the folder of PostgreSQL's programs there is no web service. The data
 take 1.2 GB for each million rows: in the current folder meanwhile, or for later runs in `--data`.
 Usage: python bench/tables.py [--postgres FOLDER] [--data FOLDER] [ROWS …]
 """
@@ -33,12 +34,14 @@ SIZES = (10_000, 100_000, 1_000_000, 10_000_000)
 ROUNDS = 15
 CALLS = 64
 CLIENTS = 16
-TOGETHER = ("set", "claim")
+UNTIMED = {"get": 2_400, "set": 1_200}
+"""Calls before the others: until SQLite's cache is full, each page that it reads takes new memory,
+and until a write-ahead log has its full length, each sync stores its size, too."""
 Calls = list[dict[str, Any]]
 Side = tuple[Callable[[str, Calls], list[Any]], Callable[[], int]]
 """What makes calls and gives their answers, and its CPU time in nanoseconds."""
 Times = dict[str, list[float]]
-"""By question: ours and theirs."""
+"""By question: ours and theirs by the clock, then the same of CPU time."""
 
 
 def main(sizes: list[int], postgres: Path | None, kept: Path | None) -> None:
@@ -50,16 +53,15 @@ def main(sizes: list[int], postgres: Path | None, kept: Path | None) -> None:
             command = [sys.executable, __file__, "--measure", str(folder), str(rows)]
             alone = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
             served = {} if postgres is None else serve(folder, postgres, rows)
-        print(f"\n{f'{rows:,} rows':18}{'here':>9}{'by hand':>9}{'':8}{'served':>9}{'FastAPI':>9}")
-        for question in {**alone, **served}:
-            print(f"{question:18}{pair(alone.get(question))}{pair(served.get(question))}")
+        for title, times in (("beside SQLite by hand", alone), ("beside FastAPI", served)):
+            print(f"\n{f'{rows:,} rows, {title}':42}{'by the clock':>26}{'CPU time':>26}")
+            for question, found in times.items():
+                print(f"{question:42}{pair(*found[:2])}{pair(*found[2:])}", flush=True)
 
 
-def pair(times: list[float] | None) -> str:
-    """Ours, theirs, and how many times as quick ours is."""
-    if times is None:
-        return " " * 26
-    return f"{times[0]:9.0f}{times[1]:9.0f}{times[1] / times[0]:7.2f}x"
+def pair(ours: float, theirs: float) -> str:
+    """Both, and how many times as quick ours is."""
+    return f"{ours:9.0f}{theirs:9.0f}{theirs / ours:7.2f}x"
 
 
 def fill(folder: Path, postgres: Path | None, rows: int) -> None:
@@ -72,17 +74,23 @@ def fill(folder: Path, postgres: Path | None, rows: int) -> None:
         jobs.fill_postgres(folder, postgres, rows)
 
 
+def clocks() -> tuple[float, float]:
+    """The time, and that of the CPU, in microseconds."""
+    return time.perf_counter_ns() / 1000, time.process_time_ns() / 1000
+
+
 def measure(folder: Path, rows: int) -> Times:
     """Calls in this process, beside SQLite in this process. A start ends with the first answer."""
     program, clock, used = jobs.program(), time.process_time_ns, folder / "used"
-    fresh, begin = not used.exists(), clock()
+    fresh, stores = not used.exists(), [folder / "data", folder / "by-hand.db"]
+    begin = clocks()
     with App(program, StandaloneEngine(folder / "data")) as app:
         trio.run(app.engine.load)
         app.call("Jobs", "get", ["000000000"])
-        middle = clock()
+        middle = clocks()
         by_hand = jobs.ByHand(folder)
         by_hand.get("000000000")
-        start = [(middle - begin) / 1000, (clock() - middle) / 1000]
+        start = [t for a, b, c in zip(begin, middle, clocks(), strict=True) for t in (b - a, c - b)]
         while app.engine.index_some():  # what a node does beside its first requests
             pass
 
@@ -95,7 +103,7 @@ def measure(folder: Path, rows: int) -> Times:
         used.touch()
         with rare_collections():  # as in a node, for both
             sides = [(here, clock), (there, clock)]
-            found = {q: take_turns(q, sides, rows, same=fresh) for q in jobs.QUESTIONS}
+            found = {q: take_turns(q, sides, stores, rows, fresh) for q in jobs.QUESTIONS}
         by_hand.sql.close()
     return {"start": start, **found}
 
@@ -103,20 +111,24 @@ def measure(folder: Path, rows: int) -> Times:
 def serve(folder: Path, postgres: Path, rows: int) -> Times:
     """The same over HTTP: the CPU time of all processes of a service."""
     with ExitStack() as stack:
+        begin = time.perf_counter()
         node = stack.enter_context(jobs.node(folder))
-        start = jobs.busy(node.pid)
+        middle, start = time.perf_counter(), jobs.busy(node.pid)
         database = stack.enter_context(jobs.postgres(folder, postgres))
         port = free_port()
         words = [str(HERE / "peers" / "postgres_service.py"), str(port), str(database.port)]
         command = [sys.executable, *words]
         peer = stack.enter_context(server("fastapi", command, port, folder, jobs.LIMIT))
-        found = {"start": [start / 1000, (jobs.busy(peer.pid) + jobs.busy(database.pid)) / 1000]}
-        alone = [service(1, node), service(1, peer, database)]
+        taken = [(middle - begin) * 1e6, (time.perf_counter() - middle) * 1e6]
+        theirs = jobs.busy(peer.pid) + jobs.busy(database.pid)
+        found = {"start": [*taken, start / 1000, theirs / 1000]}
+        stores = [folder / "data", folder / "postgres" / "base"]
         for question in jobs.QUESTIONS:
-            found[question] = take_turns(question, alone, rows, same=question == "page")
-        many = [service(CLIENTS, node), service(CLIENTS, peer, database)]
-        for question in TOGETHER:
-            found[f"{question}, {CLIENTS} clients"] = take_turns(question, many, rows, same=False)
+            for clients in (1, CLIENTS):
+                sides = [service(clients, node), service(clients, peer, database)]
+                name = question if clients == 1 else f"{question}, {clients} clients"
+                cached = stores if clients == 1 else []
+                found[name] = take_turns(question, sides, cached, rows, question == "page")
         return found
 
 
@@ -137,22 +149,30 @@ def service(clients: int, *processes: Server) -> Side:
     return ask, lambda: sum(jobs.busy(process.pid) for process in processes)
 
 
-def take_turns(question: str, sides: list[Side], rows: int, same: bool) -> list[float]:
-    """The median CPU time of a call on each side, in microseconds. `same`: they have the same data,
-    and must give the same answers."""
+def take_turns(
+    question: str, sides: list[Side], stores: list[Path], rows: int, same: bool
+) -> list[float]:
+    """The medians of a call on each side; see `Times`. `same`: they have the same data, and must
+    give the same answers."""
     chance = random.Random()  # a later run must not write what is there already
-    times: list[list[float]] = [[] for _ in sides]
+    for store in stores:
+        jobs.recache(store)
+    first = [jobs.arguments(question, chance, rows) for _ in range(UNTIMED.get(question, 0))]
+    for ask, _ in sides:
+        ask(question, first)
+    times: list[list[list[float]]] = [[] for _ in sides]
     for _ in range(ROUNDS + 1):
         calls = [jobs.arguments(question, chance, rows) for _ in range(CALLS)]
         answers = []
-        for (ask, clock), taken in zip(sides, times, strict=True):
-            begin = clock()
+        for (ask, cpu), taken in zip(sides, times, strict=True):
+            computed, begin = cpu(), time.perf_counter_ns()
             answers.append(ask(question, calls))
-            taken.append((clock() - begin) / 1000 / len(calls))
+            spent = time.perf_counter_ns() - begin, cpu() - computed
+            taken.append([ns / 1000 / len(calls) for ns in spent])
         assert question != "claim" or all(map(all, answers)), "no job is left: make new data"
         if same and question != "set":
             assert answers[0] == answers[1], f"{question}: {answers}"[:2_000]
-    return [statistics.median(taken[1:]) for taken in times]
+    return [statistics.median(one[by] for one in taken[1:]) for by in (0, 1) for taken in times]
 
 
 if __name__ == "__main__":
