@@ -145,6 +145,10 @@ PROPERTY_SAMPLES = 1_000_000
 ROWS_PER_TURN = 2_000
 """Rows that a node which starts reads before it looks after its connections: some milliseconds."""
 
+STATES_BESIDE_DISK = 30_000
+"""A node with a table on disk leaves the states of a lifecycle there, too, if there are more at its
+start: so many are read in a fifth of a second."""
+
 ROWS_PER_PAGE = 1_000
 """Rows that are read at once of a table that lies on disk."""
 

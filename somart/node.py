@@ -330,7 +330,7 @@ class Node:
         try:
             await self._engine.load()
         except MemoryError:
-            raise StartFailure("out of memory: all that is stored has to fit into it") from None
+            raise StartFailure("out of memory: make `[storage] cache` smaller") from None
         trouble = self._engine.trouble()
         if self._member is not None and trouble:
             raise StartFailure(f"this node cannot be a member of its cluster: {trouble}")

@@ -233,6 +233,9 @@ class StandaloneEngine:
         be awaited before the node is ready. What is damaged is left out, see `trouble`."""
         import trio
 
+        for table in self.stored():  # the first rows show which of them stay on disk
+            with suppress(SomaError):
+                table.load_some(limits.ROWS_PER_TURN)
         for table in self.stored():
             with suppress(SomaError):
                 while table.load_some(limits.ROWS_PER_TURN):

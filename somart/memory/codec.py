@@ -207,7 +207,9 @@ def decode(tag: str, stored: str) -> Value:
             plain = parse(stored)
         except unreadable:  # only Python takes it for JSON: NaN, infinities, lone surrogates
             plain = json.loads(stored)
-        return _revived(plain) if _VARIANT in stored or _MAP in stored else plain
+        if "_" in stored and (_VARIANT in stored or _MAP in stored):  # one letter is found sooner
+            return _revived(plain)
+        return plain
     except (ValueError, KeyError, TypeError) as error:
         raise type_error(f"damaged record in the database: {tag} {stored[:40]!r}") from error
 

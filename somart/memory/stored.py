@@ -107,19 +107,27 @@ class StoredTable(Table):
             super()._load(most)
             return
         room = self._cache.spare(self)
-        if self._rest is None and rows.more_than(room // _LEAST):
-            self._move(rows, self._open(rows, {}, self._since))
-            return
-        while self._loader is not None:
+        fits = self._may_fit(rows, room)
+        while fits and self._loader is not None:
             super()._load(limits.ROWS_PER_TURN if most is None else most)
             self.measure()
             self._cache.add_up()
-            if self.size > room:
-                entries, self._entries = self._entries, {}
-                disk = self._open(rows, entries, self._since)
-                self._move(rows, disk)
+            fits = self.size <= room and (self._loader is None or self._may_fit(rows, room))
             if most is not None:
-                return
+                break
+        if not fits:
+            entries, self._entries = self._entries, {}
+            self._move(rows, self._open(rows, entries, self._since))
+
+    def _may_fit(self, rows: Rows, room: int) -> bool:
+        """Judged by the number of rows and the first of them, so that a start reads nothing in
+        vain. Beside tables on disk, many rows that are asked for by key are not worth the wait."""
+        if len(self._entries) > limits.ROWS_PER_TURN:
+            return True
+        most = room // (self._usual if self._entries else _LEAST)
+        if self.by_key and self._cache.large:
+            most = min(most, limits.STATES_BESIDE_DISK)
+        return not rows.more_than(most)
 
     def move_to_disk(self, unstored: Unstored, revision: int, alone: bool = False) -> None:
         """Makes room for others; see `OnDisk`. `alone`: nothing but commits of this node has

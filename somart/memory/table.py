@@ -209,6 +209,7 @@ class Table:
         "_sorted",
         "agreed",
         "beside",
+        "by_key",
         "census",
         "dead",
         "entry",
@@ -265,6 +266,8 @@ class Table:
         self.on_many: Callable[[int], None] = _unmoved
         self.looked_through = False
         """Whether somebody often looks at all entries: they stay in memory."""
+        self.by_key = False
+        """Whether handlers only ever ask for single keys: on disk that costs them little."""
         self.agreed = False
         """Whether all replicas have to change it alike: what is over goes by transactions."""
         self.rows_only = False
@@ -351,21 +354,35 @@ class Table:
         try:
             if self._rest is None:
                 self._rest = iter(loader())
-            number = 0
-            for key, entry in islice(self._rest, most):
-                self.put(key, entry)
-                number += 1
+            rows = dict(islice(self._rest, most))
+            self._take(rows)
         except BaseException:
             self.load_later(loader)  # it is tried again
             raise
         finally:
             if collects:
                 gc.enable()
-        if most is None or number < most:
+        if most is None or len(rows) < most:
             self._loader = self._rest = None
             self.loading = False
             if self.log and self._entries:
                 self._continue_log(max(self._entries))
+
+    def _take(self, rows: dict[Key, Entry]) -> None:
+        """Puts rows that are being loaded, all at once if nobody minds: watchers begin later."""
+        if self.order is not None or self.observer is not None:
+            for key, entry in rows.items():
+                self.put(key, entry)
+            return
+        self._entries.update(rows)
+        self._hidden += sum(map(hidden, rows))
+        self.version += 1
+        self.shape += 1
+        for key, entry in rows.items():
+            if entry.expires:
+                heappush(self._expiry, (entry.expires, key))
+            if self.census is not None:
+                self.census.changed(key, None, entry)
 
     def _continue_log(self, last: Key) -> None:
         if last.__class__ is int:

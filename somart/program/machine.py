@@ -35,6 +35,7 @@ class Machine:
         rules = SlotRules(persistent=cell.app.persistent)
         name = f"{cell.soma_path}.#machine.{decl.name}"
         self.table = engine.table(name, rules)
+        self.table.by_key = True
         self._timed = timed_states(type(cell), decl)
         self.since = engine.table(name + SINCE, rules) if self._timed else None
         """When entities came into the states that an `after` watches (`stays.py`)."""

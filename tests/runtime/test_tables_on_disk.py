@@ -11,11 +11,25 @@ from typing import Any
 
 import apsw
 import pytest
+import trio
 from gauge_program import Clock
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from somart import App, Cell, ProgramSpec, Prop, Slot, SlotDecl, SomaError, StandaloneEngine, limits
+from somart import (
+    App,
+    Arrow,
+    Cell,
+    MachineDecl,
+    ProgramSpec,
+    Prop,
+    Slot,
+    SlotDecl,
+    SomaError,
+    StandaloneEngine,
+    limits,
+)
+from somart.engines.database import Database
 from somart.memory.cache import Cache
 from somart.memory.ondisk import OnDisk
 from somart.memory.table import Entry
@@ -322,3 +336,37 @@ def test_rows_that_are_used_stay_in_memory_while_others_come_and_go() -> None:
         assert all(table.entry(key) is entry for key, entry in first)
         assert table.cached <= cache.bound
     assert table.cached > cache.bound * 0.9
+
+
+@pytest.mark.parametrize(
+    ("rows", "in_memory"),
+    [
+        ({"life": 40, "short": 40, "long": 5}, {"life", "short", "long"}),
+        ({"life": 40, "short": 40, "long": 100}, {"short"}),
+        ({"life": 15, "short": 4_000, "long": 5}, {"life", "long"}),
+    ],
+    ids=["all fit", "rows are too long", "rows are too many"],
+)
+def test_a_start_reads_little_of_much(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rows: dict[str, int], in_memory: set[str]
+) -> None:
+    """Of a slot that does not fit it reads the first rows at most, and beside it few states."""
+    parts = {name: SlotDecl(name, "Map", (PERSISTENT,)) for name in ("short", "long")}
+    parts["life"] = MachineDecl("life", "new", (Arrow("new", "old"),))
+    spec = ProgramSpec("p", (type("C", (Cell,), {"soma_name": "C", **parts}),))
+    with App(spec, StandaloneEngine(tmp_path)) as app, app.transaction():
+        for name, value in (("short", "x"), ("long", "x" * 10_000)):
+            for key in range(rows[name]):
+                getattr(app.C, name).set(key, value)
+        for key in range(rows["life"]):
+            app.C.transition(key, "old")
+    monkeypatch.setattr(limits, "ROWS_PER_TURN", 10)
+    monkeypatch.setattr(limits, "STATES_BESIDE_DISK", 20)
+    read, reveal = [], Database._value
+    monkeypatch.setattr(Database, "_value", lambda *row: read.append(row[1]) or reveal(*row))
+    with App(spec, StandaloneEngine(tmp_path, cache=1_000_000)) as app:
+        trio.run(app.engine.load)
+        tables = {name: getattr(app.C, name).table for name in rows}
+        assert {name for name, table in tables.items() if table.resident} == in_memory
+        assert all(read.count(tables[name]) <= 10 for name in rows.keys() - in_memory)
+        assert {name: len(table.items()) for name, table in tables.items()} == rows
