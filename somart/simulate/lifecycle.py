@@ -137,15 +137,14 @@ def _broken(process: Any, touched: Sequence[tuple[Cell, Slot, Key]]) -> list[str
 
 
 def _after_put(table: Table, told: Callable[[Key, Entry], None]) -> None:
-    """Has `told` called after each `put` of this table object."""
-    plain = table.put
+    """Has `told` called for each entry that a table gets, also while it loads."""
 
-    def put(key: Key, entry: Entry) -> Entry | None:
-        before = plain(key, entry)
-        told(key, entry)
-        return before
+    def observe(_table: Table, key: Key | None) -> None:
+        if key is not None and (entry := table.entry(key)) is not None:
+            told(key, entry)
 
-    table.put = put  # type: ignore[method-assign]  # of this object, in a simulation
+    assert table.observer is None, "only the runtime's own tables have one"
+    table.observer = observe
 
 
 def all_cells(cells: Sequence[Cell]) -> list[Cell]:
