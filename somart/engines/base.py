@@ -26,10 +26,6 @@ class Busy(Conflict):
     turns, this one has its own. It does not count towards the bound of runs."""
 
 
-class NotHere(Conflict):
-    """A transaction that cannot wait needs what lies on other nodes. Nobody has been asked yet."""
-
-
 class Engine(Protocol):
     """Standalone, or of a node of a cluster. Not thread safe: one thread calls it.
 

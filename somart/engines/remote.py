@@ -8,11 +8,10 @@ from typing import Protocol, TypeVar
 
 from ..errors import SomaError
 from ..memory.table import Entry, Key, Table
-from ..program.transaction import Far, InPlace, Transaction
+from ..program.transaction import Far, InPlace, NeedsTask, Transaction
 from ..promises.merge import Stamp
 from ..replica.replica import Replica, entry_of_write, from_wire, state_of
 from ..wire.messages import Write
-from .base import NotHere
 
 T = TypeVar("T")
 GotOne = Callable[[Write | SomaError | None], None]
@@ -98,7 +97,7 @@ class Elsewhere:
         self, transaction: Transaction, ask: Callable[[Callable[[T | SomaError], None]], None]
     ) -> T:
         if type(transaction) is InPlace:
-            raise NotHere
+            raise NeedsTask
         return await answered(ask, self.waiter)
 
     async def fetch(self, transaction: Transaction, table: Table, key: Key) -> None:

@@ -39,6 +39,11 @@ _NO_WRITES = (
 Mark = tuple[int, int]
 
 
+class NeedsTask(Exception):
+    """What runs `InPlace` is about to ask other nodes, or to do what cannot be taken back. It has
+    to begin anew in a task. Never seen by programs."""
+
+
 def current_app() -> App:
     """The app whose handler is running. Raises LookupError outside a handler."""
     return CURRENT.get().app
@@ -61,6 +66,8 @@ def check_final(name: str) -> None:
     transaction = CURRENT.get(None)
     if transaction is None:
         return
+    if type(transaction) is InPlace:  # it may have to begin anew later, and would do this twice
+        raise NeedsTask
     transaction.final = True
     if transaction.trial:
         reason = "this request is to change nothing, and what it does cannot be taken back"

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
 from .. import limits
-from ..engines.base import DURABLE, Busy, Conflict, Engine, NotHere
+from ..engines.base import DURABLE, Busy, Conflict, Engine
 from ..engines.standalone import StandaloneEngine
 from ..errors import CONFLICT, SomaError, as_soma_error, no_handler
 from ..memory.properties import SlotRules, rules_of
@@ -29,7 +29,7 @@ from ..program.machine import Machine
 from ..program.outbox import OUTBOX, Troubled
 from ..program.spec import HandlerInfo, ProgramSpec
 from ..program.tallies import Tallies
-from ..program.transaction import CURRENT, InPlace, Outside, Transaction
+from ..program.transaction import CURRENT, InPlace, NeedsTask, Outside, Transaction
 from ..steps import Steps, carry_out
 from ..values import Value
 from .calls import Calls, Expected
@@ -438,16 +438,16 @@ class App:
             CURRENT.reset(token)
 
     def _attempt_at_once(self, body: Body, args: Sequence[Value], cause: Cause) -> Ended | None:
-        """The same for a coroutine that has nothing to wait for; None on a conflict."""
+        """The same for a coroutine that has nothing to wait for; None if it has to run again."""
         kind = InPlace if self._sharded else Transaction
         transaction = kind(self, self.engine.tracks, None, cause)
         token = CURRENT.set(transaction)
         try:
             result = drive(body(*args), "a handler of memory alone")
             return transaction, result, self._commit(transaction), None
-        except Conflict as conflict:
+        except (Conflict, NeedsTask) as reason:
             transaction.forget_uses()
-            if type(conflict) is NotHere:
+            if type(reason) is NeedsTask:
                 del self._near[body]
             return None
         except Exception as error:

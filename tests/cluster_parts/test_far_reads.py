@@ -12,7 +12,7 @@ import trio.testing
 from cluster_cells import ManualClock, Node
 from shells import Bystander
 
-from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, handler, invariant, limits
+from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, handler, invariant, limits, std
 from somart.engines.cluster import ClusterEngine
 from somart.engines.remote import GotCount, GotMany, GotOne
 from somart.program.spec import ScaleSpec
@@ -254,6 +254,8 @@ class Counter(Cell):
     @handler("note", "key", "asks", memory_only=True)
     async def note(self, key: Value, asks: Value) -> Value:
         await self.stock.set(key, 1)
+        if key.endswith(".txt"):
+            std.write_file(key, "once")
         return await getattr(self.stock, asks[0])(*asks[1:]) if asks else None
 
 
@@ -283,3 +285,17 @@ def test_a_handler_that_has_asked_others_never_runs_in_place() -> None:
         app.call("Counter", "note", ["k", asks])
     assert owners.asked == ["far"]
     assert app.begin("Counter", "note", ["k", []]) is None
+
+
+def test_what_cannot_be_taken_back_is_not_done_in_place(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The handler may have to ask others after it, and would do it a second time."""
+    monkeypatch.chdir(tmp_path)
+    app, _ = counter()
+    for _ in range(limits.NEAR_RUNS):
+        app.call("Counter", "note", ["k", []])
+    assert app.begin("Counter", "note", ["a.txt", ["get", "far"]]) is None
+    assert not (tmp_path / "a.txt").exists()
+    app.call("Counter", "note", ["a.txt", ["get", "far"]])
+    assert (tmp_path / "a.txt").read_text() == "once"
