@@ -15,8 +15,9 @@ def scale_entries(cell: n.Cell) -> dict[str, n.ScaleEntry]:
 
 def scale_of(cell: n.Cell) -> dict[str, int | str] | None:
     """What a cell's `scale` sections declare; None for a cell that has none."""
-    found = sections(cell, n.Scale)
-    return {e.key: e.value for scale in found for e in scale.entries} if found else None
+    if not sections(cell, n.Scale):
+        return None
+    return {key: entry.value for key, entry in scale_entries(cell).items()}
 
 
 def consistency_of(cell: n.Cell) -> str | None:
