@@ -11,12 +11,11 @@ import msgspec
 
 from ..door.contract import Form, form_of
 from ..values import Value
-from ..values.jsontext import InvalidJSON, parse_json
+from ..values.jsontext import MAX_DEPTH, TOO_DEEP, InvalidJSON, parse_json
 from .message import Refused, Request
 
-# What msgspec and the language might read differently goes to the language's own parser.
-_UNUSUAL_NUMBER = re.compile(rb"\d(?:[eE]|\d{15})")
-_NESTING = re.compile(rb"\[\s*\[|\{[^}]*\{")
+_NUMBERS_ALIKE = bytes.maketrans(b"123456789E", b"000000000e")
+_LONG_NUMBER = b"0" * 16
 _CHARSET = re.compile(rb"""\bcharset\s*=\s*["']?([^\s"';]+)""", re.IGNORECASE)
 _NESTED = frozenset({dict, list})
 _OPENINGS = (b"{", b"[")
@@ -102,29 +101,30 @@ def parse_json_body(raw: bytes) -> Value:
     UTF-8."""
     if not _unusual(raw):
         try:
-            return _sorted(_decode(raw))
-        except (msgspec.DecodeError, UnicodeDecodeError):
-            pass  # the other parser says where it is wrong
+            return _sorted(_decode(raw), MAX_DEPTH)
+        except (msgspec.DecodeError, UnicodeDecodeError, InvalidJSON, RecursionError):
+            pass  # the other parser says what is wrong, and where
     return parse_json(decode_text(raw), exact=True)
 
 
 def _unusual(raw: bytes) -> bool:
-    return (
-        _UNUSUAL_NUMBER.search(raw) is not None
-        or b"-0" in raw
-        or b"\\u" in raw
-        or ((raw.count(b"{") > 1 or raw.count(b"[") > 1) and _NESTING.search(raw) is not None)
-    )
+    """Whether msgspec and the language might read it differently: then the language's own parser
+    does. A regular expression would take longer to find that out than either takes to read."""
+    alike = raw.translate(_NUMBERS_ALIKE)
+    return b"0e" in alike or _LONG_NUMBER in alike or b"-0" in raw or b"\\u" in raw
 
 
-def _sorted(value: Value) -> Value:
+def _sorted(value: Value, depth: int) -> Value:
+    """Raises InvalidJSON if Lists and Maps are nested deeper."""
+    if depth <= 0:
+        raise InvalidJSON(TOO_DEEP)
     if type(value) is dict:
         return {
-            key: _sorted(item) if type(item := value[key]) in _NESTED else item
+            key: _sorted(item, depth - 1) if type(item := value[key]) in _NESTED else item
             for key in sorted(value)
         }
     if type(value) is list:
-        return [_sorted(item) if type(item) in _NESTED else item for item in value]
+        return [_sorted(item, depth - 1) if type(item) in _NESTED else item for item in value]
     return value
 
 

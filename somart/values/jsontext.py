@@ -15,6 +15,7 @@ from .numbers import I64_MAX, I64_MIN
 from .text import float_text, int_text, quote, text
 
 MAX_DEPTH = 127
+TOO_DEEP = "nested too deeply"
 
 _EXPONENT = re.compile(rb"e[-+]?[0-9]+(?![^,\]}])")
 """How a number ends that has an exponent. Few Strings have the like in them."""
@@ -81,10 +82,12 @@ def parse_json(s: str, exact: bool = False) -> Value:
     decoder = _EXACT_DECODER if exact else _DECODER
     try:
         value = decoder.decode(s.strip(" \t\r\n"))
-    except (ValueError, RecursionError) as error:
+    except ValueError as error:
         raise InvalidJSON(str(error)) from error
+    except RecursionError as error:
+        raise InvalidJSON(TOO_DEEP) from error
     if s.count("[") + s.count("{") > MAX_DEPTH and _depth(value) > MAX_DEPTH:
-        raise InvalidJSON("nested too deeply")
+        raise InvalidJSON(TOO_DEEP)
     if "\\u" in s:
         _refuse_surrogates(value)
     return value

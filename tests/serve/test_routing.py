@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import gzip
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from somart.door.contract import Unfit
 from somart.errors import SomaError
+from somart.serve.bodies import parse_json_body
 from somart.serve.message import Refused, Request, Response
 from somart.serve.routing import Call, Router, StaticFile, SystemPage
+from somart.values.jsontext import InvalidJSON, parse_json
 
 
 @dataclass(frozen=True)
@@ -80,6 +85,40 @@ def test_calls(method: str, target: str, body: bytes, handler: str, args: list[A
     call = route(method, target, body)
     assert call == Call(handler, args)
     assert [type(arg) for arg in call.args] == [type(arg) for arg in args]
+
+
+NESTINGS = [(b"[", b"]"), (b"[1,", b"]"), (b'{"a":', b"}"), (b'{"}":', b"}"), (b"[1e3,", b"]")]
+
+
+@pytest.mark.parametrize(("opening", "closing"), NESTINGS)
+def test_a_body_is_nested_no_deeper_than_json_of_the_language(opening, closing) -> None:
+    assert route("POST", "/one", opening * 127 + b"1" + closing * 127).handler == "one"
+    for depth in (128, 600, 20_000):
+        with pytest.raises(Refused, match="no valid JSON: nested too deeply") as refused:
+            route("POST", "/one", opening * depth + b"1" + closing * depth)
+        assert refused.value.status == 400
+
+
+WORDS = st.text(max_size=4).map(lambda word: json.dumps(word, ensure_ascii=len(word) == 2))
+NUMBERS = st.from_regex(r"-?[0-9]{1,22}(\.[0-9]{1,22})?([eE][-+]?[0-9]{1,3})?", fullmatch=True)
+TEXTS = st.recursive(
+    WORDS | NUMBERS | st.sampled_from(["null", "true", "-0", "NaN", '"\\ud800"']),
+    lambda inner: st.lists(inner).map(lambda items: f"[{','.join(items)}]")
+    | st.lists(st.tuples(WORDS, inner).map(":".join)).map(lambda items: f"{{{', '.join(items)}}}"),
+    max_leaves=6,
+)
+
+
+@settings(max_examples=300, deadline=None)
+@given(TEXTS)
+def test_a_body_is_read_as_the_language_reads_json(written: str) -> None:
+    def outcome(parse, *args) -> str:
+        try:
+            return repr(parse(*args))
+        except InvalidJSON as error:
+            return str(error)
+
+    assert outcome(parse_json_body, written.encode()) == outcome(parse_json, written, True)
 
 
 def test_keys_of_a_json_body_come_sorted() -> None:
