@@ -13,6 +13,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import lru_cache
+from itertools import chain, repeat
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
@@ -21,7 +22,7 @@ import apsw
 from .. import limits
 from ..errors import UNKNOWN, SomaError
 from ..files import make_folder, make_private, private
-from ..memory.codec import decode, encode
+from ..memory.codec import decode, decode_alike, encode
 from ..memory.crypto import Cipher, check_key, load_key
 from ..memory.sqlite import connect
 from ..memory.table import Entry, Key, StoredRows, Table
@@ -41,8 +42,6 @@ RESTORING = "soma.restoring"
 
 _SEALED = "sealed"
 _VERSION = "1"
-_PAGE_ROWS = 5_000
-"""Rows that are read at once: the tables of a node that starts are loaded beside its requests."""
 
 
 def _guarded(action: Callable[[], T], doing: str) -> T:
@@ -287,9 +286,12 @@ class Database:
     def load(self, table: Table) -> Iterator[tuple[Key, Entry]]:
         """All entries of a table, in order of first insertion, read as they are asked for. Raises
         SomaError when they are damaged."""
-        for page in self._pages(table):
-            for key, value, tag, written, expires, _ in page:
-                yield key, Entry(self._value(table, key, tag, value), written, expires)
+        return chain.from_iterable(self._entries(table, page) for page in self._pages(table))
+
+    def _entries(self, table: Table, page: list[Any]) -> Iterable[tuple[Key, Entry]]:
+        keys, stored, tags, written, expires, _ = zip(*page, strict=True)
+        values = self._values(table, keys, tags, stored)
+        return zip(keys, map(Entry, values, written, expires), strict=True)
 
     def rows_of(self, table: Table, successor: bool = False) -> Rows | None:
         """The rows of a prepared table, or of its successor, to be read one by one, wherever they
@@ -299,7 +301,14 @@ class Database:
             return None
         from .rows import SqlRows
 
-        return SqlRows(table, name, self._ask, self._change, self._value)
+        return SqlRows(table, name, self._ask, self._change, self._value, self._values)
+
+    def _values(
+        self, table: Table, keys: Sequence[Key], tags: Sequence[str], stored: Sequence[Any]
+    ) -> Sequence[Any]:
+        return decode_alike(tags, stored) or list(
+            map(self._value, repeat(table), keys, tags, stored)
+        )
 
     def _value(self, table: Table, key: Key, tag: str, value: Any) -> Any:
         try:
@@ -344,13 +353,12 @@ class Database:
             return  # a full disk has no room for it yet
         sql = (
             f'SELECT key, value, type, written, expires, rowid FROM "{name}" WHERE rowid > ? '
-            f"ORDER BY rowid LIMIT {_PAGE_ROWS}"
+            "ORDER BY rowid LIMIT ?"
         )
         last: Any = -(1 << 63)
-        while True:
-            page = self._ask(table, sql, (last,))
+        while page := self._ask(table, sql, (last, limits.ROWS_PER_TURN)):
             yield page
-            if len(page) < _PAGE_ROWS:
+            if len(page) < limits.ROWS_PER_TURN:
                 return
             last = page[-1][-1]
 

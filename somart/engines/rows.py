@@ -25,6 +25,8 @@ Ask = Callable[["Table", str, Sequence[Any]], list[tuple[Any, ...]]]
 """Runs a statement that reads a table, and gives its rows. Raises SomaError, for damage too."""
 Reveal = Callable[["Table", "Key", str, Any], Any]
 """The value of a table's row: from its key, its tag, and what is stored."""
+RevealAll = Callable[["Table", Sequence["Key"], Sequence[str], Sequence[Any]], Sequence[Any]]
+"""The same for many rows."""
 
 _RESERVED = "{0} >= '__' AND {0} < '_`'"
 """Keys that begin with two underscores: what follows an underscore is a backquote."""
@@ -35,7 +37,13 @@ class SqlRows:
     transaction."""
 
     def __init__(
-        self, table: Table, name: str, ask: Ask, change: Callable[[str], None], reveal: Reveal
+        self,
+        table: Table,
+        name: str,
+        ask: Ask,
+        change: Callable[[str], None],
+        reveal: Reveal,
+        reveal_all: RevealAll,
     ) -> None:
         self._ends = table.rules.ttl is not None
         self._name = name
@@ -43,6 +51,7 @@ class SqlRows:
         self._ask = ask
         self._change = change
         self._reveal = reveal
+        self._reveal_all = reveal_all
         self._one = f'SELECT value, type, written, expires FROM "{name}" WHERE key = ?'
         self._any = f'SELECT 1 FROM "{name}" WHERE key = ?'
 
@@ -122,11 +131,13 @@ class SqlRows:
         return self._items(self._run(_some(self._name, len(keys)), keys))
 
     def _items(self, rows: list[tuple[Any, ...]]) -> Items:
-        kept, reveal, table = self._kept, self._reveal, self._table
-        return [
-            (key, kept(reveal(table, key, tag, value), written, expires, size_of(tag, value)))
-            for key, value, tag, written, expires in rows
-        ]
+        """Column by column: that leaves the loops to Python's own functions."""
+        if not rows:
+            return []
+        keys, stored, tags, written, expires = zip(*rows, strict=True)
+        values = self._reveal_all(self._table, keys, tags, stored)
+        entries = map(self._kept, values, written, expires, map(size_of, tags, stored))
+        return list(zip(keys, entries, strict=True))
 
     def has(self, key: Key) -> bool:
         """See `Rows`."""

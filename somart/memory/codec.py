@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import json
 from binascii import a2b_base64
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import cache
+from itertools import repeat
+from operator import contains
 from sys import intern
 from typing import Any, cast
 
@@ -26,6 +28,8 @@ _SCALARS = frozenset({int, float, str, bool, type(None)})
 _EXACT = _SCALARS - {float}
 _VARIANT = "__variant__"
 _MAP = "__map__"
+_MARK = '"__'
+"""How both of them begin in a text."""
 _USUAL_DEPTH = 8
 """Deeper values are written the slow way, which needs less of the stack."""
 
@@ -212,6 +216,22 @@ def decode(tag: str, stored: str) -> Value:
         return plain
     except (ValueError, KeyError, TypeError) as error:
         raise type_error(f"damaged record in the database: {tag} {stored[:40]!r}") from error
+
+
+def decode_alike(tags: Sequence[str], stored: Sequence[str]) -> Sequence[Value] | None:
+    """The values of many records at once, if all are Strings, or all plain JSON, as in most tables.
+    Else None: `decode` reads them one by one, and says which is damaged."""
+    kinds = set(tags)
+    if kinds == {"string"}:
+        return stored
+    if kinds != {"json"}:
+        return None
+    parse, unreadable = _quick_parser()
+    try:
+        marked = any(map(contains, stored, repeat(_MARK)))
+        return None if marked else list(map(parse, stored))
+    except (unreadable, ValueError, TypeError):
+        return None
 
 
 def _scalar(tag: str, stored: str) -> Value:

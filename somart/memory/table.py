@@ -11,9 +11,10 @@ import gc
 import random
 import sys
 from bisect import bisect_left, bisect_right, insort
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import heapify, heappop, heappush
-from itertools import islice
+from itertools import compress, islice
+from operator import attrgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -169,6 +170,9 @@ class Counting(Protocol):
 
     def clear(self) -> None:
         """All entries are about to be read anew."""
+
+    def loaded(self, rows: Mapping[Key, Entry]) -> None:
+        """These entries have been read."""
 
     def changed(self, key: Key, old: Entry | None, new: Entry | None) -> None:
         """An entry has come, gone, or taken the place of another."""
@@ -378,11 +382,10 @@ class Table:
         self._hidden += sum(map(hidden, rows))
         self.version += 1
         self.shape += 1
-        for key, entry in rows.items():
-            if entry.expires:
-                heappush(self._expiry, (entry.expires, key))
-            if self.census is not None:
-                self.census.changed(key, None, entry)
+        for key in compress(rows, map(attrgetter("expires"), rows.values())):
+            heappush(self._expiry, (rows[key].expires, key))
+        if self.census is not None:
+            self.census.loaded(rows)
 
     def _continue_log(self, last: Key) -> None:
         if last.__class__ is int:

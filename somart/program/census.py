@@ -7,8 +7,8 @@ all entities to know. What is too long, those tell that have left a state before
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterable
-from itertools import islice
+from collections.abc import Callable, Iterable, Mapping
+from itertools import filterfalse, islice
 from typing import TYPE_CHECKING, NamedTuple
 
 from .. import limits
@@ -86,6 +86,11 @@ class Census:
             left = {key: since for key, since in waiting.items() if key not in unmoved}
             self._waiting[self._initial] = left
 
+    def loaded(self, rows: Mapping[Key, Entry]) -> None:
+        """These entries have been read."""
+        for key, entry in rows.items():
+            self.changed(key, None, entry)
+
     def changed(self, key: Key, old: Entry | None, new: Entry | None) -> None:
         """An entry has come, gone, or taken the place of another."""
         if old is not None:
@@ -107,12 +112,12 @@ class Census:
             self._mixed[state] = True
         waiting[key] = new.written
 
-    def came(self, key: Key, now: int) -> None:
-        """An entity is there, and has not moved yet."""
-        self._unmoved[key] = True
-        self.counts[self._initial] += 1
+    def came(self, keys: list[Key], now: int) -> None:
+        """These entities are there, and have not moved yet."""
+        self._unmoved.update(dict.fromkeys(keys, True))
+        self.counts[self._initial] += len(keys)
         if self._initial not in self._final:
-            self._waiting.setdefault(self._initial, {})[key] = now
+            self._waiting.setdefault(self._initial, {}).update(dict.fromkeys(keys, now))
 
     def is_new(self, key: Key) -> bool:
         """Whether an entity is there and has not moved yet."""
@@ -216,9 +221,14 @@ class Newcomers:
         """What is read anew comes again; what has gone to disk is not counted."""
         self._census.forget_newcomers()
 
+    def loaded(self, rows: Mapping[Key, Entry]) -> None:
+        """These entries of the slot have been read."""
+        if keys := [key for key in filterfalse(self._moved, rows) if key[:2] != "__"]:
+            self._census.came(keys, self._clock())
+
     def changed(self, key: Key, old: Entry | None, new: Entry | None) -> None:
         """An entry of the slot has come, gone, or taken the place of another."""
         if new is None:
             self._census.went(key)
         elif old is None and key[:2] != "__" and not self._moved(key):
-            self._census.came(key, self._clock())
+            self._census.came([key], self._clock())

@@ -117,6 +117,11 @@ class Troubled:
         """All rows are about to be read anew."""
         self.rows.clear()
 
+    def loaded(self, rows: Mapping[Key, Entry]) -> None:
+        """These rows have been read."""
+        for key, entry in rows.items():
+            self.changed(key, None, entry)
+
     def changed(self, key: Key, _old: Entry | None, new: Entry | None) -> None:
         """A row has come, gone, or changed."""
         if new is not None and (new.value.get("stopped") or new.value.get("tried")):

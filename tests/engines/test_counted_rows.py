@@ -32,7 +32,7 @@ def test_triggers_keep_the_numbers_of_any_table(before: list[str]) -> None:
         base.execute(script)
 
     put(before)
-    rows = SqlRows(Table("C.m", SlotRules()), "t1", run, change, lambda *row: row[-1])
+    rows = SqlRows(Table("C.m", SlotRules()), "t1", run, change, *[lambda *row: row[-1]] * 2)
     reserved = sum(key.startswith("__") for key in before)
     assert rows.count() == (len(before) - reserved, reserved)
     put(["b", "__z"])

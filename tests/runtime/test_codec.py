@@ -11,7 +11,7 @@ from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
 from somart import Lambda, SomaError, Variant
-from somart.memory.codec import decode, encode, storable
+from somart.memory.codec import decode, decode_alike, encode, storable
 from somart.values.jsontext import looks_like_json
 
 texts = st.text() | st.sampled_from(["__variant__", "__map__", "{}", '"', "\0", "\ud800", "é"])
@@ -125,6 +125,22 @@ def test_the_stored_form(value: Any, tag: str, stored: str) -> None:
 def test_a_damaged_record_is_an_error(tag: str, stored: str) -> None:
     with pytest.raises(SomaError, match="damaged record in the database"):
         decode(tag, stored)
+    assert decode_alike([tag], [stored]) is None
+
+
+@pytest.mark.slow
+@settings(max_examples=150, deadline=None)
+@given(st.lists(values, max_size=3), st.booleans())
+def test_records_that_are_read_together_are_the_same(some: list[Any], listed: bool) -> None:
+    records = [encode(storable([value] if listed else value)) for value in some]
+    found = decode_alike([tag for tag, _ in records], [stored for _, stored in records])
+    assert found is None or shape(list(found)) == shape([decode(*record) for record in records])
+
+
+def test_usual_records_are_read_together() -> None:
+    assert decode_alike(["json", "json"], ['{"a_b":1}', "[]"]) == [{"a_b": 1}, []]
+    assert decode_alike(["string"], ["[]"]) == ["[]"]
+    assert decode_alike(["json"], [encode({"__map__": 1})[1]]) is None
 
 
 @pytest.mark.parametrize(

@@ -362,11 +362,17 @@ def test_a_start_reads_little_of_much(
             app.C.transition(key, "old")
     monkeypatch.setattr(limits, "ROWS_PER_TURN", 10)
     monkeypatch.setattr(limits, "STATES_BESIDE_DISK", 20)
-    read, reveal = [], Database._value
-    monkeypatch.setattr(Database, "_value", lambda *row: read.append(row[1]) or reveal(*row))
+    read, reveal = [], Database._values
+
+    def noted(database: Database, table: Any, keys: Any, *more: Any) -> Any:
+        read.extend([table] * len(keys))
+        return reveal(database, table, keys, *more)
+
+    monkeypatch.setattr(Database, "_values", noted)
     with App(spec, StandaloneEngine(tmp_path, cache=1_000_000)) as app:
         trio.run(app.engine.load)
         tables = {name: getattr(app.C, name).table for name in rows}
         assert {name for name, table in tables.items() if table.resident} == in_memory
+        assert all(read.count(tables[name]) == rows[name] for name in in_memory)
         assert all(read.count(tables[name]) <= 10 for name in rows.keys() - in_memory)
         assert {name: len(table.items()) for name, table in tables.items()} == rows
