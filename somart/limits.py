@@ -183,8 +183,9 @@ ENDS_INDEXED_ROWS = 30_000
 """From so many rows on a table whose entries end gets the index that it will need on disk: to make
 it later, at once, would hold the node up."""
 
-ENDED_AT_ONCE = 500
-"""Entries of a table on disk that one look deletes when their time is over; others wait unseen."""
+ENDED_AT_ONCE = 200
+"""Entries of a table on disk that one write deletes when their time is over, in up to 20 ms; others
+wait unseen."""
 
 STORED_DEPTH = 200
 """Nesting of a value in a persistent slot: what is written can be read with any stack."""

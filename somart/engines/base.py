@@ -101,6 +101,10 @@ class Engine(Protocol):
     def sweep(self) -> None:
         """Forgets expired entries, also in storage."""
 
+    def sweep_on(self) -> int:
+        """Deletes some more expired entries, where a table on disk had too many for one write.
+        Gives the ticket to wait for before the next ones; `DURABLE` if there were none."""
+
     def index_some(self) -> bool:
         """Goes on for some milliseconds with indexes that do not have all rows yet, and with the
         deletion of rows that others have replaced. Whether there is more to do."""

@@ -98,7 +98,7 @@ class ClusterEngine:
         self.fetch, self.fetch_all = elsewhere.fetch, elsewhere.fetch_all
         self.fetch_count = elsewhere.fetch_count
         self.clock, self.flush, self.check = local.clock, local.flush, local.check
-        self.index_some, self.close = local.index_some, local.close
+        self.index_some, self.sweep_on, self.close = local.index_some, local.sweep_on, local.close
 
     def table(self, name: str, rules: SlotRules, log: bool = False) -> Table:
         """The table of that name. Raises SomaError for a strong one that cannot be kept."""

@@ -379,13 +379,20 @@ class StandaloneEngine:
             if table.rules.ttl is not None:
                 try:
                     table.ready()
+                    table.expire(self.clock())
                 except SomaError:
                     continue  # it is damaged
-                table.expire(self.clock())
                 changes.update({(table.name, key): None for key in table.dead})
                 table.dead = []
         if self.database is not None and (changes or any(one.waits for one in self._besides)):
             self.enqueue(changes, [])
+
+    def sweep_on(self) -> int:
+        """See `Engine.sweep_on`."""
+        before = self.commits.last
+        if any(table.behind for table in self._tables.values()):
+            self.sweep()
+        return DURABLE if self.commits.last == before else self.commits.last
 
     def index_some(self) -> bool:
         """See `Engine.index_some`."""

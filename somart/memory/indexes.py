@@ -7,6 +7,9 @@ What they know is what is committed; a transaction lays its own writes over it (
 Those of a table on disk lie in a file of their own (`indexfile.py`): whatever happens to it, the
 data are whole, and all rows are read. They are made some rows at a time, in the order of their
 keys. Until they have all of them, nobody asks them.
+
+On disk an entry whose time is over stays for a while, unseen. Indexes may have it or not, so a row
+that takes its place is put into them wherever it is missing.
 """
 
 from __future__ import annotations
@@ -18,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 from .. import limits
 from ..errors import SomaError
-from ..program.questions import STATE, STATE_OF, Columns, Condition, is_state, nearest, serving
+from ..program.questions import Columns, Condition, nearest, serving
 from ..values import Value
 from .indexfile import IndexFile, Step
 from .places import (
@@ -33,6 +36,7 @@ from .places import (
     sortable,
 )
 from .table import Entry, Key, Table, hidden
+from .trees import Range, Tree
 
 if TYPE_CHECKING:
     import apsw
@@ -43,9 +47,6 @@ _ERRORS: tuple[type[Exception], ...] = (MemoryError, OSError, SomaError, ValueEr
 _SHARE = 16
 """To take a row in memory into indexes takes so many times as long as to read it."""
 
-_PLAIN = (str, int, bool, type(None))
-"""Equal values of one of these kinds have the same place, the same sorts and the same text."""
-
 Form = tuple[str, Sequence[int | None], bool]
 """The SQL of a question, which of its values it takes (None for `ABSENT`), and `Range.by_key`."""
 
@@ -55,61 +56,6 @@ _FURTHER = "*"
 """Stands for all other fields."""
 
 _INCLUSIVE = {"==": "==", "<": "<=", "<=": "<=", ">": ">=", ">=": ">="}
-
-
-class Tree:
-    """One index: places of its columns, then the key, in this order."""
-
-    def __init__(self, number: int, columns: Columns) -> None:
-        self.columns = columns
-        self.name = f"i{number}"
-        places = [f"c{i}" for i in range(len(columns))]
-        listed = ", ".join([*places, "key"])
-        self.create = f"CREATE TABLE {self.name} ({listed}, PRIMARY KEY ({listed})) WITHOUT ROWID"
-        self.insert = f"INSERT INTO {self.name} VALUES ({', '.join('?' * (len(columns) + 1))})"
-        matching = " AND ".join(f"{column} = ?" for column in places)
-        self.delete = f"DELETE FROM {self.name} WHERE {matching} AND key = ?"
-        moved = ", ".join(f"{column} = ?" for column in places)
-        self.update = f"UPDATE {self.name} SET {moved} WHERE {matching} AND key = ?"
-        self.number = number
-        self._states = tuple(n for n, column in enumerate(columns) if is_state(column))
-        self.by_state = bool(self._states)
-        self._fields = tuple(c.removeprefix(STATE_OF) for c in columns if c != STATE)
-
-    def in_state(self, places: tuple[Place, ...], state: str) -> tuple[Place, ...]:
-        """The places of a row when only its state changes. One that names another entity has none
-        by any state."""
-        found = list(places)
-        for position in self._states:
-            if found[position] != ABSENT:
-                found[position] = state
-        return tuple(found)
-
-    def untouched(self, old: Value, new: Value) -> bool:
-        """Whether it is plain that a row keeps its place, when only its value changes."""
-        if old.__class__ is not dict or new.__class__ is not dict:
-            return False
-        for field in self._fields:
-            one, other = old.get(field), new.get(field)
-            if one.__class__ is not other.__class__ or one.__class__ not in _PLAIN or one != other:
-                return False
-        return True
-
-
-class Range:
-    """A part of an index, as SQL with its values: the rows that may answer a question."""
-
-    __slots__ = ("by_key", "order", "sql", "values")
-
-    def __init__(
-        self, sql: str, values: tuple[Place, ...], by_key: bool, order: tuple[str, bool]
-    ) -> None:
-        self.order = order
-        """The column by which they come, and whether descending; without one by their keys."""
-        self.sql = sql
-        self.values = values
-        self.by_key = by_key
-        """Whether they lie in the order of their keys: then the first ones cost nothing more."""
 
 
 class Indexes:
@@ -139,6 +85,8 @@ class Indexes:
         """Where they lie, if that is on disk."""
         self._left: IndexFile | None = None
         """What the last process has left: in order until the first change."""
+        self._may_lack = False
+        """Whether they may lack entries that the table holds, since their time was over."""
         self._last: Key | None = None
         """The rows up to this one are in the indexes."""
         self._whole = False
@@ -201,7 +149,7 @@ class Indexes:
             journal.users = tuple(user for user in journal.users if user is not self)
         self._memory, self._file, self._sorts = None, None, {}
         self._last, self._whole, self._forms = None, False, {}
-        self._shapes = set()
+        self._shapes, self._may_lack = set(), False
 
     def _give_up(self) -> None:
         self.forget()
@@ -238,10 +186,8 @@ class Indexes:
         return not self.table.resident
 
     def _may_lie_there(self) -> bool:
-        """Nothing that is encrypted may be readable on disk, and entries end there unseen."""
-        if self.table.journal is None:
-            return False
-        return not self.table.rules.encrypted and self.table.rules.ttl is None
+        """Nothing that is encrypted may be readable on disk."""
+        return self.table.journal is not None and not self.table.rules.encrypted
 
     def _begin(self) -> bool:
         """Whether there are so many rows that indexes are of use."""
@@ -271,19 +217,20 @@ class Indexes:
         steps: list[Step] = []
         if new is not None:
             self._see_fields(new.value)
+        always = self._may_lack
         for tree in self._numbered:
-            if old is not None and new is not None and tree.untouched(old.value, new.value):
+            if old and new and not always and tree.untouched(old.value, new.value):
                 continue
             state = self._state(key) if tree.by_state else ""
             first = None if old is None else self._places(tree, key, old.value, state)
             second = None if new is None else self._places(tree, key, new.value, state)
-            if first != second:
+            if always or first != second:
                 steps.append((tree.number, first, second))
         return steps
 
     def _steps_of_state(self, key: Key, was: str, now: str) -> list[Step]:
         steps: list[Step] = []
-        if (row := self.table.entry(key)) is not None:
+        if (row := self.table.held(key)) is not None:
             for tree in self._by_state:
                 first = self._places(tree, key, row.value, was)
                 second = tree.in_state(first, now)
@@ -296,6 +243,8 @@ class Indexes:
             tree = self._numbered[number]
             if before is not None and after is not None:
                 memory.execute(tree.update, (*after, *before, key))
+                if self._may_lack and not memory.changes():
+                    memory.execute(tree.insert, (*after, key))
             elif before is not None:
                 memory.execute(tree.delete, (*before, key))
             elif after is not None:
@@ -351,7 +300,8 @@ class Indexes:
         journal = self.table.journal
         assert journal is not None, "only then may they lie on disk"
         states = None if self.machine is None else (self.machine.name, self.initial)
-        return IndexFile(journal, self.table.name, (list(self._trees), states), self._apply)
+        ends = ["entries may end"] if self.table.rules.timed else []
+        return IndexFile(journal, self.table.name, (list(self._trees), states, *ends), self._apply)
 
     def moved(self) -> None:
         """The table has gone to disk, and its indexes follow as they are: while they were made
@@ -377,7 +327,7 @@ class Indexes:
     def _use(self, file: IndexFile) -> None:
         assert self.table.journal is not None
         self._file, self._memory, self._sorts = file, file.connection, file.sorts
-        self._forms = {}
+        self._forms, self._may_lack = {}, self.table.rules.timed
         self.table.journal.users += (self,)
 
     def adopt(self) -> Path | None:
@@ -538,9 +488,12 @@ class Indexes:
 
     def tally(self, column: str) -> list[tuple[str, int]] | None:
         """How many rows there are of each value, in the order of their first keys; None if no index
-        of this column alone knows, or if other texts than its own would stand for a value."""
+        of this column alone knows, if other texts than its own would stand for a value, or if
+        entries would be counted whose time is over."""
         tree = self._trees.get((column,))
         if tree is None or self._memory is None or self.sorts(column) & ~(TEXT | NUMERAL):
+            return None
+        if self.table.behind:
             return None
         sql = f"SELECT c0, count(*) FROM {tree.name} GROUP BY c0 ORDER BY min(key)"
         try:

@@ -139,7 +139,7 @@ class OnDisk:
         """When the time of entries was looked at last."""
         self._ends = self._next_end(0)
         """No entry ends before; 0 if none ever does."""
-        self._behind = False
+        self.behind = False
         """Whether entries are left whose time is over."""
         self._number, self._reserved = stored if numbers is None else numbers
         """Of visible keys, with those that are left, and of the others."""
@@ -156,8 +156,8 @@ class OnDisk:
 
     # --- single keys -----------------------------------------------------------------------------
 
-    def entry(self, key: Key) -> Entry | None:
-        """See `Table.entry`."""
+    def entry(self, key: Key, held: bool = False) -> Entry | None:
+        """See `Table.entry`, and `Table.held`."""
         found = self._unstored.get(key, _UNKNOWN) if self._unstored else _UNKNOWN
         if found is _UNKNOWN:
             bucket = _bucket(key)
@@ -171,28 +171,27 @@ class OnDisk:
             else:
                 found.revision = self._stamps[bucket]
                 self._keep(clean, key, found)
-        if found is not None and 0 < found.expires <= self.now:
+        if found is not None and 0 < found.expires <= self.now and not held:
             return None
         return found
 
     def entries(self, keys: Sequence[Key]) -> Items:
         """See `Table.entries`. One statement for many rows takes half as long as one for each."""
         clean, unstored, former = self._clean, self._unstored, self._former
-        buckets = {
-            key: bucket
-            for key in keys
-            if not (key in unstored or key in former or key in clean[bucket := _bucket(key)])
-        }
+        found: dict[Key, Any] = dict.fromkeys(keys)
+        buckets: dict[Key, int] = {}
+        for key in keys:
+            if key in clean[bucket := _bucket(key)] or key in unstored or key in former:
+                found[key] = self.entry(key)
+            else:
+                buckets[key] = bucket
         lacking = list(buckets)
-        read: dict[Key, Any] = dict.fromkeys(lacking)
         for start in range(0, len(lacking), limits.KEYS_AT_ONCE):
-            read.update(self._rows.some(lacking[start : start + limits.KEYS_AT_ONCE]))
-        found = read.items()
-        if len(lacking) < len(keys):
-            found = {key: read[key] if key in read else self.entry(key) for key in keys}.items()
-        self._keep_all(read, buckets)
-        now = self.now
-        return [item for item in found if item[1] is not None and not 0 < item[1].expires <= now]
+            read = self._rows.some(lacking[start : start + limits.KEYS_AT_ONCE])
+            self._keep_all(read, buckets)
+            found.update(read)
+        there = list(filter(itemgetter(1), found.items()))
+        return [item for item in there if not _over(item[1], self.now)] if self.now else there
 
     def has(self, key: Key) -> bool:
         """See `Table.has`."""
@@ -204,7 +203,7 @@ class OnDisk:
 
     def visible(self) -> int:
         """See `Table.visible`."""
-        if not self._behind:
+        if not self.behind:
             return self._number
         left = self._rows.count_over(self.now)
         return (
@@ -362,16 +361,15 @@ class OnDisk:
             self.cached += entry.size
             self._cache.grew(entry.size)
 
-    def _keep_all(self, read: dict[Key, Kept | None], buckets: dict[Key, int]) -> None:
+    def _keep_all(self, read: Items, buckets: dict[Key, int]) -> None:
         """Rows that come from the disk together."""
         clean, stamps, largest, size = self._clean, self._stamps, self._cache.largest, 0
-        for key, kept in read.items():
-            if kept is not None:
-                bucket = buckets[key]
-                kept.revision = stamps[bucket]
-                if kept.size <= largest:
-                    clean[bucket][key] = kept
-                    size += kept.size
+        for key, kept in read:
+            bucket = buckets[key]
+            kept.revision = stamps[bucket]
+            if kept.size <= largest:
+                clean[bucket][key] = kept
+                size += kept.size
         self.cached += size
         self._cache.grew(size)
 
@@ -398,20 +396,18 @@ class OnDisk:
 
     # --- time ------------------------------------------------------------------------------------
 
-    def take_over(self, now: int) -> list[Key]:
+    def take_over(self, now: int, room: int) -> list[Key]:
         """Entries whose time is over are not seen any more. Gives the keys of some, which are to be
-        deleted now."""
+        deleted now: of those that are stored no more than `room`."""
         self.now = now
         if not self._ends or now < self._ends:
             return []
         own = self._unstored
-        most = limits.ENDED_AT_ONCE + len(own)
-        ended = self._rows.over(now, most)
-        self._behind = len(ended) == most
-        if not self._behind:
+        found = [key for key in self._rows.over(now, room + len(own) + 1) if key not in own]
+        self.behind = len(found) > room
+        if not self.behind:
             self._ends = self._next_end(now)
-        found = [key for key in ended if key not in own]
-        return found + [key for key, entry in own.items() if _over(entry, now)]
+        return found[:room] + [key for key, entry in own.items() if _over(entry, now)]
 
     def overdue(self, now: int) -> list[Key]:
         """See `Table.overdue`: nothing is hidden."""

@@ -20,10 +20,11 @@ from ..program import tape
 from ..program.columns import ordered
 from ..program.questions import Asked, Condition
 from ..values import Value
-from .indexes import Indexes, Range
+from .indexes import Indexes
 from .places import ABSENT, SORTS, comparable, place, place_in, sortable
 from .spans import Bound, Span
 from .table import Entry, Key, Table, hidden
+from .trees import Range
 
 if TYPE_CHECKING:
     from ..program.transaction import Transaction
@@ -230,7 +231,7 @@ class Reader:
 
     def _bearable(self) -> int:
         """So many rows by index take as long as all without."""
-        return self.table.visible() // limits.INDEX_SHARE + 1
+        return self.table.total() // limits.INDEX_SHARE + 1
 
     def _own(self, transaction: Transaction) -> Own:
         """What the transaction has written, and the rows whose states it has."""
@@ -324,7 +325,8 @@ class Reader:
             if over:
                 break
             last, asked = keys[-1], asked * _NEXT_PAGES
-            if asked > self._bearable():
+            # Rows whose time is over may fill an index from its beginning; pages pass them sooner.
+            if asked > (limits.ROWS_PER_PAGE if self.table.behind else self._bearable()):
                 yield from self._rest(transaction, last)
                 return
         if read is not None:

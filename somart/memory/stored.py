@@ -187,6 +187,15 @@ class StoredTable(Table):
         """See `Table.total`."""
         return super().total() if self._disk is None else self._disk.total()
 
+    @property
+    def behind(self) -> bool:
+        """See `Table.behind`."""
+        return self._disk is not None and self._disk.behind
+
+    def held(self, key: Key) -> Entry | None:
+        """See `Table.held`."""
+        return self._entries.get(key) if self._disk is None else self._disk.entry(key, True)
+
     def entries(self, keys: Sequence[Key]) -> list[tuple[Key, Entry]]:
         """See `Table.entries`."""
         return super().entries(keys) if self._disk is None else self._disk.entries(keys)
@@ -232,10 +241,10 @@ class StoredTable(Table):
         return None
 
     def _before(self, disk: OnDisk, key: Key) -> Entry | None:
-        """What there was for those who watch. That it cannot be read stops no commit: they begin
-        anew."""
+        """What there was for those who watch, also if its time is over. That it cannot be read
+        stops no commit: they begin anew."""
         try:
-            return disk.entry(key)
+            return disk.entry(key, True)
         except SomaError:
             self._tell_all_new()
             return None
@@ -260,7 +269,7 @@ class StoredTable(Table):
         if self._disk is None or self.agreed:
             super().expire(now)
             return
-        for key in self._disk.take_over(now):
+        for key in self._disk.take_over(now, max(0, limits.ENDED_AT_ONCE - len(self.dead))):
             self._write(self._disk, key, None)
             self.dead.append(key)
 

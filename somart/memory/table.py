@@ -403,6 +403,15 @@ class Table:
         """The number of all entries, expired ones too if the table is `agreed`."""
         return len(self._entries)
 
+    @property
+    def behind(self) -> bool:
+        """Whether `expire` has left entries whose time is over: they are not seen, and go later."""
+        return False
+
+    def held(self, key: Key) -> Entry | None:
+        """The entry of a key, also if it is such a one."""
+        return self.entry(key)
+
     def revision(self, key: Key) -> int:
         """The commit that wrote a key, 0 when it is absent."""
         entry = self.entry(key)

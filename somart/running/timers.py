@@ -12,6 +12,7 @@ from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from .. import limits
+from ..engines.base import DURABLE
 from ..errors import DEPOSED, SomaError
 from ..program.causes import on_time
 from ..program.spec import TimerInfo
@@ -248,6 +249,18 @@ async def _index(app: App) -> None:
 
     while True:
         begin = trio.current_time()
-        more = app.engine.index_some()
+        more = app.engine.index_some() or await _sweep_on(app)
         taken = trio.current_time() - begin
         await trio.sleep(taken if more else limits.INDEX_PAUSE_SECONDS)
+
+
+async def _sweep_on(app: App) -> bool:
+    """Whether some expired entries have been deleted, so that there may be more."""
+    ticket = app.engine.sweep_on()
+    if ticket == DURABLE:
+        return False
+    try:
+        await app.engine.wait_durable(ticket)
+    except SomaError:  # the engine says what is wrong with its disk
+        return False
+    return True

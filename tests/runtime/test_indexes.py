@@ -556,10 +556,8 @@ def test_a_node_makes_indexes_before_anybody_asks(
 
 
 @pytest.mark.usefixtures("few")
-@pytest.mark.parametrize("rules", ["persistent, encrypted", "persistent, ttl(1h)"])
-def test_what_is_encrypted_has_no_readable_copy_on_disk(tmp_path: Path, rules: str) -> None:
-    """Nor has what ends, since indexes on disk are not told of it."""
-    program = compiled(TEXT.replace("[ephemeral]", f"[{rules}]"))
+def test_what_is_encrypted_has_no_readable_copy_on_disk(tmp_path: Path) -> None:
+    program = compiled(TEXT.replace("[ephemeral]", "[persistent, encrypted]"))
     with App(program, StandaloneEngine(tmp_path, cache=0)) as app:
         indexes = fill(app, 20)
         assert not indexes.table.resident
