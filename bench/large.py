@@ -4,6 +4,7 @@ Both run under `ulimit -v`, which does not count what the system caches of their
 timed twice: as they come, and with the files of the large node taken out of the system's cache
 before each round, which leaves it less than a cgroup of that size would. The minutes of load come
 first, so that the node's own cache is full and the states of claimed jobs have outgrown it.
+Meanwhile another process syncs a small file on the same disk, to show whose fault a pause is.
 Usage: python bench/large.py [--data FOLDER] [--minutes N] [ROWS]
 """
 
@@ -14,7 +15,9 @@ import os
 import random
 import select
 import statistics
+import tempfile
 import time
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 from typing import NamedTuple
@@ -28,6 +31,7 @@ CLIENTS = 4
 ROUNDS = 40
 CALLS = 25
 PAUSE_MS = 100
+PROBE_SECONDS = 0.01
 
 
 class Slow(NamedTuple):
@@ -39,6 +43,16 @@ class Slow(NamedTuple):
     second: float
     computed: float
     kept_waiting: float
+    sent: float
+
+
+class Wait(NamedTuple):
+    """A sync of the probe that took long, by the monotonic clock; and the KiB that all processes
+    have given to the disk since the sync before it."""
+
+    begin: float
+    end: float
+    written: int
 
 
 def main(rows: int, minutes: float, kept: Path | None) -> None:
@@ -55,7 +69,10 @@ def main(rows: int, minutes: float, kept: Path | None) -> None:
         large = stack.enter_context(jobs.node(folders[1], MEMORY_MIB))
         ready, computed = time.monotonic() - begin, jobs.busy(large.pid) / 1e9
         print(f"{rows:,} jobs: ready after {ready:.2f} s, {computed:.2f} s of CPU time", flush=True)
-        load(large, rows, minutes * 60)
+        with ProcessPoolExecutor(1) as beside:
+            waits = beside.submit(probe, folders[0], minutes * 60)
+            calls, slow = load(large, rows, minutes * 60)
+            tell_pauses(calls, minutes * 60, slow, waits.result())
         small = stack.enter_context(jobs.node(folders[0], MEMORY_MIB))
         print(f"\n{'µs (of CPU)':12}{FEW:>14,}{rows:>22,}{'from the disk':>22}")
         for question in jobs.QUESTIONS:
@@ -80,8 +97,28 @@ def account_of(node: Server) -> Path:
     return max(accounts, key=lambda path: int(path.read_text().split()[0]))
 
 
-def load(node: Server, rows: int, seconds: float) -> None:
-    """Clients ask all questions at random, each the next one as soon as it has an answer."""
+def probe(folder: Path, seconds: float) -> list[Wait]:
+    """Writes and syncs one byte again and again."""
+
+    def written() -> int:
+        return int(Path("/proc/vmstat").read_text().partition("pgpgout")[2].split()[0])
+
+    found, last = [], time.monotonic() + seconds
+    with tempfile.TemporaryFile(dir=folder) as file:
+        while time.monotonic() < last:
+            before = written()
+            time.sleep(PROBE_SECONDS)
+            begin = time.monotonic()
+            os.pwrite(file.fileno(), b"x", 0)
+            os.fdatasync(file.fileno())
+            if (end := time.monotonic()) - begin > PROBE_SECONDS:
+                found.append(Wait(begin, end, written() - before))
+    return found
+
+
+def load(node: Server, rows: int, seconds: float) -> tuple[int, list[Slow]]:
+    """Clients ask all questions at random, each the next one as soon as it has an answer. Gives the
+    number of calls, and the slow ones."""
     chance, calls, longest = random.Random(), 0, list[Slow]()
     lines = {line.socket: line for line in (jobs.Line(node.port) for _ in range(CLIENTS))}
     asked: dict[jobs.Line, tuple[str, float, bytes]] = {}
@@ -104,13 +141,13 @@ def load(node: Server, rows: int, seconds: float) -> None:
                 if (taken := (now - sent) * 1000) > PAUSE_MS / 10:
                     after = os.pread(account.fileno(), 100, 0).split()
                     spent = [(int(after[n]) - int(before.split()[n])) / 1e6 for n in (0, 1)]
-                    longest.append(Slow(taken, question, sent - begin, *spent))
+                    longest.append(Slow(taken, question, sent - begin, spent[0], spent[1], sent))
                 if now < begin + seconds:
                     ask(lines[ready])
-    tell_pauses(calls, seconds, longest)
+    return calls, longest
 
 
-def tell_pauses(calls: int, seconds: float, longest: list[Slow]) -> None:
+def tell_pauses(calls: int, seconds: float, longest: list[Slow], waits: list[Wait]) -> None:
     """Prints the calls that took longest, and that in which the node has computed most."""
     late = sum(one.taken > PAUSE_MS for one in longest)
     print(f"{calls:,} calls of {CLIENTS} clients in {seconds:.0f} s, {late} above {PAUSE_MS} ms")
@@ -119,9 +156,19 @@ def tell_pauses(calls: int, seconds: float, longest: list[Slow]) -> None:
     for one in [*shown, *sorted(longest, key=lambda one: one.computed)[-1:]]:
         print(
             f"  {one.taken:4.0f} ms, {one.question} after {one.second:.0f} s: the node computed "
-            f"{one.computed:.0f} ms and waited {one.kept_waiting:.0f} for a core",
+            f"{one.computed:.0f} ms and waited {one.kept_waiting:.0f} for a core; "
+            f"{_probed(one, waits)}",
             flush=True,
         )
+
+
+def _probed(call: Slow, waits: list[Wait]) -> str:
+    end = call.sent + call.taken / 1000
+    during = [(w.end - w.begin, w.written) for w in waits if w.begin < end and w.end > call.sent]
+    if not during:
+        return "the probe was not held up"
+    seconds, written = max(during)
+    return f"the probe waited {seconds * 1000:.0f} ms, with {written} KiB written"
 
 
 def compare(question: str, small: Server, large: Server, rows: int, data: Path) -> None:
