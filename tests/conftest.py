@@ -1,5 +1,6 @@
 """What holds for all tests."""
 
+import gc
 import os
 import signal
 
@@ -17,3 +18,11 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
 def pytest_xdist_auto_num_workers() -> int:
     """One more than there are processors: many tests wait for processes that they have started."""
     return (os.cpu_count() or 1) + 1
+
+
+def pytest_collection_finish() -> None:
+    """All tests and their modules stay to the end: to look for garbage among them again and again
+    takes minutes."""
+    gc.collect()
+    gc.freeze()
+    gc.set_threshold(20_000, 10, 10)
