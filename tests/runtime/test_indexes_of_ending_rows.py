@@ -149,6 +149,8 @@ def test_a_node_deletes_them_all_without_being_asked(
 ) -> None:
     """With one sweep, after which it goes on. Where it cannot, it neither stops nor hurries."""
     monkeypatch.setattr(limits, "ENDED_AT_ONCE", 2)
+    # Virtual time would run on while a slow write is in a thread.
+    monkeypatch.setattr(limits, "INLINE_COMMIT_SECONDS", float("inf"))
     clock, writes = Clock(), []
 
     def fail(changes) -> None:
