@@ -1,4 +1,4 @@
-"""Three hundred seeds: clusters of 3 to 7 nodes, ten virtual minutes of faults each.
+"""A hundred seeds, and thousands in `make soak`: 3 to 7 nodes, ten virtual minutes of faults each.
 
 When one fails, `python tests/soak/simulate_campaign.py 1 SEED` tells what happened, made small;
 each failure names the command that replays it.
@@ -20,7 +20,7 @@ from bundled import Figures
 from planted import MUTANTS
 from workloads import ALL, CAMPAIGNS, NAMES, campaign, failures, run, settings_of
 
-SEEDS = 300
+SEEDS = 100
 CHUNK = 10
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -77,7 +77,7 @@ def test_every_due_time_has_one_effect(first: int) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 60, CHUNK))
+@pytest.mark.parametrize("first", range(0, 30, CHUNK))
 def test_every_order_is_paid_once(first: int) -> None:
     """By stored calls, whoever is killed: the soak run has a thousand seeds."""
     figures = judge("payments", range(first, first + CHUNK))
