@@ -176,6 +176,10 @@ CACHE_PARTS = 16
 """The rows that a table on disk has in memory lie in so many dicts. Python builds a dict anew when
 many keys have come and gone, which takes 60 ms for one with all of them."""
 
+ADMITTED_EVERY = 7
+"""A full cache takes the rows of one in so many reads by index, so that those get in which are
+asked for again and again. A prime: questions that take turns all have their chance."""
+
 CACHE_LEAST = 1024 * 1024
 """The smallest bound that one can ask for."""
 

@@ -94,11 +94,19 @@ class Cache:
         """Rows have gone."""
         self._used -= size
 
+    @property
+    def full(self) -> bool:
+        """Whether rows have to go for those that come, or will have to soon."""
+        return self._used + 2 * self._spared > self._most
+
+    @property
+    def _most(self) -> int:
+        return max(self.bound - self._whole, self.bound // 4)
+
     def make_room(self) -> None:
         """Lets rows go that were not used for long, of the table that has most of them: some more
         than have to, since many at once cost less."""
-        most = max(self.bound - self._whole, self.bound // 4)
-        while self._used > most:
+        while self._used > self._most:
             max(self.large.values(), key=lambda one: one.cached).let_go(self._spared)
 
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import Any, NamedTuple, Protocol
 from weakref import WeakSet
 from zlib import crc32
@@ -130,6 +130,10 @@ class OnDisk:
         """Rows that were here before, and were not used since. They go first: to put all of them in
         order now would take too long."""
         self._leaving = iter(list(entries))
+        self._passing: dict[Key, Kept] = {}
+        """The last rows that were read together and not kept. A transaction may ask for their
+        revisions next."""
+        self._passed = 0
         self._size = size
         self._stamps = [revision] * _BUCKETS
         self._missing: Key | None = None
@@ -166,7 +170,9 @@ class OnDisk:
                 clean.move_to_end(key)
             elif (found := self._former.pop(key, None)) is not None:
                 clean[key] = found
-            elif key == self._missing or (found := self._rows.read(key)) is None:
+            elif key == self._missing or not (
+                found := self._passing.pop(key, None) or self._rows.read(key)
+            ):
                 self._missing = key
             else:
                 found.revision = self._stamps[bucket]
@@ -188,7 +194,8 @@ class OnDisk:
         lacking = list(buckets)
         for start in range(0, len(lacking), limits.KEYS_AT_ONCE):
             read = self._rows.some(lacking[start : start + limits.KEYS_AT_ONCE])
-            self._keep_all(read, buckets)
+            if not self._let_pass(read, buckets):
+                self._keep_all(read, buckets)
             found.update(read)
         there = list(filter(itemgetter(1), found.items()))
         return [item for item in there if not _over(item[1], self.now)] if self.now else there
@@ -308,6 +315,7 @@ class OnDisk:
         gone = clean.pop(key, None) or self._former.pop(key, None)
         if gone is not None:
             self._shrink(gone)
+        self._passing.pop(key, None)
         self._unstored[key] = entry
         self._tickets[key] = 0
         if entry is not None:
@@ -360,6 +368,20 @@ class OnDisk:
             clean[key] = entry
             self.cached += entry.size
             self._cache.grew(entry.size)
+
+    def _let_pass(self, read: Items, buckets: dict[Key, int]) -> bool:
+        """Whether rows that come from the disk together are not kept. A full cache takes them only
+        now and then: most are not asked for again soon, and would push out those that are."""
+        if not self._cache.full:
+            return False
+        self._passed = (self._passed + 1) % limits.ADMITTED_EVERY
+        passing = dict(read)
+        if not self._passed or sum(map(attrgetter("size"), passing.values())) > self._cache.largest:
+            return False
+        for key, kept in read:
+            kept.revision = self._stamps[buckets[key]]
+        self._passing = passing
+        return True
 
     def _keep_all(self, read: Items, buckets: dict[Key, int]) -> None:
         """Rows that come from the disk together."""

@@ -338,6 +338,42 @@ def test_rows_that_are_used_stay_in_memory_while_others_come_and_go() -> None:
     assert table.cached > cache.bound * 0.9
 
 
+def with_a_full_cache() -> tuple[OnDisk, list[str]]:
+    """A table, and the keys that are read from its disk from now on."""
+    rows = SimulatedRows({f"k{n}": (f"k{n}", "1", "int", 0, 0) for n in range(3_000)})
+    table, read, one = OnDisk(rows, Cache(160_000), {}, revision=5), [], rows.read
+    for number in range(1_000):
+        table.entry(f"k{number}")
+    rows.read = lambda key: read.append(key) or one(key)  # type: ignore[method-assign]
+    return table, read
+
+
+def test_a_full_cache_takes_rows_of_an_index_when_they_are_asked_for_often() -> None:
+    table, read = with_a_full_cache()
+    for number in range(1_000, 2_000, 10):  # twice as many as it holds
+        table.entries([f"k{n}" for n in range(number, number + 10)])
+    read.clear()
+    assert len(table.entries([f"k{n}" for n in range(950, 1_000)])) == 50
+    assert not read
+    for _ in range(2 * limits.ADMITTED_EVERY):
+        read.clear()
+        table.entries(["k2000", "k2001"])
+    assert not read
+
+
+def test_rows_that_were_not_kept_are_read_once_and_never_stale() -> None:
+    table, read = with_a_full_cache()
+    keys = ["k2000", "k2001"]
+    assert [entry.revision for _, entry in table.entries(keys)] == [5, 5]
+    assert table.entry("k2000").revision == 5
+    assert read == keys
+    table.write("k2001", None)
+    table.queued("k2001", 1)
+    table.stored("k2001", 1, None)
+    del table._rows._stored["k2001"]
+    assert table.entry("k2001") is None
+
+
 @pytest.mark.parametrize(
     ("rows", "in_memory"),
     [
