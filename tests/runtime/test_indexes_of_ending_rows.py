@@ -38,6 +38,12 @@ class Clock:
         return self.now
 
 
+@pytest.fixture(autouse=True)
+def one_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    """So that rows are left whose time is over."""
+    monkeypatch.setattr(limits, "ENDED_AT_ONCE", 1)
+
+
 def started(folder, clock, program=ENDING, cache=0):
     return App(program, StandaloneEngine(folder, cache=cache, clock=clock))
 
@@ -65,7 +71,6 @@ def indexes_of(app):
 def test_an_index_gives_what_all_rows_give_while_they_end(parts, cache, at_once) -> None:
     with TemporaryDirectory() as parent, pytest.MonkeyPatch.context() as patch:
         patch.setattr(limits, "ROWS_PER_PAGE", at_once)
-        patch.setattr(limits, "ENDED_AT_ONCE", 1)
         patch.setattr(limits, "INDEX_CHANGES", 3)
         patch.setattr(indexfile, "_identity", lambda _: "the copy is the same file")
         folder, clock = f"{parent}/data", Clock()
@@ -110,10 +115,7 @@ def test_no_question_reads_all_rows(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         assert [row["id"] for row in app.call("Shop", "oldest", ("c1", 1))] == ["k008"]
 
 
-def test_rows_that_wait_to_be_deleted_are_not_counted(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(limits, "ENDED_AT_ONCE", 1)
+def test_rows_that_wait_to_be_deleted_are_not_counted(tmp_path: Path) -> None:
     clock = Clock()
     with started(tmp_path, clock) as app:
         assert trees(fill(app, 20))
@@ -175,11 +177,8 @@ def test_a_node_deletes_them_all_without_being_asked(
 
 
 @pytest.mark.parametrize("clock_is", ["steady", "set back"])
-def test_a_row_takes_the_place_of_one_that_no_index_has(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, clock_is: str
-) -> None:
+def test_a_row_takes_the_place_of_one_that_no_index_has(tmp_path: Path, clock_is: str) -> None:
     """The indexes were made when its time was over. The new one has the very same fields."""
-    monkeypatch.setattr(limits, "ENDED_AT_ONCE", 1)
     clock = Clock()
     with started(tmp_path, clock) as app:
         fill(app, 20)
@@ -194,10 +193,7 @@ def test_a_row_takes_the_place_of_one_that_no_index_has(
         assert ROW in app.call("Shop", "of", ("c5",))
 
 
-def test_a_row_that_has_ended_leaves_the_indexes_from_its_last_state(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(limits, "ENDED_AT_ONCE", 1)
+def test_a_row_that_has_ended_leaves_the_indexes_from_its_last_state(tmp_path: Path) -> None:
     clock = Clock()
     with started(tmp_path, clock) as app:
         indexes = fill(app, 20)
