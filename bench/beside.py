@@ -41,7 +41,7 @@ ENVIRONMENT = {
     "PYTHONDONTWRITEBYTECODE": "",
     "PYTHONPYCACHEPREFIX": str(OURS / ".venv" / "bytecode"),
 }
-COUNTED = """import math; from somart import limits; from somac.cli import main
+COUNTED = """import math; from somart.base import limits; from somac.cli import main
 limits.INLINE_COMMIT_SECONDS = limits.SWEEP_SECONDS = math.inf  # any disk seems slow under valgrind
 main()"""
 

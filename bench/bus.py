@@ -20,16 +20,16 @@ from figures import Figure, print_table
 from serving import TICKS, cpu_seconds
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler
-from somart.cluster.bus.bus import Bus
 from somart.cluster.bus.channel import Channel, dial
-from somart.cluster.bus.links import Links
-from somart.wire.clocks import SystemClock
-from somart.wire.config import ClusterConfig
-from somart.wire.frames import Received
-from somart.wire.handshake import Hello
-from somart.wire.messages import Alive, Handled, Heartbeat, Message, Signal
-from somart.wire.outputs import Output, Send
-from somart.wire.protection import Protection
+from somart.cluster.bus.program_links import Links
+from somart.cluster.bus.server import Bus
+from somart.protocols.wire.clocks import SystemClock
+from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.protocols.wire.frames import Received
+from somart.protocols.wire.handshake import Hello
+from somart.protocols.wire.io_actions import Output, Send
+from somart.protocols.wire.messages import Alive, Handled, Heartbeat, Message, Signal
+from somart.protocols.wire.transport_security import BusSecurity
 
 SECRET = b"the secret of this benchmark"
 CONFIG = ClusterConfig()
@@ -93,7 +93,7 @@ async def serve(secret: bytes | None) -> None:
     """A node, until its process is ended; tells its port on stdout."""
     with tempfile.TemporaryDirectory() as data:
         app = App(ProgramSpec("board", (Board,)), StandaloneEngine(Path(data)))
-        me, protection = Hello("node", "server", "server-1"), Protection(secret)
+        me, protection = Hello("node", "server", "server-1"), BusSecurity(secret)
         rng = random.Random(1)
         links = Links(app, me, config=CONFIG, protection=protection, rng=rng, log=sys.stderr.write)
         bus = Bus(
@@ -123,7 +123,7 @@ class Load:
     async def run(self, port: int, role: str, secret: bytes | None) -> float:
         hello = Hello(role, "client", f"client-{random.getrandbits(64):x}")  # type: ignore[arg-type]
         channel = await dial(
-            f"127.0.0.1:{port}", hello, Protection(secret), CONFIG, lambda _peer: None
+            f"127.0.0.1:{port}", hello, BusSecurity(secret), CONFIG, lambda _peer: None
         )
         began = trio.current_time()
         deadline = began + self._seconds

@@ -19,9 +19,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from somac.explore.demands import with_rules
-from somac.explore.exploring import Explored
-from somac.explore.search import Budget
+from somac.explore.explorer import ProgramExplorer
+from somac.explore.properties import with_rules
+from somac.explore.search import SearchBudget
 from somac.frontend.load import load
 from somac.manifest import load_manifest
 
@@ -50,9 +50,9 @@ def soma(problem: str) -> tuple[float, float, float]:
         folder / "right.cell"
     )
     assert program is not None
-    place = Explored(with_rules(program, manifest)[0], manifest)
+    place = ProgramExplorer(with_rules(program, manifest)[0], manifest)
     begin = time.thread_time()
-    found = place.walk(Budget(seconds=2, states=10**9), count=4)
+    found = place.walk(SearchBudget(seconds=2, states=10**9), count=4)
     seconds = time.thread_time() - begin
     place.world.close()
     return bug, found.calls / seconds, found.states / seconds

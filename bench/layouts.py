@@ -18,8 +18,8 @@ from pathlib import Path
 
 import apsw
 
-from somart import limits
-from somart.memory.sqlite import connect
+from somart.base import limits
+from somart.storage.sqlite_connection import connect
 
 LAYOUTS = {"as they came": "", "by key": "WITHOUT ROWID"}
 ROUNDS = 21

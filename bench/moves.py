@@ -97,7 +97,7 @@ def ways(folder: Path) -> list[list[Call]]:
 def served(calls: list[Call]) -> list[Call]:
     """From reading the request to writing the answer."""
     first = min(n for n, call in enumerate(calls) if call[1].startswith("serve/"))
-    last = max(n for n, call in enumerate(calls) if call[1] == "serve/pipes.py")
+    last = max(n for n, call in enumerate(calls) if call[1] == "http/socket_streams.py")
     return calls[first : last + 1]
 
 

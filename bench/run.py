@@ -76,8 +76,8 @@ def summary(n: int) -> list[int]:
 
 def pure_code() -> list[Figure]:
     """Generated code against hand-written Python, called as one cell's handler calls another."""
-    from somac.cli.pipeline import compile_in_memory, read_runnable
-    from somart.running.app import App
+    from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+    from somart.executor.app import App
 
     unit = read_runnable(str(HERE / "pure.cell"))
     if unit is None:
@@ -106,7 +106,7 @@ def pure_code() -> list[Figure]:
 
 def compile_times() -> list[Figure]:
     """How long the compiler takes for the pricing example."""
-    from somac.cli.checking import check_outcome, check_program
+    from somac.cli.check import check_outcome, check_program
 
     check_outcome(PRICING, False)  # imports and the grammar
     warm = median_of(lambda: check_outcome(PRICING, False), ROUNDS)

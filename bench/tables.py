@@ -28,7 +28,7 @@ from processes import HERE, Server, server
 from serving import free_port
 
 from somart import App, StandaloneEngine
-from somart.collecting import rare_collections
+from somart.base.gc_tuning import tuned_gc
 
 SIZES = (10_000, 100_000, 1_000_000, 10_000_000)
 ROUNDS = 15
@@ -101,7 +101,7 @@ def measure(folder: Path, rows: int) -> Times:
             return [getattr(by_hand, name)(**data) for data in calls]
 
         used.touch()
-        with rare_collections():  # as in a node, for both
+        with tuned_gc():  # as in a node, for both
             sides = [(here, clock), (there, clock)]
             found = {q: take_turns(q, sides, stores, rows, fresh) for q in jobs.QUESTIONS}
         by_hand.sql.close()

@@ -35,14 +35,20 @@ from somac.frontend import nodes as n
 from somac.frontend.program import Program
 from somac.frontend.source import Source
 from somac.manifest import Manifest
-from somac.verify import membership, verify
-from somac.verify.checker import Checker
+from somac.verify import cluster_model, verify
 from somac.verify.ctl import parse
 from somac.verify.distribution import distribution_block
-from somac.verify.evidence import Explainer
-from somac.verify.explorer import explore
 from somac.verify.kripke import Kripke
-from somac.verify.replicas import LoggingSystem, MergingSystem, Observer, Setting, Watch
+from somac.verify.model_checker import CtlChecker
+from somac.verify.replica_model import (
+    HistoryObserver,
+    LogSystem,
+    MergeSystem,
+    ModelBounds,
+    SafetyMonitor,
+)
+from somac.verify.state_space import explore
+from somac.verify.witness_paths import TraceFinder
 
 ROUNDS = 5
 WIDEST_PEER = 100  # states; the peer's time grows faster than ours
@@ -190,10 +196,10 @@ def chain(size: int) -> Callable[[], object]:
 
     def work() -> object:
         graph = Kripke(names, [*((i + 1,) for i in range(last)), ()])
-        checker = Checker(graph)
+        checker = CtlChecker(graph)
         safety, liveness = parse(f"AG !s{last}"), parse("AF nowhere")
         assert not checker.holds(safety)
-        explainer = Explainer(checker)
+        explainer = TraceFinder(checker)
         trace = explainer.counter_example(safety)
         assert len(trace.states) == size
         return explainer.counter_example(liveness)
@@ -210,7 +216,7 @@ def ring(size: int) -> tuple[list[str], list[list[int]]]:
 
 def decide(size: int) -> bool:
     names, successors = ring(size)
-    return Checker(Kripke(names, successors)).holds(parse("AF s50"))
+    return CtlChecker(Kripke(names, successors)).holds(parse("AF s50"))
 
 
 def against_pymodelchecking() -> None:
@@ -299,19 +305,19 @@ def grid(size: int) -> Callable[[], object]:
     return work
 
 
-def replicated(level: str, setting: Setting) -> None:
+def replicated(level: str, setting: ModelBounds) -> None:
     """The states of two or three replicas of a lifecycle of 8 states and 12 arrows, with a property
     that is watched. The goal is 100,000 distinct states per second."""
     ring = [[1], [2], [3], [4, 1], [5, 7], [6, 2], [7], [0, 4]]
     graph = Kripke([f"s{i}" for i in range(8)], ring)
 
     def walk() -> int:
-        observer = Observer(graph, [Watch(0, 5)])
+        observer = HistoryObserver(graph, [SafetyMonitor(0, 5)])
         system: Any
         if level == "strong":
-            system = LoggingSystem(observer, setting)
+            system = LogSystem(observer, setting)
         else:
-            system = MergingSystem(observer, setting, level == "causal")
+            system = MergeSystem(observer, setting, level == "causal")
         found: Any = explore(system.initial(), system.steps, system.breaks)
         assert found.complete
         return int(found.states)
@@ -323,12 +329,12 @@ def replicated(level: str, setting: Setting) -> None:
 
 def replicas() -> None:
     for level in ("eventual", "causal", "strong"):
-        replicated(level, Setting(2, 3))
-        replicated(level, Setting(3, 2))
-        replicated(level, Setting(2, 2, client=True))
+        replicated(level, ModelBounds(2, 3))
+        replicated(level, ModelBounds(3, 2))
+        replicated(level, ModelBounds(2, 2, client=True))
     for level in ("eventual", "strong"):
-        states, _ = membership.examined(level)
-        walk = functools.partial(membership.examined.__wrapped__, level)
+        states, _ = cluster_model.check_membership(level)
+        walk = functools.partial(cluster_model.check_membership.__wrapped__, level)
         row(f"the cluster itself, {level}: {states:,} states", own(walk), 2000, "<= 1")
 
 

@@ -1,3 +1,9 @@
 """somac: the compiler for the cell language Soma (frontend → check/verify → codegen)."""
 
+from somart.compat import AliasImporter
+
+from .compat import MOVED_MODULES
+
 __version__ = "0.1.0"
+
+AliasImporter(__name__, MOVED_MODULES).install()

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from .check.properties import BUILT_IN, PropertyInfo
-from .check.sumtypes import states
+from .check.slot_properties import BUILT_IN, PropertyInfo
+from .check.sum_types import states
 from .frontend import nodes as n
+from .frontend.ast_walk import walk
 from .frontend.builtins import BUILTINS
 from .frontend.printer import calendar_text, type_text
 from .frontend.program import Program, handlers_of, sections
-from .frontend.walk import walk
-from .resolve.scale import scale_of
-from .resolve.stored import inner_handlers
+from .resolve.jobs import job_only_handlers
+from .resolve.scale_settings import scale_of
 
 BACKENDS = (
     ("memory", "[ephemeral], [local], [ephemeral, local]"),
@@ -28,7 +28,7 @@ BACKENDS = (
 
 def describe(program: Program) -> dict[str, Any]:
     """The outline of a program for tools (system reference §10); keys ascend, values are JSON."""
-    inner = inner_handlers(program)
+    inner = job_only_handlers(program)
     found: dict[str, Any] = {
         "cells": [_cell(cell, inner) for cell in program.live],
         "file": program.source.path,

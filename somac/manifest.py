@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from .frontend.diagnostics import Diagnostic, Severity
-from .frontend.frozen import Frozen
+from .frontend.lazy_dataclass import Frozen
 from .frontend.source import Source, Span
 
 FILE_NAME = "soma.toml"
@@ -27,7 +27,7 @@ REQUIREMENT = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*\s*(?:$|[\[(<>=!~;@])")
 REFERENCE = '"env:NAME" or "file:PATH"'
 
 
-class Package(Frozen):
+class PackageSection(Frozen):
     """`[package]`. `declared` is False when there is no name and the file's stem stands in."""
 
     name: str = "app"
@@ -38,7 +38,7 @@ class Package(Frozen):
     declared: bool = False
 
 
-class Serve(Frozen):
+class ServeSection(Frozen):
     """`[serve]`. `cors` holds origins, or just "*"; `max_body` in bytes; `timeout` in seconds,
     for a client to send a request or take an answer; `static` is a folder beside the source;
     `types`: whether what comes in is checked ("strict") or passed on as it is ("loose"); `grace` in
@@ -59,7 +59,7 @@ class Serve(Frozen):
     log_format: str | None = None
 
 
-class Auth(Frozen):
+class AuthSection(Frozen):
     """`[auth]`: where the secret of sessions and the API keys are, as `env:NAME` or `file:PATH`."""
 
     secret: str | None = None
@@ -67,14 +67,14 @@ class Auth(Frozen):
     session_hours: float | None = None
 
 
-class History(Frozen):
+class HistorySection(Frozen):
     """`[history]`: transitions kept of each entity, and for how many `days`."""
 
     keep: int | None = None
     days: float | None = None
 
 
-class Webhook(Frozen):
+class WebhookSection(Frozen):
     """One `[webhooks.NAME]`: `window` in seconds; without a `scheme` the name says which."""
 
     secret: str | None = None
@@ -83,7 +83,7 @@ class Webhook(Frozen):
     window: float | None = None
 
 
-class Etcd(Frozen):
+class EtcdSection(Frozen):
     """`endpoints` and `etcd_…` of `[cluster]`: paths of PEM files, the prefix of all keys. User and
     password are never in a file: they come from the environment."""
 
@@ -94,7 +94,7 @@ class Etcd(Frozen):
     key: str = ""
 
 
-class Cluster(Frozen):
+class ClusterSection(Frozen):
     """`[cluster]`. `intervals` are fields of the runtime's `ClusterConfig`, in milliseconds;
     `engine` keeps the memory of strong cells: the nodes' own ("embedded") or "etcd"."""
 
@@ -102,16 +102,16 @@ class Cluster(Frozen):
     node_id: str | None = None
     engine: str | None = None
     intervals: tuple[tuple[str, int], ...] = ()
-    etcd: Etcd | None = None
+    etcd: EtcdSection | None = None
 
 
-class Python(Frozen):
+class PythonSection(Frozen):
     """`[python]`: the libraries of handlers in Python, as pip takes them."""
 
     requires: tuple[str, ...] = ()
 
 
-class Model(Frozen):
+class ModelSection(Frozen):
     """`[agent]` or one `[models.NAME]`; `key` may hold `${ENV}`, which the runtime expands."""
 
     provider: str = "openai"
@@ -123,7 +123,7 @@ class Model(Frozen):
     capabilities: tuple[str, ...] = ()
 
 
-class Compute(Frozen):
+class ComputeSection(Frozen):
     """`[compute]`"""
 
     backend: str = "sequential"
@@ -136,16 +136,16 @@ class Manifest:
     """What `soma.toml` says. `path` is None when there is no such file."""
 
     path: Path | None = None
-    package: Package = Package()  # noqa: RUF009 (frozen)
-    serve: Serve = Serve()  # noqa: RUF009 (frozen)
-    cluster: Cluster = Cluster()  # noqa: RUF009 (frozen)
-    compute: Compute = Compute()  # noqa: RUF009 (frozen)
-    auth: Auth = Auth()  # noqa: RUF009 (frozen)
-    python: Python = Python()  # noqa: RUF009 (frozen)
-    history: History = History()  # noqa: RUF009 (frozen)
-    webhooks: Mapping[str, Webhook] = field(default_factory=dict)
-    agent: Model | None = None
-    models: Mapping[str, Model] = field(default_factory=dict)
+    package: PackageSection = PackageSection()  # noqa: RUF009 (frozen)
+    serve: ServeSection = ServeSection()  # noqa: RUF009 (frozen)
+    cluster: ClusterSection = ClusterSection()  # noqa: RUF009 (frozen)
+    compute: ComputeSection = ComputeSection()  # noqa: RUF009 (frozen)
+    auth: AuthSection = AuthSection()  # noqa: RUF009 (frozen)
+    python: PythonSection = PythonSection()  # noqa: RUF009 (frozen)
+    history: HistorySection = HistorySection()  # noqa: RUF009 (frozen)
+    webhooks: Mapping[str, WebhookSection] = field(default_factory=dict)
+    agent: ModelSection | None = None
+    models: Mapping[str, ModelSection] = field(default_factory=dict)
     peers: Mapping[str, str] = field(default_factory=dict)
     dependencies: Mapping[str, Any] = field(default_factory=dict)
     verify: Mapping[str, Any] = field(default_factory=dict)
@@ -199,15 +199,21 @@ def load_manifest(source_path: str | Path) -> tuple[Manifest, tuple[Diagnostic, 
         with path.open("rb") as file:
             raw = file.read(SIZE_MAX + 1)
     except (FileNotFoundError, NotADirectoryError):
-        return Manifest(package=Package(name=main.stem)), ()
+        return Manifest(package=PackageSection(name=main.stem)), ()
     except OSError as error:
-        return Manifest(path), (_plain("E270", f"cannot read '{path}': {error.strerror}"),)
+        return Manifest(path), (
+            _unlocated_error("E270", f"cannot read '{path}': {error.strerror}"),
+        )
     if len(raw) > SIZE_MAX:
-        return Manifest(path), (_plain("E270", f"'{path}' is larger than {SIZE_MAX} bytes"),)
+        return Manifest(path), (
+            _unlocated_error("E270", f"'{path}' is larger than {SIZE_MAX} bytes"),
+        )
     try:
         text = raw.decode("utf-8")
     except UnicodeDecodeError as error:
-        return Manifest(path), (_plain("E270", f"'{path}' is not UTF-8 (byte {error.start})"),)
+        return Manifest(path), (
+            _unlocated_error("E270", f"'{path}' is not UTF-8 (byte {error.start})"),
+        )
     return parse_manifest(text, path, main.stem)
 
 
@@ -221,13 +227,13 @@ def parse_manifest(text: str, path: Path, stem: str) -> tuple[Manifest, tuple[Di
         message = str(error)[: found.start()] if found else str(error)
         place = _offset(source, found)
         span = Span(source, place, place + 1)
-        return Manifest(path, Package(stem)), (
+        return Manifest(path, PackageSection(stem)), (
             Diagnostic("E270", Severity.ERROR, f"soma.toml: {message}", span),
         )
-    return _Reader(source, data).manifest(path, stem)
+    return _ManifestReader(source, data).manifest(path, stem)
 
 
-def _plain(code: str, message: str) -> Diagnostic:
+def _unlocated_error(code: str, message: str) -> Diagnostic:
     return Diagnostic(code, Severity.ERROR, message)
 
 
@@ -237,12 +243,12 @@ def _offset(source: Source, found: re.Match[str] | None) -> int:
     return source.line_starts[int(found[1]) - 1] + int(found[2]) - 1
 
 
-def _is_arrows(item: object) -> bool:
+def _is_transition_list(item: object) -> bool:
     texts = item if isinstance(item, list) and item else [item]
     return all(isinstance(text, str) for text in texts)
 
 
-class _Reader:
+class _ManifestReader:
     """Takes typed values out of parsed TOML, and collects what does not fit."""
 
     def __init__(self, source: Source, data: dict[str, Any]) -> None:
@@ -256,7 +262,7 @@ class _Reader:
         models = {
             name: self._model(f"models.{name}", table)
             for name, table in self._table("models").items()
-            if self._is(table, dict, "models", name, "a table")
+            if self._check_type(table, dict, "models", name, "a table")
         }
         peers, history = self._table("peers"), self._table("history")
         keep = self._getter("history", history)("keep", int, "an integer", None)
@@ -269,10 +275,12 @@ class _Reader:
             auth=self._auth(),
             webhooks=self._webhooks(),
             python=self._python(),
-            history=History(keep=keep, days=self._positive("history", history, "days")),
+            history=HistorySection(keep=keep, days=self._positive("history", history, "days")),
             agent=self._model("agent", agent) if agent else None,
             models=models,
-            peers={k: v for k, v in peers.items() if self._is(v, str, "peers", k, "a string")},
+            peers={
+                k: v for k, v in peers.items() if self._check_type(v, str, "peers", k, "a string")
+            },
             dependencies=self._table("dependencies"),
             verify=self._verify(),
             storage=self._table("storage"),
@@ -281,15 +289,15 @@ class _Reader:
         )
         return manifest, tuple(self.found)
 
-    def _package(self, stem: str) -> Package:
+    def _package(self, stem: str) -> PackageSection:
         table = self._table("package")
         get = self._getter("package", table)
         name = get("name", str, "a string", "")
         if not name and "name" not in table:
             message = f"soma.toml has no [package] name; '{stem}' is used"
             fix = f'add `name = "{stem}"` under [package]'
-            self._warn("W271", message, place_of(self.source, "package", None), fix)
-        return Package(
+            self._warn("W271", message, span_of_key(self.source, "package", None), fix)
+        return PackageSection(
             name=name or stem,
             version=get("version", str, "a string", "0.1.0"),
             description=get("description", str, "a string", ""),
@@ -298,7 +306,7 @@ class _Reader:
             declared=bool(name),
         )
 
-    def _serve(self) -> Serve:
+    def _serve(self) -> ServeSection:
         table = self._table("serve")
         get = self._getter("serve", table)
         timeout, grace = (self._positive("serve", table, key) for key in ("timeout", "grace"))
@@ -315,7 +323,7 @@ class _Reader:
             self._mismatch("serve", "max_body", "at least 1")
         if port is not None and not 0 <= port <= PORT_MAX:
             self._mismatch("serve", "port", f"a port from 0 to {PORT_MAX}")
-        return Serve(
+        return ServeSection(
             cors=(cors,) if isinstance(cors, str) else self._strings("serve", table, "cors"),
             max_body=max_body,
             timeout=timeout,
@@ -333,8 +341,8 @@ class _Reader:
         given = self._getter("storage", self._table("storage"))("cache", str, "a string", None)
         if given is None:
             return None
-        from somart.limits import CACHE_LEAST  # few programs need the runtime for this
-        from somart.sizes import EXAMPLE, bytes_of
+        from somart.base.byte_sizes import EXAMPLE, bytes_of
+        from somart.base.limits import CACHE_LEAST  # few programs need the runtime for this
 
         size = bytes_of(given)
         if size is None or size < CACHE_LEAST:
@@ -345,7 +353,7 @@ class _Reader:
     def _positive(self, section: str, table: dict[str, Any], key: str) -> float | None:
         """A time; None where it says nothing usable."""
         value = table.get(key)
-        if value is None or not self._is(value, (int, float), section, key, "a number"):
+        if value is None or not self._check_type(value, (int, float), section, key, "a number"):
             return None
         if not 0 < value < math.inf:
             self._mismatch(section, key, "a number above 0")
@@ -361,23 +369,23 @@ class _Reader:
             return ()
         return found
 
-    def _auth(self) -> Auth:
+    def _auth(self) -> AuthSection:
         table = self._table("auth")
-        return Auth(
+        return AuthSection(
             secret=self._reference("auth", table, "secret"),
             keys=self._reference("auth", table, "keys"),
             session_hours=self._positive("auth", table, "session_hours"),
         )
 
-    def _webhooks(self) -> dict[str, Webhook]:
+    def _webhooks(self) -> dict[str, WebhookSection]:
         found = {}
         for name, table in self._table("webhooks").items():
-            if self._is(table, dict, "webhooks", name, "a table"):
+            if self._check_type(table, dict, "webhooks", name, "a table"):
                 found[name] = self._webhook(f"webhooks.{name}", name, table)
         return found
 
-    def _webhook(self, section: str, name: str, table: dict[str, Any]) -> Webhook:
-        from somart.auth.signatures import PLAIN, SCHEMES
+    def _webhook(self, section: str, name: str, table: dict[str, Any]) -> WebhookSection:
+        from somart.http.auth.webhook_signatures import PLAIN, SCHEMES
 
         for key in table:
             if key not in WEBHOOK_KEYS:
@@ -385,24 +393,24 @@ class _Reader:
         get = self._getter(section, table)
         scheme, header = get("scheme", str, "a string", None), get("header", str, "a string", None)
         if (scheme or name) not in SCHEMES:
-            self._lacks(section, "scheme", f"one of {', '.join(SCHEMES)}")
+            self._report_at_section(section, "scheme", f"one of {', '.join(SCHEMES)}")
         elif (scheme or name) == PLAIN and not header:
-            self._lacks(section, "header", "the name of the header with the signature")
+            self._report_at_section(section, "header", "the name of the header with the signature")
         if "secret" not in table:
-            self._lacks(section, "secret", REFERENCE)
-        return Webhook(
+            self._report_at_section(section, "secret", REFERENCE)
+        return WebhookSection(
             secret=self._reference(section, table, "secret"),
             scheme=scheme,
             header=header,
             window=self._positive(section, table, "window"),
         )
 
-    def _python(self) -> Python:
+    def _python(self) -> PythonSection:
         found = self._strings("python", self._table("python"), "requires")
         if all(REQUIREMENT.match(text) for text in found):
-            return Python(found)
+            return PythonSection(found)
         self._mismatch("python", "requires", 'a list of requirements like "pillow>=10"')
-        return Python()
+        return PythonSection()
 
     def _reference(self, section: str, table: dict[str, Any], key: str) -> str | None:
         """Where a secret is. One that stands here itself is refused, and not shown again: the
@@ -410,21 +418,21 @@ class _Reader:
         value = table.get(key)
         if value is None:
             return None
-        from somart.auth.secrets import is_reference  # few programs need the runtime for this
+        from somart.http.auth.secrets import is_reference  # few programs need the runtime for this
 
         if isinstance(value, str) and is_reference(value):
             return value
-        self._lacks(section, key, f"{REFERENCE}, never the secret itself")
+        self._report_at_section(section, key, f"{REFERENCE}, never the secret itself")
         return None
 
-    def _lacks(self, section: str, key: str, words: str) -> None:
+    def _report_at_section(self, section: str, key: str, words: str) -> None:
         """About a key that is missing or a secret: shows the head of its section and no more."""
         message = f"soma.toml: `{key}` in [{section}] must be {words}"
         fix = f"write `{key} = …` under [{section}]"
-        span = place_of(self.source, section, None)
+        span = span_of_key(self.source, section, None)
         self.found.append(Diagnostic("E271", Severity.ERROR, message, span, fix=fix))
 
-    def _cluster(self) -> Cluster:
+    def _cluster(self) -> ClusterSection:
         table = self._table("cluster")
         get = self._getter("cluster", table)
         seeds = self._strings("cluster", table, "seeds")
@@ -443,9 +451,9 @@ class _Reader:
         if engine is not None and engine not in ENGINES:
             self._mismatch("cluster", "engine", '"embedded" or "etcd"')
         etcd = self._etcd(table) if engine == "etcd" else None
-        return Cluster(seeds, node_id, engine, tuple(intervals.items()), etcd)
+        return ClusterSection(seeds, node_id, engine, tuple(intervals.items()), etcd)
 
-    def _etcd(self, table: dict[str, Any]) -> Etcd:
+    def _etcd(self, table: dict[str, Any]) -> EtcdSection:
         get = self._getter("cluster", table)
         endpoints = self._strings("cluster", table, "endpoints")
         prefix = get("etcd_prefix", str, "a string", "")
@@ -454,19 +462,19 @@ class _Reader:
             self._mismatch("cluster", "etcd_prefix", 'a string that ends with "/"')
         if bool(files["cert"]) != bool(files["key"]):
             self._mismatch("cluster", "etcd_cert", "given together with `etcd_key`")
-        return Etcd(endpoints=endpoints, prefix=prefix, **files)
+        return EtcdSection(endpoints=endpoints, prefix=prefix, **files)
 
-    def _compute(self) -> Compute:
+    def _compute(self) -> ComputeSection:
         table = self._table("compute")
         get = self._getter("compute", table)
         parallel = get("parallel", dict, "a table", {})
         handlers = self._strings("compute.parallel", parallel, "handlers")
         backend = get("backend", str, "a string", "sequential")
-        return Compute(backend, get("threads", int, "an integer", None), handlers)
+        return ComputeSection(backend, get("threads", int, "an integer", None), handlers)
 
-    def _model(self, section: str, table: dict[str, Any]) -> Model:
+    def _model(self, section: str, table: dict[str, Any]) -> ModelSection:
         get = self._getter(section, table)
-        return Model(
+        return ModelSection(
             provider=get("provider", str, "a string", "openai"),
             model=get("model", str, "a string", ""),
             url=get("url", str, "a string", ""),
@@ -490,33 +498,33 @@ class _Reader:
 
     def _verify_section(self, section: str, table: dict[str, Any]) -> None:
         if "deadlock_free" in table:
-            self._is(table["deadlock_free"], bool, section, "deadlock_free", "a boolean")
+            self._check_type(table["deadlock_free"], bool, section, "deadlock_free", "a boolean")
         for key in ("eventually", "never", "always", "final"):
             self._strings(section, table, key)
         after = table.get("after", {})
-        if self._is(after, dict, section, "after", "a table"):
+        if self._check_type(after, dict, section, "after", "a table"):
             for state, rules in after.items():
-                if self._is(rules, dict, f"{section}.after", state, "a table"):
+                if self._check_type(rules, dict, f"{section}.after", state, "a table"):
                     for key in ("eventually", "never"):
                         self._strings(f"{section}.after.{state}", rules, key)
         formulas = table.get("ctl", {})
-        if self._is(formulas, dict, section, "ctl", "a table"):
+        if self._check_type(formulas, dict, section, "ctl", "a table"):
             for name, formula in formulas.items():
-                self._is(formula, str, f"{section}.ctl", name, "a formula in quotes")
+                self._check_type(formula, str, f"{section}.ctl", name, "a formula in quotes")
         fair = table.get("fair", [])
-        if not isinstance(fair, list) or not all(_is_arrows(item) for item in fair):
+        if not isinstance(fair, list) or not all(_is_transition_list(item) for item in fair):
             self._mismatch(section, "fair", "a list of arrows, or of lists of arrows")
 
     # --- typed access ----------------------------------------------------------------------------
 
     def _table(self, section: str) -> dict[str, Any]:
         value = self.data.get(section, {})
-        return value if self._is(value, dict, section, None, "a table") else {}
+        return value if self._check_type(value, dict, section, None, "a table") else {}
 
     def _getter(self, section: str, table: dict[str, Any]) -> Callable[..., Any]:
         def get(key: str, kind: type, words: str, default: Any) -> Any:
             value = table.get(key, default)
-            if key in table and not self._is(value, kind, section, key, words):
+            if key in table and not self._check_type(value, kind, section, key, words):
                 return default
             return value
 
@@ -530,7 +538,7 @@ class _Reader:
             return ()
         return tuple(value)
 
-    def _is(
+    def _check_type(
         self,
         value: object,
         kind: type | tuple[type, ...],
@@ -547,7 +555,7 @@ class _Reader:
         name = f"`{section}`" if key is None else f"`{key}` in [{section}]"
         message = f"soma.toml: {name} must be {words}"
         fix = f"write {words} for {name} in soma.toml"
-        span = place_of(self.source, section, key)
+        span = span_of_key(self.source, section, key)
         self.found.append(Diagnostic("E271", Severity.ERROR, message, span, fix=fix))
 
     def _unknown_keys(self) -> None:
@@ -569,7 +577,7 @@ class _Reader:
         where = f" in [{section}]" if key is not None else ""
         message = f"soma.toml: unknown {what} `{name}`{where}"
         fix = f"rename `{name}` to `{near[0]}`" if near else f"remove `{name}`{where}"
-        self._warn("W272", message, place_of(self.source, section, key), fix, hint)
+        self._warn("W272", message, span_of_key(self.source, section, key), fix, hint)
 
     def _warn(
         self, code: str, message: str, span: Span | None, fix: str, hint: str | None = None
@@ -579,13 +587,13 @@ class _Reader:
         )
 
 
-def place_of(source: Source, section: str, key: str | None) -> Span:
+def span_of_key(source: Source, section: str, key: str | None) -> Span:
     """Where a key stands. tomllib keeps no positions, so this looks at the text."""
     head = re.search(rf"^[ \t]*\[{re.escape(section)}\]", source.text, re.M)
     start = head.end() if head else 0
     if head is None and key is not None and "." in section:  # a table inside a line
         above, _, last = section.rpartition(".")
-        start = place_of(source, above, last).end
+        start = span_of_key(source, above, last).end
         inline = re.compile(rf"(?<![\w\"'-])({re.escape(key)})\s*=").search(source.text, start)
         if inline:
             return Span(source, *inline.span(1))

@@ -1,14 +1,18 @@
 """somart: the runtime that generated Soma packages import.
 
-Its names are those of `surface`, which is loaded when the first of them is asked for: whoever
+Its names are those of `api`, which is loaded when the first of them is asked for: whoever
 wants a module of the runtime, as the verifier does, loads that one only.
 """
 
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from .compat import MOVED_MODULES, AliasImporter
+
 if TYPE_CHECKING:
-    from .surface import *  # noqa: F403 (a list of all names stands there)
+    from .api import *  # noqa: F403 (a list of all names stands there)
+
+AliasImporter(__name__, MOVED_MODULES).install()
 
 
 def __getattr__(name: str) -> object:
@@ -20,9 +24,9 @@ def __getattr__(name: str) -> object:
             if error.name != path:
                 raise
     if name == "__all__" or not name.startswith("_"):
-        surface = import_module(f"{__name__}.surface")
-        offered = {known: getattr(surface, known) for known in surface.__all__}
-        globals().update(offered, __all__=surface.__all__)
+        api = import_module(f"{__name__}.api")
+        offered = {known: getattr(api, known) for known in api.__all__}
+        globals().update(offered, __all__=api.__all__)
         if name in globals():
             return globals()[name]
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -11,7 +11,7 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from . import limits
+from .base import limits
 from .errors import as_soma_error, no_handler
 from .values import Value
 from .values.from_python import to_python
@@ -19,9 +19,9 @@ from .values.from_python import to_python
 if TYPE_CHECKING:
     from contextlib import AbstractAsyncContextManager
 
-    from .door.contract import Contract
-    from .program.spec import HandlerInfo, ProgramSpec
-    from .running.app import App
+    from .executor.app import App
+    from .model.program_spec import HandlerInfo, ProgramSpec
+    from .validation.handler_signature import HandlerContract
 
 GRACE_SECONDS = 30.0
 """For calls under way when the app closes: as long as a handler may wait for another server."""
@@ -36,15 +36,17 @@ class EmbeddedApp:
     """
 
     def __init__(self, spec: ProgramSpec, life: AbstractAsyncContextManager[App]) -> None:
-        from .door.types import records_of
-        from .portal import Portal  # it needs trio, and not all who import a package call it
+        from .node.event_loop_thread import (
+            LoopPortal,  # it needs trio, and not all who import a package call it
+        )
+        from .validation.declared_types import records_of
 
         self._spec = spec
         self._records = records_of(spec.records)
-        self._contracts: dict[tuple[str, str], Contract] = {}
+        self._contracts: dict[tuple[str, str], HandlerContract] = {}
         grace = spec.manifest.serve.grace
         try:
-            self.portal = Portal(life, spec.name, GRACE_SECONDS if grace is None else grace)
+            self.portal = LoopPortal(life, spec.name, GRACE_SECONDS if grace is None else grace)
         except Exception as error:
             raise as_soma_error(error) from error.__cause__
 
@@ -100,20 +102,20 @@ class EmbeddedApp:
     def _arguments(
         self, cell: str, handler: str, args: Sequence[object], named: Mapping[str, object]
     ) -> list[Value]:
-        from .door.named import arguments_of
+        from .validation.python_arguments import arguments_of
 
         contract = self._contracts.get((cell, handler))
         if contract is None:
             contract = self._contracts[cell, handler] = self._contract(cell, handler)
         return arguments_of(contract, args, named)
 
-    def _contract(self, cell: str, handler: str) -> Contract:
-        from .door.contract import Contract
+    def _contract(self, cell: str, handler: str) -> HandlerContract:
+        from .validation.handler_signature import HandlerContract
 
         for found in self._spec.cells:  # of equal names the first that has the handler counts
             if found.soma_name == cell and handler in found.soma_handlers:
                 loose = self._spec.manifest.serve.types == "loose"
-                return Contract(found.soma_handlers[handler], self._records, loose)
+                return HandlerContract(found.soma_handlers[handler], self._records, loose)
         raise no_handler(handler, cell)
 
 
@@ -152,8 +154,8 @@ def open_app(spec: ProgramSpec, data: str | Path | None, *, timers: bool = False
     So `on init` runs first. `timers`: `every` and `after` run, too. Raises SomaError when another
     process uses the data.
     """
-    from .engines.standalone import StandaloneEngine
-    from .inside import running
+    from .backends.sqlite.engine import StandaloneEngine
+    from .node.lifespan import app_lifespan
 
     engine = StandaloneEngine(data, cache=spec.manifest.cache or limits.CACHE_BYTES)
-    return EmbeddedApp(spec, running(spec, engine, timers))
+    return EmbeddedApp(spec, app_lifespan(spec, engine, timers))

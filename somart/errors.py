@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from . import limits
+from .base import limits
 
 TYPE = "TypeError"
 UNDEFINED_VARIABLE = "UndefinedVar"

@@ -16,7 +16,6 @@ from .errors import (
     undefined_function,
     wrong_arity,
 )
-from .steps import Steps, within, within_async
 from .values import I64_MAX, I64_MIN, debug, text
 from .values.arithmetic import (
     add_slow,
@@ -29,8 +28,9 @@ from .values.arithmetic import (
     truncated_remainder,
 )
 from .values.compare import comparable, equal, incomparable, order
-from .values.kinds import Lambda, Value
-from .values.members import entry, field, method
+from .values.each_steps import Steps, within, within_async
+from .values.field_access import entry, field, method
+from .values.value_types import Lambda, Value
 
 __all__ = [
     "add",

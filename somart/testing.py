@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING
 
 from .embedded import EmbeddedApp
 from .errors import SomaError
-from .running.dispatch import Dispatcher
-from .running.timers import Schedule, act, begin, judge, schedule_of
-from .std.clock import ClockTape
+from .jobs.dispatcher import JobDispatcher
+from .jobs.timers import TimerSchedule, apply_decision, begin, decide_timer, schedule_of
+from .std.clock import ClockOverride
 
 if TYPE_CHECKING:
-    from .program.spec import ProgramSpec
-    from .running.app import App
+    from .executor.app import App
+    from .model.program_spec import ProgramSpec
 
 
 class TestApp(EmbeddedApp):
@@ -45,8 +45,8 @@ class TestClock:
     def __init__(self, app: EmbeddedApp) -> None:
         self._app = app
         self._milliseconds = time.time_ns() // 1_000_000_000 * 1000  # a whole second reads better
-        self._schedule = Schedule()
-        self._calls: Dispatcher | None = None
+        self._schedule = TimerSchedule()
+        self._calls: JobDispatcher | None = None
         self._complaints: list[str] = []
 
     @property
@@ -83,15 +83,15 @@ class TestClock:
     @asynccontextmanager
     async def running(self, spec: ProgramSpec, data: str | Path | None) -> AsyncIterator[App]:
         """The life of a program that goes by this clock."""
-        from .engines.standalone import StandaloneEngine
-        from .inside import LOG, running
+        from .backends.sqlite.engine import StandaloneEngine
+        from .node.lifespan import LOG, app_lifespan
 
         engine = StandaloneEngine(data, clock=self._wall)
-        with ClockTape(self._wall).running():
-            async with running(spec, engine, timers=False) as app:
+        with ClockOverride(self._wall).running():
+            async with app_lifespan(spec, engine, timers=False) as app:
                 self._schedule = schedule_of(app)
                 await begin(app, self._schedule, self._seconds, LOG.error)
-                self._calls = Dispatcher(app, self._complaints.append)
+                self._calls = JobDispatcher(app, self._complaints.append)
                 self._calls.watch()
                 yield app
 
@@ -109,14 +109,16 @@ class TestClock:
         while (due := self._next_due(calls)) is not None and due <= end:
             self._milliseconds = max(self._milliseconds, due)
             for timer in schedule.take_due((self._milliseconds + 0.5) / 1000):
-                then = await act(app, timer, judge(app, None, timer), errors.append)
+                then = await apply_decision(
+                    app, timer, decide_timer(app, None, timer), errors.append
+                )
                 schedule.finished(timer, self._seconds(), then)
-            await calls.carry_out_due()
+            await calls.run_due_jobs()
         self._milliseconds = end
         errors += self._complaints
         self._complaints.clear()
 
-    def _next_due(self, calls: Dispatcher) -> int | None:
+    def _next_due(self, calls: JobDispatcher) -> int | None:
         timer, call = self._schedule.next_due(), calls.next_due()
         found = [round(timer * 1000)] if timer is not None else []
         return min(found if call is None else [*found, call], default=None)

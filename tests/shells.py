@@ -13,13 +13,13 @@ class Bystander:
     def wake(self):
         self.woken.set()
 
-    def speak(self, messages):
+    def send_immediately(self, messages):
         self.said += messages
 
-    def astray(self):
+    def divergence_reason(self):
         return ""
 
-    def led(self, leader):
+    def on_leader_change(self, leader):
         return
 
     def changed(self, change):

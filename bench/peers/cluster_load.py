@@ -210,10 +210,10 @@ async def run_bus(ports: list[int], clients: int, seconds: float) -> Tally:
     import trio
 
     from somart.cluster.bus.channel import dial
-    from somart.wire.config import ClusterConfig
-    from somart.wire.handshake import Hello
-    from somart.wire.messages import Handled, Signal
-    from somart.wire.protection import Protection
+    from somart.protocols.wire.cluster_config import ClusterConfig
+    from somart.protocols.wire.handshake import Hello
+    from somart.protocols.wire.messages import Handled, Signal
+    from somart.protocols.wire.transport_security import BusSecurity
 
     config = ClusterConfig()
     tally = Tally(seconds)
@@ -222,7 +222,7 @@ async def run_bus(ports: list[int], clients: int, seconds: float) -> Tally:
         origin = f"load-{random.getrandbits(64):x}"
         address = f"127.0.0.1:{ports[number % len(ports)]}"
         channel = await dial(
-            address, Hello("link", origin, origin), Protection(None), config, lambda _: None
+            address, Hello("link", origin, origin), BusSecurity(None), config, lambda _: None
         )
         count, sent = 0, 0.0
 

@@ -21,13 +21,13 @@ from somart import (
     StandaloneEngine,
     Value,
     handler,
-    limits,
     ops,
 )
-from somart.engines.base import DURABLE
-from somart.node import main
-from somart.program.spec import ScaleSpec
-from somart.program.transaction import Transaction
+from somart.backends.engine import DURABLE
+from somart.base import limits
+from somart.model.program_spec import ScaleSpec
+from somart.node.process import main
+from somart.txn.transaction import Transaction
 
 
 class Ungrouped(StandaloneEngine):

@@ -43,7 +43,7 @@ def timed(work: Callable[..., object], *args: object) -> Callable[[], float]:
 def code(_: ExitStack) -> Cases:
     import run
 
-    from somac.cli.pipeline import compile_in_memory, read_runnable
+    from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 
     spec: Any = compile_in_memory(read_runnable(str(run.HERE / "pure.cell")))
     pure = spec.app_class(spec).Pure
@@ -59,7 +59,7 @@ def code(_: ExitStack) -> Cases:
 def compiler(_: ExitStack) -> Cases:
     import run
 
-    from somac.cli.checking import check_outcome, check_program
+    from somac.cli.check import check_outcome, check_program
 
     def unchanged() -> None:
         os.environ["SOMA_CACHE_DIR"] = "cache"
@@ -93,7 +93,7 @@ def storage(stack: ExitStack) -> Cases:
 def proofs(_: ExitStack) -> Cases:
     import verifying
 
-    small = verifying.Setting(2, 2)
+    small = verifying.ModelBounds(2, 2)
     ordinary = verifying.ordinary()
     return {
         "15 states, all properties": timed(lambda: [ordinary() for _ in range(20)]),

@@ -7,21 +7,21 @@ from collections.abc import Iterator
 from ..frontend import nodes as n
 from ..frontend.builtins import BUILTINS
 from ..frontend.diagnostics import Diagnostic
-from ..frontend.names import nearest
 from ..frontend.printer import expr_text
 from ..frontend.program import sections
-from ..frontend.slots import OPERATIONS
+from ..frontend.slot_operations import OPERATIONS
+from ..frontend.spelling import nearest
 from ..resolve.bodies import Body
-from ..resolve.calls import calls
-from ..resolve.meanings import BuiltinCall
-from ..resolve.questions import questions
-from .context import Context, advice
-from .structure import duplicate_handlers
+from ..resolve.call_syntax import calls
+from ..resolve.index_queries import analyze_queries
+from ..resolve.name_resolution import BuiltinCall
+from .context import CheckContext, advice
+from .duplicate_declarations import duplicate_handlers
 
 TRACED = frozenset(["Transition", "Think", "ToolCall", "Approval"])  # what `trace()` lists
 
 
-def advise(context: Context) -> Iterator[Diagnostic]:
+def advise(context: CheckContext) -> Iterator[Diagnostic]:
     """All advice: about cells first, then about bodies in order."""
     yield from duplicate_handlers(context.program)
     for cell in context.program.all_cells:
@@ -60,7 +60,7 @@ def _handlers(cell: n.Cell) -> Iterator[Diagnostic]:
             )
 
 
-def _families(context: Context, body: Body, families: set[str]) -> Iterator[Diagnostic]:
+def _families(context: CheckContext, body: Body, families: set[str]) -> Iterator[Diagnostic]:
     for name, args, node in calls(context.resolution.nodes(body)):
         target = context.resolution.call(body, node, name, args)
         info = target.builtin if isinstance(target, BuiltinCall) else None
@@ -89,17 +89,18 @@ def _never_false(root: n.Node) -> bool:
 
 def _divisions(nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
     for node in nodes:
-        if isinstance(node, n.Assign) and _divides(node):
+        if isinstance(node, n.Assign) and _is_dividing_assignment(node):
             yield advice(
                 "A303",
-                f"'{_shown(node)}' truncates when both sides are Int," " unlike '/' elsewhere",
+                f"'{_format_assignment(node)}' truncates when both sides are Int,"
+                " unlike '/' elsewhere",
                 node,
                 f"write `{node.name} = idiv({node.name}, …)` when whole numbers are meant",
             )
 
 
-def _late_conditions(context: Context, body: Body) -> Iterator[Diagnostic]:
-    for node, condition in questions(context.program).late(body):
+def _late_conditions(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    for node, condition in analyze_queries(context.program).late(body):
         text = expr_text(condition)
         yield advice(
             "A360",
@@ -109,11 +110,11 @@ def _late_conditions(context: Context, body: Body) -> Iterator[Diagnostic]:
         )
 
 
-def _shown(node: n.Assign) -> str:
+def _format_assignment(node: n.Assign) -> str:
     return f"{node.name} /= …" if node.op == "/=" else f"{node.name} = {node.name} / …"
 
 
-def _divides(node: n.Assign) -> bool:
+def _is_dividing_assignment(node: n.Assign) -> bool:
     if node.op == "/=":
         return not isinstance(node.value, n.Float)
     value = node.value
@@ -147,7 +148,7 @@ def _lost_pairs(nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
             )
 
 
-def _patterns(context: Context, nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
+def _patterns(context: CheckContext, nodes: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
     variants = context.program.variants
     known = variants.keys() | TRACED
     for node in nodes:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from ..frontend.codes import CodeInfo
 from . import (
     codes_contracts,
-    codes_later,
-    codes_lifecycles,
+    codes_html,
+    codes_jobs,
     codes_memory,
     codes_names,
-    codes_pages,
     codes_python,
+    codes_state_machines,
     codes_time,
     codes_types,
 )
@@ -18,12 +18,12 @@ from . import (
 TABLES = (
     codes_memory.CODES,
     codes_contracts.CODES,
-    codes_lifecycles.CODES,
+    codes_state_machines.CODES,
     codes_names.CODES,
     codes_time.CODES,
     codes_types.CODES,
-    codes_pages.CODES,
-    codes_later.CODES,
+    codes_html.CODES,
+    codes_jobs.CODES,
     codes_python.CODES,
 )
 CODES: dict[str, CodeInfo] = {info.code: info for table in TABLES for info in table}

@@ -11,12 +11,12 @@ from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..manifest import Manifest
 from ..resolve.bodies import Body
-from ..resolve.meanings import Resolution, resolve
-from .properties import PropertyTable, property_table
+from ..resolve.name_resolution import Resolution, resolve
+from .slot_properties import PropertyTable, property_table
 
 
 @dataclass(frozen=True)
-class Context:
+class CheckContext:
     """One run of the checker."""
 
     program: Program

@@ -8,15 +8,15 @@ from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic
 from ..frontend.printer import type_text
 from ..frontend.program import handlers_of, sections
-from .context import Context, error, warning
-from .structure import signatures
+from .context import CheckContext, error, warning
+from .duplicate_declarations import signatures
 
 
-def check_interior(cell: n.Cell, context: Context) -> Iterator[Diagnostic]:
+def check_interior(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """Duplicate cells, lost signals, unmatched awaits and handlers, types that differ."""
     for interior in sections(cell, n.Interior):
         yield from _duplicates(interior.cells)
-        yield from _lost(interior.cells)
+        yield from _unhandled_signals(interior.cells)
         yield from _unmatched(interior.cells)
         yield from _mismatched(interior.cells)
 
@@ -31,7 +31,7 @@ def _duplicates(cells: Sequence[n.Cell]) -> Iterator[Diagnostic]:
         seen.add(cell.name)
 
 
-def _lost(cells: Sequence[n.Cell]) -> Iterator[Diagnostic]:
+def _unhandled_signals(cells: Sequence[n.Cell]) -> Iterator[Diagnostic]:
     received = {name for cell in cells for name in handlers_of(cell)}
     received |= {s.name for cell in cells for s in signatures(cell, "await")}
     for cell in cells:

@@ -9,51 +9,51 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import Program, sections
 from ..manifest import Manifest
 from .advice import advise
-from .annotations import check_annotations, check_definitions
-from .budget import check_budget
-from .calls import check_names
-from .compared import check_compared
-from .context import Context
-from .cost import check_cost, check_models
-from .demands import check_demands
+from .context import CheckContext
+from .declared_types import check_types
 from .determinism import check_determinism
-from .faces import check_faces
-from .fields import check_fields
-from .fitting import check_values
-from .holes import check_holes
+from .duplicate_declarations import check_structure
+from .each_loops import check_steps
+from .face_contracts import check_faces
+from .foreign_operators import check_confusable_syntax
+from .html_escaping import check_markup
 from .interior import check_interior
-from .irrevocable import check_irrevocable
-from .lasting import check_lasting
-from .later import advise_later, check_later
-from .lifecycles import check_lifecycles
-from .markup import check_markup
-from .misfits import check_misfits
-from .native import check_native
-from .openness import check_openness
-from .promises import check_checkers, check_custom, check_promises
-from .properties import check_slots
-from .python import check_python
-from .refusals import check_refusals
-from .repeated import check_repeated
+from .interpolations import check_interpolations
+from .jobs import advise_later, check_later
+from .literal_types import check_values
+from .memory_budget import check_budget
+from .model_cost import check_cost, check_models
+from .name_errors import check_names
+from .native_handlers import check_native
+from .nontransactional_effects import check_idempotency
+from .optional_chaining import check_optional_chaining
+from .promise_checks import check_checkers, check_custom, check_promises
+from .python_handlers import check_python
+from .require_statements import check_requires
+from .retried_side_effects import check_irrevocable
 from .scale import check_agent, check_scale
-from .signs import check_signs
-from .skipping import check_skipping
-from .steps import check_steps
-from .stray import check_stray
-from .structure import check_structure
-from .sumtypes import check_sum_types
-from .times import check_times
-from .types import check_types
+from .schedules import check_times
+from .slot_properties import check_slots
+from .state_comparisons import check_state_comparisons
+from .sum_types import check_sum_types
+from .transitions import check_state_machines
+from .type_mismatches import check_type_misuse
+from .unauthenticated_writes import check_unauthenticated_writes
+from .unknown_annotations import check_annotations, check_definitions
+from .unknown_fields import check_fields
+from .unused_expressions import check_stray
+from .verify_settings import check_verify_config
+from .volatile_state_machines import check_durability
 
-CellPass = Callable[[n.Cell, Context], Iterator[Diagnostic]]
+CellPass = Callable[[n.Cell, CheckContext], Iterator[Diagnostic]]
 
 
-def check_properties(cell: n.Cell, context: Context) -> Iterator[Diagnostic]:
+def check_properties(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """The property algebra, on each slot."""
     return check_slots(cell, context.properties)
 
 
-def check_children(cell: n.Cell, context: Context) -> Iterator[Diagnostic]:
+def check_children(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """The interior, then each of its plain cells by all passes."""
     yield from check_interior(cell, context)
     for interior in sections(cell, n.Interior):
@@ -78,8 +78,8 @@ CELL_PASSES: tuple[CellPass, ...] = (
     check_budget,
 )
 
-PROGRAM_PASSES: tuple[Callable[[Context], Iterator[Diagnostic]], ...] = (
-    check_demands,
+PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
+    check_verify_config,
     check_definitions,
     check_checkers,
     check_types,
@@ -89,27 +89,27 @@ PROGRAM_PASSES: tuple[Callable[[Context], Iterator[Diagnostic]], ...] = (
     check_later,
     check_python,
     check_names,
-    check_holes,
+    check_interpolations,
     check_markup,
-    check_lifecycles,
-    check_refusals,
+    check_state_machines,
+    check_requires,
     check_times,
     advise,
-    check_lasting,
+    check_durability,
     check_irrevocable,
-    check_openness,
+    check_unauthenticated_writes,
     advise_later,
-    check_repeated,
+    check_idempotency,
     check_stray,
-    check_misfits,
-    check_signs,
+    check_type_misuse,
+    check_confusable_syntax,
     check_fields,
-    check_compared,
-    check_skipping,
+    check_state_comparisons,
+    check_optional_chaining,
 )
 
 
-def check_cell(cell: n.Cell, context: Context) -> Iterator[Diagnostic]:
+def check_cell(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """All findings about one cell."""
     for find in CELL_PASSES:
         yield from find(cell, context)
@@ -117,7 +117,7 @@ def check_cell(cell: n.Cell, context: Context) -> Iterator[Diagnostic]:
 
 def check(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
     """All findings about a program, in the order of the reference; advice comes last."""
-    context = Context(program, manifest)
+    context = CheckContext(program, manifest)
     found = list(check_sum_types(context))
     for cell in program.live:
         found.extend(check_cell(cell, context))

@@ -33,11 +33,11 @@ def text_parts(diagnostics: Sequence[Diagnostic]) -> list[tuple[str, Diagnostic 
     parts: list[tuple[str, Diagnostic | None]] = [
         ("".join(f"{text}\n" for text in (line(d), *d.notes)), d) for d in (*others, *errors)
     ]
-    parts.append((f"{_tally(len(errors), others)}\n", None))
+    parts.append((f"{_summary_line(len(errors), others)}\n", None))
     return parts
 
 
-def _tally(errors: int, others: Sequence[Diagnostic]) -> str:
+def _summary_line(errors: int, others: Sequence[Diagnostic]) -> str:
     warnings = sum(d.counted for d in others)
     if errors:
         return f"✗ {errors} error(s), {warnings} warning(s)."

@@ -6,13 +6,13 @@ from collections.abc import Iterator
 
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic
-from ..frontend.names import nearest
 from ..frontend.program import sections, slots_of
-from ..resolve.scale import scale_entries
-from .context import Context, error, warning
+from ..frontend.spelling import nearest
+from ..resolve.scale_settings import scale_entries
+from .context import CheckContext, error, warning
 
 
-def check_scale(cell: n.Cell, context: Context) -> Iterator[Diagnostic]:
+def check_scale(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """The shard must be a slot that can be distributed as declared."""
     entries = scale_entries(cell)
     if "shard" in entries:
@@ -76,7 +76,7 @@ def _shard(cell: n.Cell, entries: dict[str, n.ScaleEntry]) -> Iterator[Diagnosti
         )
 
 
-def check_agent(cell: n.Cell, context: Context) -> Iterator[Diagnostic]:
+def check_agent(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """An agent cell should have a lifecycle that `verify` can judge."""
     if cell.kind == "agent" and not sections(cell, n.Machine):
         yield warning(

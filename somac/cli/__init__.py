@@ -11,18 +11,18 @@ import sys
 
 def main() -> None:
     """The entry of the console scripts. Does not return."""
-    from .process import Misuse, explain_failure, leave, prepare_streams
+    from .process_setup import CliUsageError, exit_process, explain_failure, prepare_streams
 
     prepare_streams()
     try:
         code = run_command(sys.argv[1:])
     except KeyboardInterrupt:
         code = 130
-    except Misuse:
+    except CliUsageError:
         code = 2
     except Exception as error:
         code = explain_failure(error)
-    leave(code)
+    exit_process(code)
 
 
 def run_command(argv: list[str]) -> int:
@@ -34,29 +34,29 @@ def run_command(argv: list[str]) -> int:
     """
     plain = not any(arg.startswith("-") for arg in argv)
     if plain and len(argv) >= 2 and argv[0] == "run":
-        from .running import run_program
-        from .subject import split_words
+        from .run import run_program
+        from .source_discovery import split_words
 
         return run_program(*split_words(argv[1:]))
     if argv[:1] == ["check"] and len(argv) == 2 and plain:
-        from .checking import check_program
+        from .check import check_program
 
         return check_program(argv[1])
     if argv[:1] == ["test"] and len(argv) == 2 and plain:
-        from .running import Selection, test_program
+        from .run import CellTestOptions, test_program
 
-        return test_program(Selection(argv[1]))
+        return test_program(CellTestOptions(argv[1]))
     if plain and len(argv) >= 2 and argv[0] == "verify":
-        from .verifying import Wanted, verify_files
+        from .verify import Wanted, verify_files
 
         return verify_files(argv[1:], Wanted())
     if argv[:1] == ["fmt"] and all(arg in ("--check", "-") or arg[:1] != "-" for arg in argv):
-        from .formatting import format_paths
+        from .fmt import format_paths
 
         return format_paths([a for a in argv[1:] if a != "--check"] or ["."], "--check" in argv)
     if argv[:1] == ["serve"] and "--" not in argv:
-        from .process import exit_code
-        from .serving import serve
+        from .process_setup import exit_code
+        from .serve import serve
 
         try:
             return serve(argv[1:])

@@ -8,22 +8,22 @@ from typing import Annotated
 import typer
 
 from .. import __version__
-from .completing import (
-    Serve,
+from .help_groups import GroupedCommands
+from .node_commands import BusAddress, Json, SecretFile, TlsCa, TlsCert, TlsKey, auth, bus, calls
+from .process_setup import exit_code
+from .shell_completion import (
+    ServeCommand,
     cell_files,
-    explained_words,
+    explain_topics,
     handlers,
     programs_or_handlers,
     starter_names,
 )
-from .helping import Commands
-from .nodes import BusAddress, Json, SecretFile, TlsCa, TlsCert, TlsKey, auth, bus, calls
-from .process import exit_code
-from .subject import program_path, program_paths, split_words
+from .source_discovery import program_path, program_paths, split_words
 
 app = typer.Typer(
     name="soma",
-    cls=Commands,
+    cls=GroupedCommands,
     help="Soma: check, run, test, serve and build cells.",
     no_args_is_help=True,
     rich_markup_mode=None,
@@ -101,7 +101,7 @@ def run(
     jit: Annotated[bool, typer.Option("--jit", hidden=True)] = False,
 ) -> None:
     """Call a handler and print its result."""
-    from .running import run_program
+    from .run import run_program
 
     program, words = split_words([*([] if file is None else [file]), *(args or [])])
     _done(run_program(program, words, signal, record))
@@ -118,7 +118,7 @@ def replay(
     ] = None,
 ) -> None:
     """Run recorded calls again on empty memory and compare their results."""
-    from .replaying import replay_log
+    from .replay import replay_log
 
     _done(replay_log(program_path(file), log, at))
 
@@ -126,7 +126,7 @@ def replay(
 @app.command()
 def check(file: File = None, json: Json = False) -> None:
     """Report everything that is wrong with a program."""
-    from .checking import check_program
+    from .check import check_program
 
     _done(check_program(program_path(file), json))
 
@@ -134,7 +134,7 @@ def check(file: File = None, json: Json = False) -> None:
 @app.command()
 def fix(file: File = None, json: Json = False) -> None:
     """Repair in place what needs no judgement, and check again."""
-    from .fixing import fix_program
+    from .fix import fix_program
 
     _done(fix_program(program_path(file), json))
 
@@ -156,7 +156,7 @@ def fmt(
     ] = False,
 ) -> None:
     """Lay programs out in the one style."""
-    from .formatting import format_paths
+    from .fmt import format_paths
 
     _done(format_paths(paths or ["."], check))
 
@@ -164,7 +164,7 @@ def fmt(
 @app.command()
 def lint(file: File = None, json: Json = False) -> None:
     """Remark on style and on likely slips."""
-    from .linting import lint_program
+    from .lint import lint_program
 
     _done(lint_program(program_path(file), json))
 
@@ -182,7 +182,7 @@ def verify(
     deep: Annotated[bool, typer.Option("--deep", help="Try calls on data all night.")] = False,
 ) -> None:
     """Prove properties of lifecycles, handlers and distribution."""
-    from .verifying import Wanted, verify_files
+    from .verify import Wanted, verify_files
 
     _done(verify_files(program_paths(files), Wanted(json, strict, full, explain, emit_tests, deep)))
 
@@ -204,20 +204,20 @@ def test(
     ] = False,  # noqa: PT028
 ) -> None:
     """Run the test cells of a program."""
-    from .running import Selection, keep_testing, test_program
+    from .run import CellTestOptions, test_program, watch_tests
 
-    tests = Selection(program_path(file), seed, only, junit)
-    _done(keep_testing(tests) if watch else test_program(tests))
+    tests = CellTestOptions(program_path(file), seed, only, junit)
+    _done(watch_tests(tests) if watch else test_program(tests))
 
 
 @app.command(
-    cls=Serve,
+    cls=ServeCommand,
     context_settings={"allow_extra_args": True, "ignore_unknown_options": True},
     add_help_option=False,
 )
 def serve(context: typer.Context) -> None:
     """Serve a program over HTTP (serve FILE --help lists the options)."""
-    from .serving import serve as start
+    from .serve import serve as start
 
     _done(start(context.args))
 
@@ -242,7 +242,7 @@ def simulate(
     ] = None,
 ) -> None:
     """Run a program on many simulated nodes under faults, and check its promises."""
-    from .simulating import Wanted, simulate_program
+    from .simulate import Wanted, simulate_program
 
     program = program_path(file)
     wanted = Wanted(program, nodes, seed, seeds, minutes, faults, calls, only, trace, history)
@@ -264,7 +264,7 @@ def build(
     ] = False,
 ) -> None:
     """Compile a program to an installable Python package."""
-    from .building import build_package
+    from .build import build_package
 
     if runtime not in ("vendored", "shared"):
         raise typer.BadParameter("is 'vendored' or 'shared'", param_hint="--runtime")
@@ -281,7 +281,7 @@ def deploy(
     force: Annotated[bool, typer.Option("--force", help="Replace edited files, too.")] = False,
 ) -> None:
     """Write the files for Docker, Kubernetes or systemd."""
-    from .deploying import deploy
+    from .deploy import deploy
 
     _done(deploy(kind, program_path(file), out, force))
 
@@ -291,7 +291,7 @@ def parse(
     files: Files = None,
 ) -> None:
     """Say for each file whether it is well-formed."""
-    from .checking import parse_files
+    from .check import parse_files
 
     _done(parse_files(program_paths(files)))
 
@@ -299,7 +299,7 @@ def parse(
 @app.command()
 def ast(file: File = None) -> None:
     """Print the syntax tree."""
-    from .showing import show_tree
+    from .inspect_commands import show_tree
 
     _done(show_tree(program_path(file)))
 
@@ -307,7 +307,7 @@ def ast(file: File = None) -> None:
 @app.command()
 def tokens(file: File = None) -> None:
     """Print the tokens."""
-    from .showing import show_tokens
+    from .inspect_commands import show_tokens
 
     _done(show_tokens(program_path(file)))
 
@@ -315,7 +315,7 @@ def tokens(file: File = None) -> None:
 @app.command()
 def describe(file: File = None) -> None:
     """Print cells, handlers, slots and machines as JSON."""
-    from .showing import show_description
+    from .inspect_commands import show_description
 
     _done(show_description(program_path(file)))
 
@@ -323,7 +323,7 @@ def describe(file: File = None) -> None:
 @app.command()
 def props() -> None:
     """List the memory properties and their rules."""
-    from .showing import show_properties
+    from .inspect_commands import show_properties
 
     _done(show_properties())
 
@@ -334,12 +334,12 @@ def explain(
         str,
         typer.Argument(
             help="A diagnostic (E012), a builtin (split), a line that reads slots (app.cell:41).",
-            autocompletion=explained_words,
+            autocompletion=explain_topics,
         ),
     ],
 ) -> None:
     """Explain a diagnostic, a builtin, or how a line reads memory."""
-    from .showing import explain_code
+    from .inspect_commands import explain_code
 
     _done(explain_code(code))
 
@@ -347,7 +347,7 @@ def explain(
 @app.command()
 def init(name: Annotated[str | None, typer.Argument(show_default=False)] = None) -> None:
     """Start a project: soma.toml and main.cell."""
-    from .project import init_project
+    from .init import init_project
 
     _done(init_project(name))
 
@@ -363,7 +363,7 @@ def new(
     ] = "service",
 ) -> None:
     """Start a project from a program that works: a service, a queue, a cluster."""
-    from .starting import new_project
+    from .new import new_project
 
     _done(new_project(name, template))
 
@@ -371,7 +371,7 @@ def new(
 @app.command()
 def repl() -> None:
     """Try expressions, statements and cells; :help tells more."""
-    from .interactive import repl as start
+    from .repl import repl as start
 
     _done(start())
 
@@ -384,7 +384,7 @@ def doc(
     ] = Path("site"),
 ) -> None:
     """Write a page about a program: handlers, memory, lifecycles, comments."""
-    from .documenting import document_program
+    from .doc import document_program
 
     _done(document_program(program_path(file), out))
 
@@ -403,7 +403,7 @@ HttpAddress = Annotated[str, typer.Argument(metavar="HOST:PORT", help="A node, b
 @app.command()
 def top(address: HttpAddress, json: Json = False) -> None:
     """Show what a running node does, what is stuck and what fails, until Ctrl-C."""
-    from .observing import top
+    from .top_and_show import top
 
     _done(top(address, json))
 
@@ -415,7 +415,7 @@ def show(
     json: Json = False,
 ) -> None:
     """Show where an entity is, how it came there, and where it may go."""
-    from .observing import show
+    from .top_and_show import show
 
     _done(show(address, entity, json))
 
@@ -443,10 +443,10 @@ def cluster_status(
     json: Json = False,
 ) -> None:
     """Print the members, and how far they are, as one node sees them."""
-    from .clustering import show_status
-    from .dialling import Door
+    from .bus_client import NodeEndpoint
+    from .cluster import show_status
 
-    _done(show_status(Door(address, secret_file, (tls_cert, tls_key, tls_ca)), json))
+    _done(show_status(NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), json))
 
 
 @cluster.command("remove")
@@ -459,10 +459,14 @@ def cluster_remove(
     tls_ca: TlsCa = None,
 ) -> None:
     """Take a member that will not come back out of the ring."""
-    from .clustering import command
-    from .dialling import Door
+    from .bus_client import NodeEndpoint
+    from .cluster import run_admin_command
 
-    _done(command(Door(address, secret_file, (tls_cert, tls_key, tls_ca)), "remove", member))
+    _done(
+        run_admin_command(
+            NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), "remove", member
+        )
+    )
 
 
 @cluster.command("recover")
@@ -477,11 +481,11 @@ def cluster_recover(
     tls_ca: TlsCa = None,
 ) -> None:
     """Go on with one node when the majority is gone for good. Without --lost: say what is lost."""
-    from .clustering import command
-    from .dialling import Door
+    from .bus_client import NodeEndpoint
+    from .cluster import run_admin_command
 
-    door = Door(address, secret_file, (tls_cert, tls_key, tls_ca))
-    _done(command(door, "recover", ",".join(lost or [])))
+    door = NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca))
+    _done(run_admin_command(door, "recover", ",".join(lost or [])))
 
 
 @cluster.command("leave")
@@ -493,10 +497,12 @@ def cluster_leave(
     tls_ca: TlsCa = None,
 ) -> None:
     """Have a node stop, and leave its cluster for good."""
-    from .clustering import command
-    from .dialling import Door
+    from .bus_client import NodeEndpoint
+    from .cluster import run_admin_command
 
-    _done(command(Door(address, secret_file, (tls_cert, tls_key, tls_ca)), "leave"))
+    _done(
+        run_admin_command(NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), "leave")
+    )
 
 
 @app.command()
@@ -511,10 +517,10 @@ def backup(
     tls_ca: TlsCa = None,
 ) -> None:
     """Write the memory of a running node, as it is at one commit, to a file."""
-    from .copying import back_up
-    from .dialling import Door
+    from .backup import back_up
+    from .bus_client import NodeEndpoint
 
-    _done(back_up(Door(address, secret_file, (tls_cert, tls_key, tls_ca)), output))
+    _done(back_up(NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), output))
 
 
 @app.command()
@@ -523,7 +529,7 @@ def restore(
     data: Annotated[str, typer.Option(metavar="DIR", help="The folder to make, or an empty one.")],
 ) -> None:
     """Make a fresh data directory of a backup: a node on it founds a cluster."""
-    from .copying import restore_data
+    from .backup import restore_data
 
     _done(restore_data(file, data))
 
@@ -536,6 +542,6 @@ def migrate(
     json: Json = False,
 ) -> None:
     """Say what of the data a new version would orphan or read wrongly."""
-    from .migrating import check_migration
+    from .migrate import check_migration
 
     _done(check_migration(old, new, check, json))

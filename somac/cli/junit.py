@@ -7,7 +7,7 @@ from collections import defaultdict
 from pathlib import Path
 from xml.etree import ElementTree
 
-from somart.tests_runner import Outcome, TestResult
+from somart.node.cell_test_runner import CheckOutcome, TestResult
 
 _NO_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
@@ -15,7 +15,7 @@ _NO_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 def write_junit(result: TestResult, path: Path) -> None:
     """Writes a suite for each test cell and a case for each check. Raises OSError."""
     root = ElementTree.Element("testsuites", _counts(result.outcomes))
-    cells: dict[str, list[Outcome]] = defaultdict(list)
+    cells: dict[str, list[CheckOutcome]] = defaultdict(list)
     for outcome in result.outcomes:
         cells[outcome.cell].append(outcome)
     for cell, outcomes in cells.items():
@@ -26,13 +26,13 @@ def write_junit(result: TestResult, path: Path) -> None:
     ElementTree.ElementTree(root).write(path, "utf-8", xml_declaration=True)
 
 
-def _counts(outcomes: tuple[Outcome, ...] | list[Outcome]) -> dict[str, str]:
+def _counts(outcomes: tuple[CheckOutcome, ...] | list[CheckOutcome]) -> dict[str, str]:
     failed = sum(bool(outcome.failure) for outcome in outcomes)
     seconds = sum(outcome.seconds for outcome in outcomes)
     return {"tests": str(len(outcomes)), "failures": str(failed), "time": f"{seconds:.3f}"}
 
 
-def _add_case(suite: ElementTree.Element, outcome: Outcome) -> None:
+def _add_case(suite: ElementTree.Element, outcome: CheckOutcome) -> None:
     about = {"classname": outcome.cell, "name": outcome.text, "time": f"{outcome.seconds:.3f}"}
     if outcome.line:
         about |= {"file": outcome.file, "line": str(outcome.line)}

@@ -16,44 +16,44 @@ if TYPE_CHECKING:
 PROGRESS_AFTER_SECONDS = 1.0
 
 
-def say(text: str) -> None:
+def print_stdout(text: str) -> None:
     """A line of result, on stdout."""
     print(text)
 
 
-def report(message: str) -> None:
+def print_error(message: str) -> None:
     """An error without a place in a source file: `error: …` on stderr."""
     sys.stdout.flush()
     print(f"error: {message}", file=sys.stderr)
 
 
-def remark(text: str) -> None:
+def print_stderr(text: str) -> None:
     """A line on stderr that is no error."""
     sys.stdout.flush()
     print(text, file=sys.stderr)
 
 
-def remark_way_out(found: Diagnostic) -> None:
+def print_hint(found: Diagnostic) -> None:
     """The hint and the fix of a finding, below an error that has been shown otherwise."""
-    remark(f"  = hint: {found.hint or found.message}")
+    print_stderr(f"  = hint: {found.hint or found.message}")
     if found.fix:
-        remark(f"  = fix: {found.fix}")
+        print_stderr(f"  = fix: {found.fix}")
 
 
-def coloured() -> bool:
+def use_colour() -> bool:
     """Whether stderr is a terminal that wants colours (NO_COLOR is honoured)."""
     return sys.stderr.isatty() and "NO_COLOR" not in os.environ
 
 
 def report_diagnostics(diagnostics: Iterable[Diagnostic]) -> bool:
     """Prints diagnostics on stderr, with source line and caret; True when one is an error."""
+    from ..frontend.diagnostic_renderer import render
     from ..frontend.diagnostics import Severity
-    from ..frontend.render import render
 
     sys.stdout.flush()
     failed = False
     for diagnostic in diagnostics:
-        print(render(diagnostic, colour=coloured()), file=sys.stderr)
+        print(render(diagnostic, colour=use_colour()), file=sys.stderr)
         failed = failed or diagnostic.severity is Severity.ERROR
     return failed
 

@@ -2,8 +2,15 @@
 
 from __future__ import annotations
 
-from .effects import may_change
-from .generate import Generated, GeneratedModule, generate
+from .effect_analysis import may_change
+from .generate import GeneratedModule, GeneratedProgram, generate
 from .in_memory import load_in_memory, modules_of
 
-__all__ = ["Generated", "GeneratedModule", "generate", "load_in_memory", "may_change", "modules_of"]
+__all__ = [
+    "GeneratedModule",
+    "GeneratedProgram",
+    "generate",
+    "load_in_memory",
+    "may_change",
+    "modules_of",
+]

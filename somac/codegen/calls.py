@@ -7,17 +7,17 @@ from collections.abc import Sequence
 from somart.errors import several_transactions
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
 from ..frontend.builtins import HIGHER_ORDER, suggest
-from ..frontend.walk import walk
-from ..resolve.calls import is_piped, pipe_parts
-from ..resolve.meanings import BuiltinCall, HandlerCall, LocalCall, VariantCall
-from . import kinds as k
-from .access import Access
-from .kinds import SpecialKinds
+from ..resolve.call_syntax import is_piped, pipe_parts
+from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
+from . import type_inference as k
+from .access_expressions import AccessLowering
+from .collection_types import list_of
 from .literals import string
-from .lowering import ATOM, Ex
+from .lowering import ATOM, PyExpr
 from .routines import Routine
-from .shapes import list_of
+from .type_inference import SpecializedTypes
 
 _BAD_PIPE = "pipe (|>) right side must be a function call"
 _COUNTS = {
@@ -30,28 +30,28 @@ _COUNTS = {
 }
 
 
-class Calls(Access):
+class CallLowering(AccessLowering):
     """What is called, and how its arguments get there."""
 
-    def call(self, node: n.Call) -> Ex:
+    def call(self, node: n.Call) -> PyExpr:
         return self.call_of(node, node.name, node.args)
 
-    def pipe(self, node: n.Pipe) -> Ex:
+    def pipe(self, node: n.Pipe) -> PyExpr:
         parts = pipe_parts(node)
         if parts is None:
-            return self._odd_pipe(node)
+            return self._invalid_pipe(node)
         self.out.span = node.right.span
         callee, name, args = parts
         return self.call_of(callee, name, args)
 
-    def _odd_pipe(self, node: n.Pipe) -> Ex:
+    def _invalid_pipe(self, node: n.Pipe) -> PyExpr:
         if isinstance(node.right, n.Field):
             found = self.routines.slot(self.routine, node.right.target)
             if found is not None:
                 return self.slot_operation(found, node.right.name, (node.left,))
         return self.after(self.operands((node.left,)), self.type_error(_BAD_PIPE))
 
-    def call_of(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> Ex:
+    def call_of(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> PyExpr:
         """A call by name; `node` is the one that carries the name."""
         if (first := self.firsts.get(id(node))) is not None:
             return self.first(first)
@@ -74,18 +74,20 @@ class Calls(Access):
         error = string(name) if near is None else f"{string(name)}, {string(near)}"
         return self.after(self.operands(args), self.fail(f"undefined_function({error})"))
 
-    def _local_call(self, target: LocalCall, name: str, args: Sequence[n.Expr], piped: bool) -> Ex:
+    def _local_call(
+        self, target: LocalCall, name: str, args: Sequence[n.Expr], piped: bool
+    ) -> PyExpr:
         values = self.operands(args)
         var, named = self.py(target.var), string(name)
         known = self.kinds.variable(target.var) == k.LAMBDA
-        meant = "" if known else self._meant(name, piped)
+        meant = "" if known else self._suggestion_argument(name, piped)
         if len(values) != 1:
             error = f"ops.uncallable({var}, {named}, {len(values)}{meant})"
             return self.after(values, self.fail(error))
         text = f"{self.use('ops')}.call({var}, {values[0].text}, {named}{meant})"
         return self.awaited(text, self.effects.lambdas.waits)
 
-    def _meant(self, name: str, piped: bool) -> str:
+    def _suggestion_argument(self, name: str, piped: bool) -> str:
         """The argument with what the error of an unknown function suggests; none after a pipe."""
         near = self._suggestion(name, piped)
         return f", meant={string(near)}" if near is not None else ""
@@ -93,7 +95,7 @@ class Calls(Access):
     def _suggestion(self, name: str, piped: bool) -> str | None:
         return None if piped else suggest(name, self.routines.program.handlers)
 
-    def handler_call(self, target: HandlerCall, name: str, args: Sequence[n.Expr]) -> Ex:
+    def handler_call(self, target: HandlerCall, name: str, args: Sequence[n.Expr]) -> PyExpr:
         routine = self.routines.of(target.body.root)
         values = self.operands(args)
         source = routine.source
@@ -107,27 +109,27 @@ class Calls(Access):
         listed = ", ".join(v.text for v in values)
         kinds = self.kinds
         if (
-            isinstance(kinds, SpecialKinds)
+            isinstance(kinds, SpecializedTypes)
             and kinds.routine is routine
             and kinds.fits([v.kind for v in values])
         ):
-            text = f"self.{special_method(method)}({listed})"
+            text = f"self.{specialized_method(method)}({listed})"
             return self.awaited(text, routine.is_async, kinds.result or k.ANY)
         text = f"{self.cell_path(routine.cell)}.{method}({listed})"
         kind = routine.result if routine.result == k.UNIT else routine.result or k.ANY
         return self.awaited(text, routine.is_async, k.ANY if kind == k.UNIT else kind)
 
-    def _call_in_steps(self, routine: Routine, name: str, values: Sequence[Ex]) -> Ex:
+    def _call_in_steps(self, routine: Routine, name: str, values: Sequence[PyExpr]) -> PyExpr:
         """An assertion carries out all steps in its own transaction; handlers cannot call these."""
         if self.routine.source.kind not in ("assert", "property"):
             return self.after(values, self.type_error(several_transactions(name).message))
         method = self.routines.names.of(routine.cell).handlers[name]
         text = f"{self.cell_path(routine.cell)}.{method}({self.argument_list(values)})"
         if not routine.is_async:
-            return Ex(f"{self.use('ops')}.within({text})")
+            return PyExpr(f"{self.use('ops')}.within({text})")
         return self.awaited(f"{self.use('ops')}.within_async(await {text})", True)
 
-    def python_call(self, node: n.PythonCall) -> Ex:
+    def python_call(self, node: n.PythonCall) -> PyExpr:
         """The whole body of a handler that is a function of Python."""
         own = [string(self.routine.name), string(node.target)]
         options = [f"{word}=True" for word in ("pure", "process") if getattr(node, word)]
@@ -138,7 +140,7 @@ class Calls(Access):
 
     # --- variants and records ---
 
-    def _variant(self, target: VariantCall, name: str, args: Sequence[n.Expr]) -> Ex:
+    def _variant(self, target: VariantCall, name: str, args: Sequence[n.Expr]) -> PyExpr:
         decl, values = target.info.decl, self.operands(args)
         expected = len(decl.types)
         if len(values) != expected:
@@ -147,29 +149,29 @@ class Calls(Access):
             return self.after(values, self.type_error(message))
         head = f"{self.use('Variant')}({string(target.info.type_name)}, {string(name)}"
         listed = ", ".join(v.text for v in values) + ("," if len(values) == 1 else "")
-        return Ex(f"{head}, ({listed}))", k.VARIANT)
+        return PyExpr(f"{head}, ({listed}))", k.VARIANT)
 
-    def record(self, node: n.Record) -> Ex:
+    def record(self, node: n.Record) -> PyExpr:
         """A record is a Map that begins with `_type`; a struct variant's name makes a variant."""
         info = self.routines.program.variants.get(node.name)
         values = self.operands([value for _, value in node.fields])
         names = [name for name, _ in node.fields]
         items = [f"{string(f)}: {v.text}" for f, v in zip(names, values, strict=True)]
         if info is None or info.decl.shape != "struct":
-            return Ex("{" + ", ".join([f'"_type": {string(node.name)}', *items]) + "}", k.ANY)
+            return PyExpr("{" + ", ".join([f'"_type": {string(node.name)}', *items]) + "}", k.ANY)
         for name, _ in info.decl.fields:
             if name not in names:
                 message = f"variant '{node.name}' missing field '{name}'"
                 return self.after(values, self.type_error(message))
         fields = "{" + ", ".join(items) + "}"
         head = f"{self.use('Variant')}({string(info.type_name)}, {string(node.name)}"
-        return Ex(f"{head}, fields={fields})", k.VARIANT)
+        return PyExpr(f"{head}, fields={fields})", k.VARIANT)
 
     # --- builtins ---
 
     def builtin_call(
         self, target: BuiltinCall, name: str, args: tuple[n.Expr, ...], piped: bool = False
-    ) -> Ex:
+    ) -> PyExpr:
         if target.builtin.effect == "context":
             return self._context_call(name, args)
         if name == "list":
@@ -182,9 +184,9 @@ class Calls(Access):
             return self.markup(args[0])
         values = self.operands(args)
         if name == "len" and values[0].kind in (k.STRING, k.LIST, k.MAP):
-            return Ex(f"len({values[0].text})", k.NAT)
+            return PyExpr(f"len({values[0].text})", k.NAT)
         if name == "to_string" and len(values) == 1:
-            return Ex(self.text_of(values[0]), k.STRING)
+            return PyExpr(self.string_of(values[0]), k.STRING)
         kind = self.kinds.builtin(self.routine, target, name, args)
         listed = ", ".join(v.text for v in values)
         return self.awaited(
@@ -193,7 +195,7 @@ class Calls(Access):
             kind,
         )
 
-    def _list(self, args: tuple[n.Expr, ...]) -> Ex:
+    def _list(self, args: tuple[n.Expr, ...]) -> PyExpr:
         """`list(xs, a)` appends to a List, unless its first argument is written as one."""
         values = self.operands(args)
         listed = ", ".join(v.text for v in values)
@@ -202,10 +204,10 @@ class Calls(Access):
             or (isinstance(args[0], n.Call) and args[0].name == "list")
         )
         if len(args) < 2 or written or values[0].kind not in (k.ANY, k.NONE, k.LIST):
-            return Ex(f"[{listed}]", k.LIST)
+            return PyExpr(f"[{listed}]", k.LIST)
         if values[0].kind == k.LIST:
-            return Ex(f"[*{listed}]", k.LIST)
-        return Ex(f"{self.use('std')}.list({listed})", k.LIST)
+            return PyExpr(f"[*{listed}]", k.LIST)
+        return PyExpr(f"{self.use('std')}.list({listed})", k.LIST)
 
     def _may_map(self, args: Sequence[n.Expr]) -> bool:
         """Whether `map(…)` may be the higher-order one, or must fail for an odd count."""
@@ -215,18 +217,18 @@ class Calls(Access):
             return False
         return self.kind(args[1]) in (k.ANY, k.NONE, k.LAMBDA)
 
-    def _map_display(self, args: Sequence[n.Expr]) -> Ex:
+    def _map_display(self, args: Sequence[n.Expr]) -> PyExpr:
         values = self.operands(args)
-        keys = [self.text_of(v) for v in values[::2]]
+        keys = [self.string_of(v) for v in values[::2]]
         if len(set(keys)) < len(keys):
             listed = ", ".join(v.text for v in values)
-            return Ex(f"{self.use('std')}.map({listed})", k.MAP)
+            return PyExpr(f"{self.use('std')}.map({listed})", k.MAP)
         items = [f"{key}: {v.text}" for key, v in zip(keys, values[1::2], strict=True)]
-        return Ex("{" + ", ".join(items) + "}", k.MAP)
+        return PyExpr("{" + ", ".join(items) + "}", k.MAP)
 
     def _higher_order(
         self, target: BuiltinCall, name: str, args: tuple[n.Expr, ...], piped: bool
-    ) -> Ex:
+    ) -> PyExpr:
         waits = self.effects.single_builtin(self.routine, target, name, args)
         kind = self.kinds.builtin(self.routine, target, name, args)
         literal = [a for a in args[1:] if isinstance(a, n.Lambda)]
@@ -237,11 +239,13 @@ class Calls(Access):
         values = self.operands(args)
         listed = ", ".join(v.text for v in values)
         if name != "map" and not (values and values[0].kind == k.LIST and literal):
-            listed += self._meant(name, piped)
+            listed += self._suggestion_argument(name, piped)
         suffix = "_async" if waits else ""
         return self.awaited(f"{self.use('std')}.{name}{suffix}({listed})", waits, kind)
 
-    def _comprehension(self, name: str, items: n.Expr, body: n.Lambda, piped: bool) -> Ex | None:
+    def _comprehension(
+        self, name: str, items: n.Expr, body: n.Lambda, piped: bool
+    ) -> PyExpr | None:
         """`[e for x in xs]` and its like, when the lambda is one expression.
 
         What may be no List is looked at first; for `map` it must be one, since other operands make
@@ -270,12 +274,12 @@ class Calls(Access):
         if over == "[]":  # mypy would ask for the type of its items
             over = f"list[{self.use('Value')}]()"
         if not proven:
-            meant = self._meant(name, piped)
+            meant = self._suggestion_argument(name, piped)
             over = f"{self.use('std')}.items({string(name)}, {source.text}{meant})"
         param = self.py(self.routine.scopes.variables[id(body)])
         return self._generated(name, param, over, value, self.kind(items))
 
-    def _generated(self, name: str, param: str, over: str, value: Ex, kind: str) -> Ex:
+    def _generated(self, name: str, param: str, over: str, value: PyExpr, kind: str) -> PyExpr:
         """The comprehension or generator expression of a higher-order builtin."""
         loop = f"for {param} in {over}"
         before = self.filtered.get(over)
@@ -283,30 +287,32 @@ class Calls(Access):
             loop = before[1]  # its condition has no effect: no list in between
         if name == "map":
             if value.text == param and before is None:
-                return Ex(f"list({over})", kind if kind == k.LIST else k.LIST)
-            return Ex(f"[{value.text} {loop}]", list_of(value.kind))
+                return PyExpr(f"list({over})", kind if kind == k.LIST else k.LIST)
+            return PyExpr(f"[{value.text} {loop}]", list_of(value.kind))
         condition = self.truth(value)
         if name == "filter":
             loop = f"{loop} if {condition.at(1)}"
             if condition.pure:
                 self.filtered[f"[{param} {loop}]"] = (param, loop)
-            return Ex(f"[{param} {loop}]", kind if kind == k.LIST else k.LIST)
+            return PyExpr(f"[{param} {loop}]", kind if kind == k.LIST else k.LIST)
         if name == "find":
-            return Ex(f"next(({param} {loop} if {condition.at(1)}), None)")
+            return PyExpr(f"next(({param} {loop} if {condition.at(1)}), None)")
         if name == "count":
-            return Ex(f"sum(1 {loop} if {condition.at(1)})", k.NAT)
-        return Ex(f"{name}({condition.text} {loop})", k.BOOL)
+            return PyExpr(f"sum(1 {loop} if {condition.at(1)})", k.NAT)
+        return PyExpr(f"{name}({condition.text} {loop})", k.BOOL)
 
-    def _mapped(self, name: str, source: Ex, body: n.Lambda, piped: bool) -> Ex:
+    def _mapped(self, name: str, source: PyExpr, body: n.Lambda, piped: bool) -> PyExpr:
         source = self.spill(source, "items")
-        meant = "" if name == "map" or source.kind == k.LIST else self._meant(name, piped)
+        meant = (
+            "" if name == "map" or source.kind == k.LIST else self._suggestion_argument(name, piped)
+        )
         kind = {"map": k.LIST, "filter": k.LIST, "count": k.NAT, "find": k.ANY}.get(name, k.BOOL)
         called = f"{self.use('std')}.{name}"
-        return Ex(f"{called}({source.text}, {self.expr(body).text}{meant})", kind)
+        return PyExpr(f"{called}({source.text}, {self.expr(body).text}{meant})", kind)
 
     # --- the cell's own operations ---
 
-    def _context_call(self, name: str, args: tuple[n.Expr, ...]) -> Ex:
+    def _context_call(self, name: str, args: tuple[n.Expr, ...]) -> PyExpr:
         values = self.operands(args)
         needed, message = _COUNTS[name]
         if len(values) < needed:
@@ -320,7 +326,7 @@ class Calls(Access):
             f"{self.cell_object()}.{name}{suffix}({listed})", waits, kinds.get(name, k.ANY)
         )
         if name == "publish":
-            ex = Ex(ex.text, k.UNIT)
+            ex = PyExpr(ex.text, k.UNIT)
         return self.before(ex, values[needed:]) if len(kept) < len(values) else ex
 
     def cell_object(self) -> str:
@@ -330,7 +336,7 @@ class Calls(Access):
         owner = self.routines.resolution.machine_cell(self.routine.cell)
         return self.cell_path(owner) if owner is not None else "self"
 
-    def argument_list(self, values: Sequence[Ex]) -> str:
+    def argument_list(self, values: Sequence[PyExpr]) -> str:
         return ", ".join(v.text for v in values)
 
 
@@ -343,7 +349,7 @@ def needs_statements(node: n.Node) -> bool:
     )
 
 
-def special_method(method: str) -> str:
+def specialized_method(method: str) -> str:
     """The version of a handler for arguments of the declared kinds."""
     return f"_{method.strip('_')}_checked"
 
@@ -353,4 +359,4 @@ def std_name(name: str) -> str:
     return f"{name}_" if name in ("with",) else name
 
 
-__all__ = ["ATOM", "Calls", "std_name"]
+__all__ = ["ATOM", "CallLowering", "std_name"]

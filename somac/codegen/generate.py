@@ -7,22 +7,22 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
-from ..frontend.frozen import Frozen
+from ..frontend.lazy_dataclass import Frozen
 from ..frontend.printer import type_text
 from ..frontend.program import Program, sections
 from ..frontend.source import Source, Span
-from .answers import Answers
-from .cells import CellWriter
-from .effects import Effects
-from .kinds import Kinds
+from .cell_classes import CellWriter
+from .code_writer import CodeLine, CodeWriter, join
+from .effect_analysis import EffectAnalysis
 from .literals import docstring, string, tuple_of
 from .lowering import ModuleContext
-from .parameters import Parameters
+from .parameters import ParameterWriter
+from .response_types import ResponseAnalysis
 from .routines import Routines
-from .writer import Line, Writer, join
+from .type_inference import TypeInference
 
 if TYPE_CHECKING:
-    from ..manifest import Auth, Etcd, History, Manifest, Webhook
+    from ..manifest import AuthSection, EtcdSection, HistorySection, Manifest, WebhookSection
 
 
 class GeneratedModule(Frozen):
@@ -33,7 +33,7 @@ class GeneratedModule(Frozen):
     lines: tuple[tuple[int, Span], ...] = ()
 
 
-class Generated(Frozen):
+class GeneratedProgram(Frozen):
     """All modules of a program, `program.py` last; `runtime` is what they import."""
 
     name: str
@@ -48,12 +48,14 @@ class Generated(Frozen):
         return GeneratedModule("client.py", self.write_client())
 
 
-def generate(program: Program, manifest: Manifest, *, runtime: str = "._somart") -> Generated:
+def generate(
+    program: Program, manifest: Manifest, *, runtime: str = "._somart"
+) -> GeneratedProgram:
     """Python for a program that was loaded without errors. Pure: reads and writes no files."""
     routines = Routines(program)
-    effects = Effects(routines)
-    kinds = Kinds(routines, effects)
-    parameters, answers = Parameters(kinds), Answers(kinds)
+    effects = EffectAnalysis(routines)
+    kinds = TypeInference(routines, effects)
+    parameters, answers = ParameterWriter(kinds), ResponseAnalysis(kinds)
     modules = [
         _cell_module(cell, ModuleContext(routines, effects, kinds, parameters, answers), runtime)
         for cell in program.cells
@@ -61,21 +63,21 @@ def generate(program: Program, manifest: Manifest, *, runtime: str = "._somart")
     modules.append(_program_module(program, manifest, routines, runtime))
 
     def client() -> str:
-        from .client import client_lines
+        from .typed_client import client_lines
 
         return join(client_lines(program, routines, answers, runtime))[0]
 
-    return Generated(manifest.package.name, tuple(modules), program.sources, runtime, client)
+    return GeneratedProgram(manifest.package.name, tuple(modules), program.sources, runtime, client)
 
 
 def _cell_module(cell: n.Cell, context: ModuleContext, runtime: str) -> GeneratedModule:
-    body = Writer()
-    for inner in _inside_out(cell):
+    body = CodeWriter()
+    for inner in _cells_postorder(cell):
         body.blank()
-        body.lines.append(Line(0, ""))
+        body.lines.append(CodeLine(0, ""))
         CellWriter(context, body, inner).write()
     names = context.routines.names.of(cell)
-    head = Writer()
+    head = CodeWriter()
     head.add(docstring(f"Cell {cell.name} of {cell.span.source.path.rsplit('/', 1)[-1]}."))
     head.blank()
     head.add("from __future__ import annotations")
@@ -86,15 +88,15 @@ def _cell_module(cell: n.Cell, context: ModuleContext, runtime: str) -> Generate
     return GeneratedModule(f"{names.module}.py", text, table)
 
 
-def _inside_out(cell: n.Cell) -> Iterable[n.Cell]:
+def _cells_postorder(cell: n.Cell) -> Iterable[n.Cell]:
     """Interior cells before the cells that list them."""
     for interior in sections(cell, n.Interior):
         for child in interior.cells:
-            yield from _inside_out(child)
+            yield from _cells_postorder(child)
     yield cell
 
 
-def _calls_operators(lines: Sequence[Line]) -> bool:
+def _calls_operators(lines: Sequence[CodeLine]) -> bool:
     """Whether `ops` is named: what only raises needs it no more than what is only text."""
     doubtful = False
     for line in lines:
@@ -108,7 +110,7 @@ def _calls_operators(lines: Sequence[Line]) -> bool:
     return any(isinstance(node, ast.Name) and node.id == "ops" for node in names)
 
 
-def _imports(out: Writer, used: set[str], runtime: str) -> None:
+def _imports(out: CodeWriter, used: set[str], runtime: str) -> None:
     """In the order of ruff's rule I001."""
     names = used - {"App"}
     if "App" in used:
@@ -147,7 +149,7 @@ def _source_map() -> SourceMap:
 def _program_module(
     program: Program, manifest: Manifest, routines: Routines, runtime: str
 ) -> GeneratedModule:
-    out = Writer()
+    out = CodeWriter()
     out.add(docstring(f"The program: all cells of {program.source.path.rsplit('/', 1)[-1]}."))
     out.blank()
     out.add("from __future__ import annotations")
@@ -187,7 +189,9 @@ def _program_module(
     return GeneratedModule("program.py", text)
 
 
-def _program_spec(out: Writer, program: Program, manifest: Manifest, routines: Routines) -> None:
+def _program_spec(
+    out: CodeWriter, program: Program, manifest: Manifest, routines: Routines
+) -> None:
     def listed(test: bool) -> str:
         found = [
             routines.names.of(c).class_name for c in program.cells if (c.kind == "test") is test
@@ -241,7 +245,7 @@ def _serve(manifest: Manifest) -> str | None:
     return f"ServeSpec({', '.join(listed)})" if listed else None
 
 
-def _etcd(etcd: Etcd) -> str:
+def _etcd(etcd: EtcdSection) -> str:
     """`[cluster]` with `engine = "etcd"`, where it says something."""
     values = {
         "prefix": etcd.prefix,
@@ -255,7 +259,7 @@ def _etcd(etcd: Etcd) -> str:
     return f"EtcdSpec({', '.join(parts)})"
 
 
-def _given(section: Auth | Webhook | History) -> str:
+def _section_dict(section: AuthSection | WebhookSection | HistorySection) -> str:
     """What a section says, as a dict; empty when it says nothing."""
     named = ((name, getattr(section, name)) for name in type(section).kinds)
     found = [
@@ -292,11 +296,11 @@ def _manifest(manifest: Manifest) -> str:
         parts.append(f"intervals={{{times}}}")
     if manifest.cluster.etcd is not None:
         parts.append(f"etcd={_etcd(manifest.cluster.etcd)}")
-    if auth := _given(manifest.auth):
+    if auth := _section_dict(manifest.auth):
         parts.append(f"auth={auth}")
     if manifest.webhooks:
-        hooks = ", ".join(f"{string(a)}: {_given(b)}" for a, b in manifest.webhooks.items())
+        hooks = ", ".join(f"{string(a)}: {_section_dict(b)}" for a, b in manifest.webhooks.items())
         parts.append(f"webhooks={{{hooks}}}")
-    if history := _given(manifest.history):
+    if history := _section_dict(manifest.history):
         parts.append(f"history={history}")
     return f"ManifestSpec({', '.join(parts)})"

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ..modules import Modules
-from .generate import Generated
+from ..compiled_program import CompiledModules
+from .generate import GeneratedProgram
 
 if TYPE_CHECKING:
-    from somart.program.spec import ProgramSpec
+    from somart.model.program_spec import ProgramSpec
 
 
-def load_in_memory(generated: Generated) -> ProgramSpec:
+def load_in_memory(generated: GeneratedProgram) -> ProgramSpec:
     """Compiles and runs the modules under a unique package name; the modules stay importable."""
     return modules_of(generated).load()
 
 
-def modules_of(generated: Generated) -> Modules:
+def modules_of(generated: GeneratedProgram) -> CompiledModules:
     """What is needed for that, as plain data."""
     lines = {
         module.filename: [
@@ -25,4 +25,4 @@ def modules_of(generated: Generated) -> Modules:
         for module in generated.modules
     }
     texts = {module.filename: module.text for module in generated.modules}
-    return Modules(texts, lines, {source.path: source.text for source in generated.sources})
+    return CompiledModules(texts, lines, {source.path: source.text for source in generated.sources})

@@ -35,7 +35,7 @@ def _escaped(char: str) -> str:
     return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
 
 
-def floating(value: float) -> str:
+def float_literal(value: float) -> str:
     """A Python expression of exactly this Float."""
     if math.isnan(value):
         return 'float("nan")'
@@ -65,7 +65,7 @@ def data(node: n.Node) -> str:
     if isinstance(node, n.Duration):
         return str(node.milliseconds)
     if isinstance(node, n.Float | n.Percent):
-        return floating(node.value)
+        return float_literal(node.value)
     if isinstance(node, n.Bool):
         return str(node.value)
     if isinstance(node, n.Int):

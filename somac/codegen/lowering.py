@@ -8,26 +8,26 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ..frontend import nodes as n
-from ..resolve.pages import pages
-from ..resolve.questions import First, Question, Tally, questions
-from ..resolve.scopes import Function, Var
-from . import kinds as k
-from .answers import Answers
-from .effects import Effects
-from .fresh import Freshness
-from .increments import increments_of
-from .kinds import Kinds
+from ..resolve.index_queries import GroupCountQuery, SlotQuery, TopNQuery, analyze_queries
+from ..resolve.pagination import paged_reads
+from ..resolve.scopes import FunctionScope, Var
+from . import type_inference as k
+from .code_writer import CodeLine, CodeWriter
+from .counter_increments import increments_of
+from .effect_analysis import EffectAnalysis
+from .escape_analysis import EscapeAnalysis
 from .literals import string
-from .mangle import Namer
-from .parameters import Parameters
+from .name_mangling import NameAllocator
+from .parameters import ParameterWriter
+from .response_types import ResponseAnalysis
 from .routines import Routine, Routines
-from .writer import Line, Writer
+from .type_inference import TypeInference
 
 # How tightly a Python expression holds together; parentheses go where an operand is looser.
 LOOSE, OR, AND, NOT, COMPARE, SUM, PRODUCT, SIGN, AWAIT, ATOM = range(10)
 
 
-class Ex(NamedTuple):
+class PyExpr(NamedTuple):
     """A Python expression. `constant` ones may move past effects, `pure` ones be dropped.
 
     `error` is what an expression raises that can do nothing else; `inverse` is the opposite of a
@@ -48,7 +48,7 @@ class Ex(NamedTuple):
         return self.text if self.level >= level else f"({self.text})"
 
 
-UNIT = Ex("None", k.UNIT, constant=True, pure=True)
+UNIT = PyExpr("None", k.UNIT, constant=True, pure=True)
 
 
 class Dest(NamedTuple):
@@ -71,31 +71,31 @@ class ModuleContext:
     """What the routines of one module share."""
 
     routines: Routines
-    effects: Effects
-    kinds: Kinds
-    parameters: Parameters
-    answers: Answers
+    effects: EffectAnalysis
+    kinds: TypeInference
+    parameters: ParameterWriter
+    answers: ResponseAnalysis
     imports: set[str] = field(default_factory=set)  # names of the runtime that are used
 
 
-class Base(ABC):
+class LoweringBase(ABC):
     """State and helpers of the lowering of one routine; subclasses add constructs."""
 
-    def __init__(self, module: ModuleContext, routine: Routine, writer: Writer) -> None:
+    def __init__(self, module: ModuleContext, routine: Routine, writer: CodeWriter) -> None:
         self.module = module
         self.routines = module.routines
         self.effects = module.effects
         self.kinds = module.kinds
         self.routine = routine
         self.out = writer
-        self.function: Function = routine.scopes.function
-        self.fresh = Freshness(self.routines, routine)
+        self.function: FunctionScope = routine.scopes.function
+        self.fresh = EscapeAnalysis(self.routines, routine)
         self.increments = increments_of(self.routines, self.effects, routine)
-        asked = questions(self.routines.program).of(routine.source)
-        self.asked = {id(one.read): one for one in asked if isinstance(one, Question)}
-        self.firsts = {id(one.node): one for one in asked if isinstance(one, First)}
-        self.tallies = {id(one.node): one for one in asked if isinstance(one, Tally)}
-        parts = pages(self.routines.resolution, routine.source)
+        asked = analyze_queries(self.routines.program).of(routine.source)
+        self.asked = {id(one.read): one for one in asked if isinstance(one, SlotQuery)}
+        self.firsts = {id(one.node): one for one in asked if isinstance(one, TopNQuery)}
+        self.tallies = {id(one.node): one for one in asked if isinstance(one, GroupCountQuery)}
+        parts = paged_reads(self.routines.resolution, routine.source)
         self.pages = {id(one.read): one for one in parts}
         self.annotated: set[Var] = set()
         self.filtered: dict[str, tuple[str, str]] = {}  # comprehensions that only filter
@@ -103,7 +103,7 @@ class Base(ABC):
         self.in_async = routine.is_async
 
     @abstractmethod
-    def expr(self, node: n.Node) -> Ex:
+    def expr(self, node: n.Node) -> PyExpr:
         """Lowers an expression; what it needs beforehand is written out."""
 
     @abstractmethod
@@ -117,7 +117,7 @@ class Base(ABC):
     # --- names ---
 
     @property
-    def namer(self) -> Namer:
+    def namer(self) -> NameAllocator:
         return self.routine.names.namers[self.function]
 
     def py(self, var: Var) -> str:
@@ -143,18 +143,18 @@ class Base(ABC):
     def kind(self, node: n.Node) -> str:
         return self.kinds.expr(self.routine, node)
 
-    def fail(self, error: str) -> Ex:
+    def fail(self, error: str) -> PyExpr:
         """An expression that raises."""
         self.use(error.split("(")[0])
-        return Ex(f"{self.use('ops')}.fail({error})", error=error)
+        return PyExpr(f"{self.use('ops')}.fail({error})", error=error)
 
-    def type_error(self, message: str) -> Ex:
+    def type_error(self, message: str) -> PyExpr:
         return self.fail(f"type_error({string(message)})")
 
-    def awaited(self, text: str, waits: bool, kind: str = k.ANY) -> Ex:
-        return Ex(f"await {text}", kind, AWAIT) if waits else Ex(text, kind)
+    def awaited(self, text: str, waits: bool, kind: str = k.ANY) -> PyExpr:
+        return PyExpr(f"await {text}", kind, AWAIT) if waits else PyExpr(text, kind)
 
-    def deliver(self, ex: Ex, dest: Dest) -> bool:
+    def deliver(self, ex: PyExpr, dest: Dest) -> bool:
         """Writes what brings a value to its destination; True when control does not go on."""
         if ex.error:
             self.out.add(f"raise {ex.error}")
@@ -172,7 +172,7 @@ class Base(ABC):
         self.out.add(f"{dest.name} = {ex.text}")
         return False
 
-    def spill(self, ex: Ex, hint: str) -> Ex:
+    def spill(self, ex: PyExpr, hint: str) -> PyExpr:
         """The value in a temporary, so that what follows cannot change it."""
         if ex.constant or ex.text in ("[]", "{}"):
             return ex
@@ -181,17 +181,17 @@ class Base(ABC):
             return UNIT
         name = self.temp(hint)
         self.out.add(f"{name} = {ex.text}")
-        return Ex(name, ex.kind, constant=True, pure=True)
+        return PyExpr(name, ex.kind, constant=True, pure=True)
 
-    def operands(self, nodes: Sequence[n.Node]) -> list[Ex]:
+    def operands(self, nodes: Sequence[n.Node]) -> list[PyExpr]:
         """Lowers operands in order: those before one that needs statements are kept first."""
-        lowered: list[tuple[list[Line], Ex]] = []
+        lowered: list[tuple[list[CodeLine], PyExpr]] = []
         for node in nodes:
             with self.out.capture() as lines:
                 ex = self.expr(node)
             lowered.append((lines, ex))
         last = max((i for i, (lines, _) in enumerate(lowered) if lines), default=-1)
-        found: list[Ex] = []
+        found: list[PyExpr] = []
         for i, (lines, ex) in enumerate(lowered):
             self.out.lines.extend(lines)
             found.append(self.spill(ex, "value") if i < last else ex)

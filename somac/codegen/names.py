@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, sections, slots_of
-from .mangle import CELL_ATTRIBUTES, Namer, attribute_name, class_name, module_name
+from .name_mangling import CELL_ATTRIBUTES, NameAllocator, attribute_name, class_name, module_name
 
 
 @dataclass(eq=False, repr=False)
@@ -21,15 +21,15 @@ class CellNames:
     handlers: dict[str, str] = field(default_factory=dict)
     slots: dict[str, str] = field(default_factory=dict)
     machines: dict[str, str] = field(default_factory=dict)
-    namer: Namer = field(default_factory=Namer)
+    namer: NameAllocator = field(default_factory=NameAllocator)
 
 
 class ProgramNames:
     """Look-up by cell; cells are told apart by identity, for names may repeat."""
 
     def __init__(self, program: Program) -> None:
-        self.classes = Namer()
-        self.modules = Namer()
+        self.classes = NameAllocator()
+        self.modules = NameAllocator()
         self.cells: dict[int, CellNames] = {}
         for cell in program.cells:
             self._add(cell, (cell.name,), cell)
@@ -48,7 +48,7 @@ class ProgramNames:
 
 
 def _attributes(names: CellNames) -> CellNames:
-    namer = names.namer = Namer(CELL_ATTRIBUTES)
+    namer = names.namer = NameAllocator(CELL_ATTRIBUTES)
     for handler in handlers_of(names.cell):
         names.handlers[handler] = namer.fresh(attribute_name(handler))
     for slot in slots_of(names.cell):
@@ -59,7 +59,7 @@ def _attributes(names: CellNames) -> CellNames:
     return names
 
 
-def _member(namer: Namer, name: str, kind: str) -> str:
+def _member(namer: NameAllocator, name: str, kind: str) -> str:
     """A slot or machine named like a handler says what it is: `jobs_slot`."""
     wanted = attribute_name(name)
     return namer.fresh(wanted if wanted not in namer.taken else f"{wanted.rstrip('_')}_{kind}")

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from ..frontend import nodes as n
-from . import kinds as k
-from .kinds import INTS
-from .lowering import AND, ATOM, COMPARE, NOT, OR, PRODUCT, SIGN, SUM, Base, Ex
+from . import type_inference as k
+from .lowering import AND, ATOM, COMPARE, NOT, OR, PRODUCT, SIGN, SUM, LoweringBase, PyExpr
+from .type_inference import INTS
 
 _NAMES = {
     "+": "add",
@@ -25,10 +25,10 @@ _COMPARISONS = frozenset({"==", "!=", "<", ">", "<=", ">="})
 _SMALL = 2**53  # Ints below are exact as Floats
 
 
-class Operators(Base):
+class OperatorLowering(LoweringBase):
     """Binary and unary operators, truth and text."""
 
-    def binary(self, node: n.Binary) -> Ex:
+    def binary(self, node: n.Binary) -> PyExpr:
         if node.op in ("&&", "||"):
             return self.logic(node)
         left, right = self.operands((node.left, node.right))
@@ -36,19 +36,21 @@ class Operators(Base):
             return self.compare(node.op, left, right, node)
         return self.arithmetic(node.op, left, right, node)
 
-    def arithmetic(self, op: str, left: Ex, right: Ex, node: n.Binary | None = None) -> Ex:
+    def arithmetic(
+        self, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None = None
+    ) -> PyExpr:
         """A sum, difference, product, quotient or remainder of two lowered operands."""
         kind = k.arithmetic(op, left.kind, right.kind)
         if self._native(op, left, right, node):
             level = SUM if op in "+-" else PRODUCT
             text = f"{left.at(level)} {op} {right.at(level + 1)}"
-            return Ex(text, kind, level, pure=True)
+            return PyExpr(text, kind, level, pure=True)
         helper = _NAMES[op]
         if left.kind in INTS and right.kind in INTS:
             helper = {"/": "int_div", "%": "int_mod"}[op]
-        return Ex(f"{self.use('ops')}.{helper}({left.text}, {right.text})", kind)
+        return PyExpr(f"{self.use('ops')}.{helper}({left.text}, {right.text})", kind)
 
-    def _native(self, op: str, left: Ex, right: Ex, node: n.Binary | None) -> bool:
+    def _native(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None) -> bool:
         kinds = {left.kind, right.kind}
         divisor = node.right if node is not None else None
         if kinds <= INTS:
@@ -68,7 +70,7 @@ class Operators(Base):
         sides = (node.left, node.right) if node is not None else ()
         return any(isinstance(s, n.Int) and abs(s.value) < _SMALL for s in sides)
 
-    def compare(self, op: str, left: Ex, right: Ex, node: n.Binary) -> Ex:
+    def compare(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary) -> PyExpr:
         """A comparison of two lowered operands."""
         kinds = {left.kind, right.kind}
         numbers = INTS | {k.FLOAT}
@@ -82,7 +84,7 @@ class Operators(Base):
             text, inverse = f"{value} is None", f"{value} is not None"
             if op == "!=":
                 text, inverse = inverse, text
-            return Ex(text, k.BOOL, COMPARE, pure=other.pure, inverse=inverse)
+            return PyExpr(text, k.BOOL, COMPARE, pure=other.pure, inverse=inverse)
         if same:
             left = self._even_test(node, left)
             return self._compared(op, left, right)
@@ -92,9 +94,9 @@ class Operators(Base):
         call = f"{self.use('ops')}.{helper}"
         opposite = {"eq": "ne", "ne": "eq"}.get(helper)
         inverse = f"ops.{opposite}({left.text}, {right.text})" if opposite else ""
-        return Ex(f"{call}({left.text}, {right.text})", k.BOOL, inverse=inverse)
+        return PyExpr(f"{call}({left.text}, {right.text})", k.BOOL, inverse=inverse)
 
-    def _compared(self, op: str, left: Ex, right: Ex) -> Ex:
+    def _compared(self, op: str, left: PyExpr, right: PyExpr) -> PyExpr:
         """A comparison by Python's operator. An order of Floats has no opposite: NaN."""
         if right.text in ("True", "False") and left.kind == k.BOOL:
             return left if (right.text == "True") == (op == "==") else self.negated(left)
@@ -102,18 +104,18 @@ class Operators(Base):
         ordered = op in ("==", "!=") or k.FLOAT not in (left.kind, right.kind)
         inverse = f"{first} {_OPPOSITES[op]} {second}" if ordered else ""
         pure = left.pure and right.pure
-        return Ex(f"{first} {op} {second}", k.BOOL, COMPARE, pure=pure, inverse=inverse)
+        return PyExpr(f"{first} {op} {second}", k.BOOL, COMPARE, pure=pure, inverse=inverse)
 
-    def negated(self, ex: Ex) -> Ex:
+    def negated(self, ex: PyExpr) -> PyExpr:
         """The opposite of a condition, in its plainest form."""
         if ex.inverse:
             text, level = ex.inverse, ex.inverse_level
         else:
             text, level = f"not {ex.at(NOT)}", NOT
         back = ex.text if ex.kind == k.BOOL else ""
-        return Ex(text, k.BOOL, level, pure=ex.pure, inverse=back, inverse_level=ex.level)
+        return PyExpr(text, k.BOOL, level, pure=ex.pure, inverse=back, inverse_level=ex.level)
 
-    def _unit_test(self, op: str, left: Ex, right: Ex) -> bool:
+    def _unit_test(self, op: str, left: PyExpr, right: PyExpr) -> bool:
         """`x == ()`: no other kind equals unit, and unit compares with all.
 
         Not with numbers and texts: Python folds those of literals, and warns about `is`.
@@ -129,7 +131,7 @@ class Operators(Base):
             )
         )
 
-    def _even_test(self, node: n.Binary, left: Ex) -> Ex:
+    def _even_test(self, node: n.Binary, left: PyExpr) -> PyExpr:
         """`n % 2 == 0` does not depend on the sign, so Python's remainder will do."""
         inner = node.left
         zero = isinstance(node.right, n.Int) and node.right.value == 0 and node.op in ("==", "!=")
@@ -140,32 +142,32 @@ class Operators(Base):
             return left
         if self.kind(inner.left) not in INTS:
             return left
-        return Ex(f"{self.expr(inner.left).text} % {divisor.value}", k.INT, PRODUCT, pure=True)
+        return PyExpr(f"{self.expr(inner.left).text} % {divisor.value}", k.INT, PRODUCT, pure=True)
 
-    def unary(self, node: n.Unary) -> Ex:
+    def unary(self, node: n.Unary) -> PyExpr:
         operand = self.expr(node.operand)
         if node.op == "!":
             if operand.kind == k.BOOL or operand.kind in INTS:
                 return self.negated(operand)
-            return Ex(f"{self.use('ops')}.not_({operand.text})", k.BOOL)
+            return PyExpr(f"{self.use('ops')}.not_({operand.text})", k.BOOL)
         if operand.kind in INTS:
-            return Ex(f"-{operand.at(SIGN)}", k.INT, SIGN, pure=operand.pure)
-        return Ex(f"{self.use('ops')}.neg({operand.text})", self.kind(node))
+            return PyExpr(f"-{operand.at(SIGN)}", k.INT, SIGN, pure=operand.pure)
+        return PyExpr(f"{self.use('ops')}.neg({operand.text})", self.kind(node))
 
     # --- truth ---
 
-    def truth(self, ex: Ex) -> Ex:
+    def truth(self, ex: PyExpr) -> PyExpr:
         """As a condition of Python's `if`."""
         if ex.kind == k.BOOL or ex.kind in INTS or ex.kind in (k.STRING, k.LIST):
             return ex
-        return Ex(f"{self.use('ops')}.truthy({ex.text})", k.BOOL)
+        return PyExpr(f"{self.use('ops')}.truthy({ex.text})", k.BOOL)
 
-    def bool_of(self, ex: Ex) -> Ex:
+    def bool_of(self, ex: PyExpr) -> PyExpr:
         """As a Bool."""
         truth = self.truth(ex)
-        return truth if truth.kind == k.BOOL else Ex(f"bool({truth.text})", k.BOOL)
+        return truth if truth.kind == k.BOOL else PyExpr(f"bool({truth.text})", k.BOOL)
 
-    def logic(self, node: n.Binary) -> Ex:
+    def logic(self, node: n.Binary) -> PyExpr:
         """`&&` and `||`: a Bool, the right side only when it matters."""
         left = self.bool_of(self.expr(node.left))
         with self.out.capture() as lines:
@@ -175,15 +177,15 @@ class Operators(Base):
             text = f"{left.at(level)} {word} {right.at(level + 1)}"
             pure = left.pure and right.pure
             inverse, other = self._inverse_of_both(word, left, right)
-            return Ex(text, k.BOOL, level, False, pure, "", inverse, other)
+            return PyExpr(text, k.BOOL, level, False, pure, "", inverse, other)
         name = self.temp("holds")
         self.out.add(f"{name} = {left.text}")
         with self.out.suite(f"if {name}:" if word == "and" else f"if not {name}:"):
             self.out.replay(lines)
             self.out.add(f"{name} = {right.text}")
-        return Ex(name, k.BOOL, constant=True, pure=True)
+        return PyExpr(name, k.BOOL, constant=True, pure=True)
 
-    def _inverse_of_both(self, word: str, left: Ex, right: Ex) -> tuple[str, int]:
+    def _inverse_of_both(self, word: str, left: PyExpr, right: PyExpr) -> tuple[str, int]:
         """De Morgan's law, where both sides have opposites of their own."""
         if not (left.inverse and right.inverse):
             return "", COMPARE
@@ -193,7 +195,7 @@ class Operators(Base):
 
     # --- text ---
 
-    def text_of(self, ex: Ex) -> str:
+    def string_of(self, ex: PyExpr) -> str:
         """The text form, as an expression."""
         if ex.kind == k.STRING:
             return ex.text
@@ -201,5 +203,5 @@ class Operators(Base):
             return f"str({ex.text})"
         return f"{self.use('ops')}.text({ex.text})"
 
-    def atom(self, ex: Ex) -> str:
+    def atom(self, ex: PyExpr) -> str:
         return ex.at(ATOM)

@@ -16,12 +16,12 @@ from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from somart.certificate import CERTIFICATE, sealed
-from somart.program.spec import PYTHON_FOLDER
+from somart.base.build_certificate import CERTIFICATE, seal_certificate
+from somart.model.program_spec import PYTHON_FOLDER
 
 from .. import __version__
+from .runtime_vendoring import RUNTIME_DEPENDENCIES, VENDORED_NAME, runtime_files
 from .templates import render
-from .vendor import RUNTIME_DEPENDENCIES, VENDORED_NAME, runtime_files
 
 LINE_LENGTH = 100
 STATIC = "static"  # in the package: the files to serve
@@ -43,7 +43,7 @@ class PackageOptions:
     data: Mapping[str, str | bytes] = field(default_factory=dict)  # sources, static files
 
 
-class ForeignFiles(Exception):
+class UnmanagedFilesError(Exception):
     """The output folder holds files that somac did not write; nothing was changed."""
 
 
@@ -93,7 +93,7 @@ def _certificate(options: PackageOptions, files: Mapping[str, str | bytes]) -> s
         for path, text in files.items()
         if not path.startswith(f"{STATIC}/")
     }
-    whole = sealed(options.certificate, covered)
+    whole = seal_certificate(options.certificate, covered)
     return json.dumps(whole, indent=2, ensure_ascii=False) + "\n"
 
 
@@ -144,16 +144,16 @@ def format_module(text: str) -> str:
 def write_package(files: Mapping[str, str | bytes], out: Path, *, force: bool = False) -> int:
     """Writes the files under `out` and deletes what an earlier build wrote and this one did not.
 
-    Returns the number of files that changed. Raises `ForeignFiles` when the folder is not empty
-    and no earlier build of ours, or when a file in the way is not ours, unless `force`; `OSError`
-    when the disk refuses.
+    Returns the number of files that changed. Raises `UnmanagedFilesError` when the folder is not
+    empty and no earlier build of ours, or when a file in the way is not ours, unless `force`;
+    `OSError` when the disk refuses.
     """
     content = {path: _bytes(text) for path, text in files.items()}
     for path in content:
         _inside(path)
-    before = _written_before(out)
+    before = _previous_build_files(out)
     if not force:
-        _refuse_foreign(content, before, out)
+        _reject_unmanaged(content, before, out)
     changed = sum(_write(out / path, data) for path, data in content.items())
     for path in before.keys() - content.keys():
         _delete(out, path)
@@ -174,7 +174,7 @@ def _inside(path: str) -> PurePosixPath:
     return pure
 
 
-def _written_before(out: Path) -> dict[str, str]:
+def _previous_build_files(out: Path) -> dict[str, str]:
     """What an earlier build wrote there; nothing when the list is missing or damaged."""
     try:
         listing = json.loads((out / WRITTEN).read_text("utf-8"))["files"]
@@ -183,16 +183,16 @@ def _written_before(out: Path) -> dict[str, str]:
         return {}
 
 
-def _refuse_foreign(content: Mapping[str, bytes], before: Mapping[str, str], out: Path) -> None:
+def _reject_unmanaged(content: Mapping[str, bytes], before: Mapping[str, str], out: Path) -> None:
     if out.exists() and not out.is_dir():
-        raise ForeignFiles(f"{out} is a file, not a folder")
+        raise UnmanagedFilesError(f"{out} is a file, not a folder")
     if not out.exists() or not any(out.iterdir()):
         return
     if not before:
-        raise ForeignFiles(f"{out} holds files that somac did not write")
+        raise UnmanagedFilesError(f"{out} holds files that somac did not write")
     for path in content:
         if path not in before and (out / path).exists():
-            raise ForeignFiles(f"{out / path} was not written by somac")
+            raise UnmanagedFilesError(f"{out / path} was not written by somac")
 
 
 def _write(path: Path, data: bytes) -> bool:

@@ -8,12 +8,12 @@ from collections.abc import Iterator, Mapping
 from ..frontend import nodes as n
 from ..frontend.printer import type_text
 from ..frontend.program import Program
-from ..resolve.calls import calls
-from ..resolve.meanings import HandlerCall
-from .kinds import PYTHON_TYPES, Kinds
+from ..resolve.call_syntax import calls
+from ..resolve.name_resolution import HandlerCall
+from .collection_types import ANY, BOOL, FLOAT, INT, INTS, LIST, MAP, NONE, STRING, UNIT
 from .literals import data
 from .routines import Routine
-from .shapes import ANY, BOOL, FLOAT, INT, INTS, LIST, MAP, NONE, STRING, UNIT
+from .type_inference import PYTHON_TYPES, TypeInference
 
 _DECLARED: Mapping[str, str] = {
     "Int": INT,
@@ -28,17 +28,17 @@ _BRANCHING = (n.IfExpr, n.Match, n.Try)
 """Python infers a type of their own for what these yield, where the language knows none."""
 
 
-class Parameters:
+class ParameterWriter:
     """Writes the parameters of a program's methods, with their declared types as Python has them.
 
     Inside of a program types convert nothing: a parameter that the handler assigns, or that a call
     in the program fills with something else, may hold any `Value`, and says so.
     """
 
-    def __init__(self, kinds: Kinds) -> None:
+    def __init__(self, kinds: TypeInference) -> None:
         self._program = kinds.routines.program
         self._assigned = kinds.variables
-        self._free = set(_misfilled(kinds))
+        self._free = set(_mistyped_parameters(kinds))
 
     def of(self, routine: Routine) -> list[str]:
         """Those of a handler's method. What a call may leave out has a default."""
@@ -62,7 +62,7 @@ def python_type(ref: n.TypeRef, program: Program) -> str:
     return f"{found} | None" if ref.optional and found != "Value" else found
 
 
-def _misfilled(kinds: Kinds) -> Iterator[tuple[int, int]]:
+def _mistyped_parameters(kinds: TypeInference) -> Iterator[tuple[int, int]]:
     """Parameters, by their handler's body and place, that calls fill with another kind."""
     for routine in kinds.routines:
         for name, args, node in calls(routine.nodes):
@@ -70,11 +70,11 @@ def _misfilled(kinds: Kinds) -> Iterator[tuple[int, int]]:
             handler = target.body.handler if isinstance(target, HandlerCall) else None
             if handler is not None:
                 for at, (arg, param) in enumerate(zip(args, handler.params, strict=False)):
-                    if not _fits(kinds, routine, arg, param.type):
+                    if not _matches_type(kinds, routine, arg, param.type):
                         yield id(handler.body), at
 
 
-def _fits(kinds: Kinds, routine: Routine, arg: n.Node, wanted: n.TypeRef) -> bool:
+def _matches_type(kinds: TypeInference, routine: Routine, arg: n.Node, wanted: n.TypeRef) -> bool:
     kind = kinds.expr(routine, arg)
     if kind in (ANY, NONE):
         mixed = isinstance(arg, n.Binary) and arg.op == "??"

@@ -14,7 +14,7 @@ from typing import TypeVar
 Place = TypeVar("Place")
 
 
-def moved_lines(
+def remap_lines(
     before: str, after: str, rows: Sequence[tuple[int, Place]]
 ) -> list[tuple[int, Place]]:
     """The rows `(line, place)` of the text `before`, for the text `after`.
@@ -29,7 +29,7 @@ def moved_lines(
         known = first.get(new.lineno)
         if index >= 0 and (known is None or new.col_offset < known[0]):
             first[new.lineno] = (new.col_offset, rows[index][1])
-    return _shortened([(line, first[line][1]) for line in sorted(first)])
+    return _deduplicated([(line, first[line][1]) for line in sorted(first)])
 
 
 def _pairs(before: ast.AST, after: ast.AST) -> Iterator[tuple[ast.expr, ast.expr]]:
@@ -47,7 +47,7 @@ def _pairs(before: ast.AST, after: ast.AST) -> Iterator[tuple[ast.expr, ast.expr
         todo.extend(zip(olds, news, strict=True))
 
 
-def _shortened(rows: Sequence[tuple[int, Place]]) -> list[tuple[int, Place]]:
+def _deduplicated(rows: Sequence[tuple[int, Place]]) -> list[tuple[int, Place]]:
     """Without the rows that say the same as the row before."""
     kept: list[tuple[int, Place]] = []
     for row in rows:

@@ -6,27 +6,27 @@ from collections.abc import Sequence
 
 from ..frontend import nodes as n
 from ..frontend.source import Span
-from ..resolve.meanings import BuiltinCall
+from ..resolve.jobs import policy_of
+from ..resolve.name_resolution import BuiltinCall
 from ..resolve.scopes import Var
-from ..resolve.stored import policy_of
-from . import kinds as k
+from . import type_inference as k
 from .calls import needs_statements
-from .kinds import INTS
 from .literals import string
-from .lowering import DROP, RETURN, UNIT, Dest, Ex, into
-from .matching import Matching
+from .lowering import DROP, RETURN, UNIT, Dest, PyExpr, into
+from .match_expressions import MatchLowering
+from .type_inference import INTS
 
 
-class RoutineLowering(Matching):
+class RoutineLowering(MatchLowering):
     """Lowers one whole routine."""
 
     # --- expressions ---
 
-    def expr(self, node: n.Node) -> Ex:
+    def expr(self, node: n.Node) -> PyExpr:
         rule = _EXPRESSIONS.get(type(node))
         if rule is None:
             return self.literal(node)
-        lowered: Ex = getattr(self, rule)(node)
+        lowered: PyExpr = getattr(self, rule)(node)
         return lowered
 
     def deliver_expr(self, node: n.Node, dest: Dest) -> bool:
@@ -39,12 +39,12 @@ class RoutineLowering(Matching):
         ex = self.expr(node)
         return self.deliver(ex, dest)
 
-    def binary_of(self, node: n.Binary) -> Ex:
+    def binary_of(self, node: n.Binary) -> PyExpr:
         return self.coalesce(node) if node.op == "??" else self.binary(node)
 
-    def list_literal(self, node: n.ListLit) -> Ex:
+    def list_literal(self, node: n.ListLit) -> PyExpr:
         items = self.operands(node.items)
-        return Ex(f"[{self.argument_list(items)}]", k.LIST, pure=all(i.pure for i in items))
+        return PyExpr(f"[{self.argument_list(items)}]", k.LIST, pure=all(i.pure for i in items))
 
     # --- blocks ---
 
@@ -72,7 +72,7 @@ class RoutineLowering(Matching):
 
     def statement(self, node: n.Stmt, dest: Dest) -> bool:
         """Lowers a statement; True when control does not go on after it."""
-        self.out.span = _begin(node)
+        self.out.span = _error_span(node)
         ends: bool = getattr(self, _STATEMENTS[type(node)])(node, dest)
         if ends or isinstance(node, n.If | n.For | n.Each | n.ExprStmt | n.Return):
             return ends
@@ -94,7 +94,7 @@ class RoutineLowering(Matching):
         if var is None or not var.reads:
             return self.deliver_expr(value, DROP)
         if isinstance(value, n.Match | n.Try):
-            self._announce(var)
+            self._declare_type(var)
             return self.deliver_expr(value, into(self.py(var)))
         ex = self.expr(value)
         if ex.kind == k.UNIT and not ex.pure:
@@ -105,7 +105,7 @@ class RoutineLowering(Matching):
         self.out.add(f"{self.py(var)}{self.annotation(var, ex)} = {ex.text}")
         return False
 
-    def _announce(self, var: Var) -> None:
+    def _declare_type(self, var: Var) -> None:
         """Declares the type of a variable that branches are going to set."""
         if var not in self.annotated and var.origin != "param":
             self.annotated.add(var)
@@ -118,7 +118,7 @@ class RoutineLowering(Matching):
             self.use("Value")
         return text
 
-    def annotation(self, var: Var, ex: Ex) -> str:
+    def annotation(self, var: Var, ex: PyExpr) -> str:
         """The annotation that a variable's first assignment needs for mypy."""
         if var in self.annotated or var.origin in ("param", "lambda", "copy", "for"):
             return ""
@@ -148,23 +148,23 @@ class RoutineLowering(Matching):
             right = self.expr(value)
             unknown = self.fail(f"undefined_variable({string(node.name)})")
             return self.deliver(self.after([right], unknown), DROP)
-        left = Ex(self.py(var), self.kinds.variable(var) or k.ANY)
+        left = PyExpr(self.py(var), self.kinds.variable(var) or k.ANY)
         right = self.expr(value)
         ex = self._quotient(left, right) if op == "/" else self._combined(op, left, right, node)
         self.out.add(ex.text if ex.level < 0 else f"{self.py(var)} = {ex.text}")
         return False
 
-    def _quotient(self, left: Ex, right: Ex) -> Ex:
+    def _quotient(self, left: PyExpr, right: PyExpr) -> PyExpr:
         """`x = x / e` truncates (mend 13)."""
         self.use("ops")
         if left.kind in INTS and right.kind in INTS:
-            return Ex(f"ops.trunc_div({left.text}, {right.text})", k.INT)
-        return Ex(f"ops.assign_div({left.text}, {right.text})")
+            return PyExpr(f"ops.trunc_div({left.text}, {right.text})", k.INT)
+        return PyExpr(f"ops.assign_div({left.text}, {right.text})")
 
-    def _combined(self, op: str, left: Ex, right: Ex, node: n.Assign) -> Ex:
+    def _combined(self, op: str, left: PyExpr, right: PyExpr, node: n.Assign) -> PyExpr:
         ex = self.arithmetic(op, left, right)
         if not ex.text.startswith("ops.") and left.kind not in (k.LIST,):
-            return Ex(f"{left.text} {op}= {right.text}", ex.kind, -1)
+            return PyExpr(f"{left.text} {op}= {right.text}", ex.kind, -1)
         return ex
 
     def _update(self, node: n.Assign, var: Var, name: str, args: tuple[n.Expr, ...]) -> None:
@@ -190,7 +190,7 @@ class RoutineLowering(Matching):
     def _update_map(self, var: Var, args: tuple[n.Expr, ...], in_place: bool) -> None:
         key, value = self.operands(args[:2])
         if in_place:
-            self.out.add(f"{self.py(var)}[{self.text_of(key)}] = {value.text}")
+            self.out.add(f"{self.py(var)}[{self.string_of(key)}] = {value.text}")
         else:
             text = f"{self.use('std')}.with_({self.py(var)}, {key.text}, {value.text})"
             self.out.add(f"{self.py(var)} = {text}")
@@ -212,7 +212,7 @@ class RoutineLowering(Matching):
             with self.out.capture() as lines:
                 self.expr(other.condition)
             if not lines:
-                self.out.span = _begin(other)
+                self.out.span = _error_span(other)
                 return self._if(other, dest, "elif") and ends
         inner: Sequence[n.Stmt] = other.statements if isinstance(other, n.Block) else (other,)
         if not inner and dest.kind != "into":
@@ -232,7 +232,7 @@ class RoutineLowering(Matching):
             self.loops -= 1
         if result is DROP:
             return self.deliver(UNIT, dest)
-        return self.deliver(Ex(result.name), dest) if dest != result else False
+        return self.deliver(PyExpr(result.name), dest) if dest != result else False
 
     def _loop_type(self, var: Var | None) -> None:
         if var is not None and var.writes > 1 and self.kinds.variable(var) == k.ANY:
@@ -280,7 +280,8 @@ class RoutineLowering(Matching):
         return False
 
     def _each(self, node: n.Each, dest: Dest) -> bool:
-        """The handler ends with a plan of what is still to be done (`somart/steps.py`)."""
+        """The handler ends with a plan of what is still to be done
+        (`somart/values/each_steps.py`)."""
         items = self._iterable(node.iterable)
         step = self._part(
             node.step, "_step", [self.py(self.routine.scopes.variables[id(node.step)])], DROP
@@ -332,26 +333,26 @@ class RoutineLowering(Matching):
             else:
                 told = self.expr(node.refusal.value).text
                 error = f"{self.use('ops')}.refused({node.refusal.status}, {told})"
-                self.deliver(Ex(error, error=error), DROP)
+                self.deliver(PyExpr(error, error=error), DROP)
         return False
 
-    def _constraint(self, node: n.Constraint) -> Ex:
+    def _constraint(self, node: n.Constraint) -> PyExpr:
         """Constraints of `require`: a variable must be true by itself, all else `== true`."""
         if isinstance(node, n.Not):
             return self.negated(self._constraint(node.operand))
         if isinstance(node, n.AllOf | n.AnyOf):
             word, level = (" and ", 2) if isinstance(node, n.AllOf) else (" or ", 1)
             parts = [self._constraint(item).at(level + 1) for item in node.items]
-            return Ex(word.join(parts), k.BOOL, level)
+            return PyExpr(word.join(parts), k.BOOL, level)
         var = self.routine.scopes.var(node) if isinstance(node, n.Name) else None
         if var is not None:
             if self.kinds.variable(var) == k.BOOL:
-                return Ex(self.py(var), k.BOOL)
-            return self.negated(Ex(f"{self.use('ops')}.not_({self.py(var)})", k.BOOL))
+                return PyExpr(self.py(var), k.BOOL)
+            return self.negated(PyExpr(f"{self.use('ops')}.not_({self.py(var)})", k.BOOL))
         ex = self.expr(node)
         if ex.kind == k.BOOL:
             return ex
-        return Ex(f"{self.use('ops')}.constraint({ex.text})", k.BOOL)
+        return PyExpr(f"{self.use('ops')}.constraint({ex.text})", k.BOOL)
 
     def _emit(self, node: n.Emit, dest: Dest) -> bool:
         waits = self.effects.emit(self.routine, node.name)[0]
@@ -362,7 +363,7 @@ class RoutineLowering(Matching):
         return False
 
     def _later(self, node: n.Later, dest: Dest) -> bool:
-        """Stores a call, or takes some back: `somart/program/outbox.py`."""
+        """Stores a call, or takes some back: `somart/txn/job_outbox.py`."""
         values = self.operands([*node.args, *(o.value for o in node.options if o.word in _WHEN)])
         callee = self.routines.resolution.handler(self.routine.cell, node.name)
         if callee is None:
@@ -396,7 +397,7 @@ def _divides_itself(node: n.Assign) -> bool:
     )
 
 
-def _begin(node: n.Stmt) -> Span:
+def _error_span(node: n.Stmt) -> Span:
     """The place that an error of a statement names: its value or condition (core §4.4)."""
     value: n.Node = node
     if isinstance(node, n.Let | n.Assign | n.Return | n.ExprStmt):

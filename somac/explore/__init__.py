@@ -3,7 +3,7 @@
 See decision 029. Above code generation: what is explored is the code that runs.
 """
 
-from .exploring import Exploration as Exploration
-from .exploring import explore as explore
-from .pace import Pace as Pace
-from .search import Budget as Budget
+from .explorer import ExplorationResult as ExplorationResult
+from .explorer import explore as explore
+from .progress import ExplorationMonitor as ExplorationMonitor
+from .search import SearchBudget as SearchBudget

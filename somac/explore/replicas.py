@@ -12,21 +12,21 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from somart.memory.table import Added, Entry
-from somart.program.machine import SINCE
-from somart.promises.merge import Stamp, tick
-from somart.replica.versions import ABSENT, NEVER, Version, increment, merge
-from somart.replica.versions import State as Kept
+from somart.protocols.conflict_resolution import HlcTimestamp, tick
+from somart.protocols.replica.key_versions import ABSENT, NEVER, Version, increment, merge
+from somart.protocols.replica.key_versions import KeyState as Kept
+from somart.storage.table import IncrementEntry, TableEntry
+from somart.txn.state_machine import SINCE
 
-from .deeds import Deeds
-from .demands import Demand
-from .happening import Happening
-from .search import Broken, Budget, Findings
-from .world import Deed, Place, State, World
+from .actions import ActionGenerator
+from .program_state import Action, ModelWorld, Place, State
+from .properties import StateProperty
+from .search import SearchBudget, SearchResult, Violation
+from .trace_step import TraceEvent
 
 if TYPE_CHECKING:
-    from somart.program.cell import Cell
-    from somart.program.spec import ProgramSpec
+    from somart.model.cell import Cell
+    from somart.model.program_spec import ProgramSpec
 
 NODES = ("n1", "n2")
 RECORDS_MAX = 1_000_000
@@ -34,7 +34,7 @@ RECORDS_MAX = 1_000_000
 _WEAK = ("eventual", "causal")
 
 
-class Write(NamedTuple):
+class ReplicaWrite(NamedTuple):
     """What a node has written at a place: the number of the fact, None where it has deleted one."""
 
     place: Place
@@ -42,11 +42,11 @@ class Write(NamedTuple):
     fact: int | None
 
 
-Batch = tuple[Write, ...]
+Batch = tuple[ReplicaWrite, ...]
 """What one transaction has written: it arrives as a whole."""
 
 
-class Node(NamedTuple):
+class ReplicaState(NamedTuple):
     """What a node knows, with the versions of what it shares; its clock only counts."""
 
     facts: State
@@ -54,14 +54,14 @@ class Node(NamedTuple):
     clock: int
 
 
-class Joint(NamedTuple):
+class ClusterState(NamedTuple):
     """Both nodes, and what is on its way to each."""
 
-    nodes: tuple[Node, Node]
+    nodes: tuple[ReplicaState, ReplicaState]
     coming: tuple[tuple[Batch, ...], tuple[Batch, ...]]
 
 
-Way = tuple[Joint, Happening]
+Way = tuple[ClusterState, TraceEvent]
 
 
 def merged_tables(spec: ProgramSpec) -> frozenset[str]:
@@ -69,7 +69,7 @@ def merged_tables(spec: ProgramSpec) -> frozenset[str]:
     found = set()
     for cell in spec.all_cells:
         if cell.soma_scale is not None and cell.soma_scale.consistency in _WEAK:
-            found |= set(_shared(cell))
+            found |= set(_replicated_tables(cell))
     return frozenset(found)
 
 
@@ -84,7 +84,7 @@ def nodes_differ(spec: ProgramSpec) -> bool:
     return slots or machines or bool(merged_tables(spec))
 
 
-def _shared(cell: type[Cell]) -> Iterator[str]:
+def _replicated_tables(cell: type[Cell]) -> Iterator[str]:
     for slot in cell.soma_slots.values():
         if slot.shared:
             yield f"{cell.soma_path}.{slot.name}"
@@ -95,10 +95,12 @@ def _shared(cell: type[Cell]) -> Iterator[str]:
             yield f"{cell.soma_path}.#machine.{machine.name}{SINCE}"
 
 
-class Replicas:
+class ReplicaSearch:
     """A search through what calls on two nodes can lead to."""
 
-    def __init__(self, world: World, deeds: Deeds, demands: Sequence[Demand]) -> None:
+    def __init__(
+        self, world: ModelWorld, deeds: ActionGenerator, demands: Sequence[StateProperty]
+    ) -> None:
         self._world = world
         self.deeds = deeds
         self._open = [demand for demand in demands if not demand.wish]
@@ -109,25 +111,25 @@ class Replicas:
         strong = (
             c for c in spec.all_cells if c.soma_scale and c.soma_scale.consistency == "strong"
         )
-        self._everywhere = {name for cell in strong for name in _shared(cell)}
+        self._everywhere = {name for cell in strong for name in _replicated_tables(cell)}
         # Counters of names stand for what nodes do to give no name twice.
         self._everywhere |= {f"{c.soma_path}.#next_id" for c in spec.all_cells if c.soma_scale}
         self._everywhere |= {world.taken.name, world.names.name}
         self._versions: dict[str, Version] = {}
-        self._ways: dict[Joint, Way | None] = {}
-        self.found = Findings(ids=deeds.usual, sampled=deeds.sampled)
+        self._ways: dict[ClusterState, Way | None] = {}
+        self.found = SearchResult(ids=deeds.usual, sampled=deeds.sampled)
 
-    def run(self, budget: Budget) -> Findings:
+    def run(self, budget: SearchBudget) -> SearchResult:
         """Walks as far as the budget lets it, the nearest first."""
         found, end = self.found, time.thread_time() + budget.seconds
-        node = Node(frozenset(), frozenset(), 0)
-        start = Joint((node, node), ((), ()))
+        node = ReplicaState(frozenset(), frozenset(), 0)
+        start = ClusterState((node, node), ((), ()))
         self._ways[start] = None
         level = [start]
         while level and self._open and found.depth < budget.depth:
-            after: list[Joint] = []
+            after: list[ClusterState] = []
             for joint in level:
-                for reached, happening, why in self._from(joint):
+                for reached, happening, why in self._successors(joint):
                     if reached in self._ways:
                         continue
                     self._ways[reached] = (joint, happening)
@@ -144,42 +146,42 @@ class Replicas:
         found.whole = not level and self.deeds.complete
         return found
 
-    def broken_after(self, steps: Sequence[str]) -> str:
+    def violation_after(self, steps: Sequence[str]) -> str:
         """Why a demand does not hold after some steps, given by their titles; empty when it holds.
         A step that the program refuses, or that there is nothing to hear by, changes nothing.
 
         Raises ValueError for a step that no node can take.
         """
-        node = Node(frozenset(), frozenset(), 0)
-        reached = {Joint((node, node), ((), ())): ""}  # several writes may be heard of first
+        node = ReplicaState(frozenset(), frozenset(), 0)
+        reached = {ClusterState((node, node), ((), ())): ""}  # several writes may be heard of first
         for step in steps:
-            if not any(self._can_be(step, joint) for joint in reached):
+            if not any(self._is_enabled(step, joint) for joint in reached):
                 raise ValueError(f"this cannot happen here: {step}")
-            after = [found for joint in reached for found in self._from(joint)]
+            after = [found for joint in reached for found in self._successors(joint)]
             taken = {
                 joint: why[0][1] if why else "" for joint, one, why in after if one.title == step
             }
             reached = taken or reached
         return next(filter(None, reached.values()), "")
 
-    def _can_be(self, step: str, joint: Joint) -> bool:
+    def _is_enabled(self, step: str, joint: ClusterState) -> bool:
         for at, name in enumerate(NODES):
-            if step == _hears(at).title:
+            if step == _delivery_event(at).title:
                 return True
-            self._world.go_to(joint.nodes[at].facts)
-            for deed in self._deeds_of(at, joint.nodes[at]):
+            self._world.load_state(joint.nodes[at].facts)
+            for deed in self._actions_of(at, joint.nodes[at]):
                 there = replace(deed.happening, node="" if deed.happening.wait else name)
                 if step in (there.title, replace(there, bad=True).title):
                     return True
         return False
 
-    def _judge(self, joint: Joint, why: list[tuple[Demand, str]]) -> None:
+    def _judge(self, joint: ClusterState, why: list[tuple[StateProperty, str]]) -> None:
         for demand, reason in why:
             if demand in self._open:
                 self._open.remove(demand)
-                self.found.broken.append(Broken(demand, reason, self._steps(joint)))
+                self.found.broken.append(Violation(demand, reason, self._steps(joint)))
 
-    def _steps(self, joint: Joint) -> tuple[Happening, ...]:
+    def _steps(self, joint: ClusterState) -> tuple[TraceEvent, ...]:
         steps = []
         while (way := self._ways[joint]) is not None:
             joint, happening = way
@@ -188,13 +190,15 @@ class Replicas:
 
     # --- what can happen -------------------------------------------------------------------------
 
-    def _from(self, joint: Joint) -> Iterator[tuple[Joint, Happening, list[tuple[Demand, str]]]]:
+    def _successors(
+        self, joint: ClusterState
+    ) -> Iterator[tuple[ClusterState, TraceEvent, list[tuple[StateProperty, str]]]]:
         for at, name in enumerate(NODES):
             node = joint.nodes[at]
-            self._world.go_to(node.facts)
-            for deed in self._deeds_of(at, node):
+            self._world.load_state(node.facts)
+            for deed in self._actions_of(at, node):
                 if deed.happening.wait:
-                    reached = self._wait(joint, deed.happening.wait)
+                    reached = self._advance_time(joint, deed.happening.wait)
                     yield reached, deed.happening, self._seen(reached.nodes[at].facts, at)
                     break  # the shortest one passes over no timer
                 for bad in (False, True):
@@ -206,23 +210,23 @@ class Replicas:
                         break
             coming = joint.coming[at]
             for number in range(min(1, len(coming)) if self._in_order else len(coming)):
-                reached, why = self._hear(joint, at, number)
-                yield reached, _hears(at), why
+                reached, why = self._deliver_write(joint, at, number)
+                yield reached, _delivery_event(at), why
 
-    def _deeds_of(self, at: int, node: Node) -> list[Deed]:
+    def _actions_of(self, at: int, node: ReplicaState) -> list[Action]:
         """What can happen on the node whose facts lie in the tables. The first one runs the timers,
         as the leader of a cluster does; each carries out the calls that it has stored."""
         if at == 0:
             return list(self.deeds.all(node.facts))
         return [*self.deeds.calls(node.facts), *self.deeds.times.stored()]
 
-    def _seen(self, facts: State, at: int) -> list[tuple[Demand, str]]:
+    def _seen(self, facts: State, at: int) -> list[tuple[StateProperty, str]]:
         """The demands that do not hold by what a node knows."""
-        self._world.go_to(facts)
-        return self._world.run(_nothing, look=self._look(NODES[at])).found or []
+        self._world.load_state(facts)
+        return self._world.run(_noop, look=self._property_checker(NODES[at])).found or []
 
-    def _look(self, where: str) -> Callable[[State], list[tuple[Demand, str]]]:
-        def look(state: State) -> list[tuple[Demand, str]]:
+    def _property_checker(self, where: str) -> Callable[[State], list[tuple[StateProperty, str]]]:
+        def look(state: State) -> list[tuple[StateProperty, str]]:
             ids = self.deeds.ids(state)
             found = [(demand, demand.broken(ids)) for demand in self._open]
             return [(demand, f"{why} on {where}") for demand, why in found if why]
@@ -230,16 +234,16 @@ class Replicas:
         return look
 
     def _call(
-        self, joint: Joint, at: int, deed: Deed, bad: bool
-    ) -> tuple[Joint, list[tuple[Demand, str]]] | None:
+        self, joint: ClusterState, at: int, deed: Action, bad: bool
+    ) -> tuple[ClusterState, list[tuple[StateProperty, str]]] | None:
         """Runs a handler on a node; None when it changes nothing there."""
         world, node = self._world, joint.nodes[at]
-        outcome = deed.do(bad, self._look(NODES[at]))
+        outcome = deed.do(bad, self._property_checker(NODES[at]))
         if outcome.state == node.facts:
             return None
-        stamp = tick(Stamp(0, node.clock, ""), 0, NODES[at])
+        stamp = tick(HlcTimestamp(0, node.clock, ""), 0, NODES[at])
         versions = dict(node.versions)
-        batch: list[Write] = []
+        batch: list[ReplicaWrite] = []
         everywhere: list[tuple[Place, int | None]] = []
         facts = outcome.state
         for written, entry in world.written:
@@ -249,50 +253,59 @@ class Replicas:
                     facts -= {world.number(*place, entry)}
                     place = (place[0], (stamp.logical * 2 + at) * RECORDS_MAX + len(batch))
                     facts |= {world.number(*place, entry)}
-                write = self._written(place, entry, versions, stamp, NODES[at])
+                write = self._versioned_write(place, entry, versions, stamp, NODES[at])
                 versions[place] = write.version
                 batch.append(write)
             elif place[0].name in self._everywhere:
                 new = None if entry is None else world.number(*place, entry)
                 everywhere.append((place, new))
-        mine = Node(facts, frozenset(versions.items()), stamp.logical)
+        mine = ReplicaState(facts, frozenset(versions.items()), stamp.logical)
         other = joint.nodes[1 - at]
         if everywhere:
             other = other._replace(facts=self._put(other.facts, everywhere))
         coming = list(joint.coming)
         if batch:
             coming[1 - at] = (*coming[1 - at], tuple(batch))
-        return self._joint(at, mine, other, coming), outcome.found or []
+        return self._cluster_state(at, mine, other, coming), outcome.found or []
 
-    def _wait(self, joint: Joint, span: int) -> Joint:
+    def _advance_time(self, joint: ClusterState, span: int) -> ClusterState:
         """The same time passes on both nodes. What they write then is later than all before."""
         world, nodes = self._world, []
         clock = max(node.clock for node in joint.nodes)
         for node in joint.nodes:
-            world.go_to(node.facts)
+            world.load_state(node.facts)
             nodes.append(node._replace(facts=world.at(world.now + span), clock=clock))
         return joint._replace(nodes=(nodes[0], nodes[1]))
 
-    def _written(
-        self, place: Place, entry: Entry | None, versions: dict[Place, str], stamp: Stamp, node: str
-    ) -> Write:
+    def _versioned_write(
+        self,
+        place: Place,
+        entry: TableEntry | None,
+        versions: dict[Place, str],
+        stamp: HlcTimestamp,
+        node: str,
+    ) -> ReplicaWrite:
         """A write with its version, as a node of a cluster makes it."""
         world = self._world
-        if isinstance(entry, Added):
+        if isinstance(entry, IncrementEntry):
             held = versions.get(place)
             before = world.entry(place)
             value = ABSENT if before is None else before.value
             kept = NEVER if held is None else Kept(self._versions[held], value)
             summed = increment(kept, node, entry.amount, entry.default)
-            return Write(place, self._named(summed.version), world.number(*place, entry))
+            return ReplicaWrite(
+                place, self._version_name(summed.version), world.number(*place, entry)
+            )
         fact = None if entry is None else world.number(*place, entry)
-        return Write(place, self._named(Version(stamp)), fact)
+        return ReplicaWrite(place, self._version_name(Version(stamp)), fact)
 
-    def _hear(self, joint: Joint, at: int, number: int) -> tuple[Joint, list[tuple[Demand, str]]]:
+    def _deliver_write(
+        self, joint: ClusterState, at: int, number: int
+    ) -> tuple[ClusterState, list[tuple[StateProperty, str]]]:
         """Merges what the other node has written into what a node knows."""
         world, node = self._world, joint.nodes[at]
         batch = joint.coming[at][number]
-        world.go_to(node.facts)
+        world.load_state(node.facts)
         versions, clock = dict(node.versions), node.clock
         changes: list[tuple[Place, int | None]] = []
         for place, version, fact in batch:
@@ -303,36 +316,40 @@ class Replicas:
             value = ABSENT if fact is None else world.facts[fact].entry.value
             theirs = Kept(self._versions[version], value)
             merged = merge(mine, theirs)
-            versions[place] = self._named(merged.version)
+            versions[place] = self._version_name(merged.version)
             clock = max(clock, theirs.stamp.logical)
             gone = merged.value is ABSENT
-            changes.append((place, None if gone else world.number(*place, Entry(merged.value))))
+            changes.append(
+                (place, None if gone else world.number(*place, TableEntry(merged.value)))
+            )
         facts = self._put(node.facts, changes)
         why = self._seen(facts, at)
         coming = list(joint.coming)
         coming[at] = coming[at][:number] + coming[at][number + 1 :]
-        mine_after = Node(facts, frozenset(versions.items()), clock)
-        return self._joint(at, mine_after, joint.nodes[1 - at], coming), why
+        mine_after = ReplicaState(facts, frozenset(versions.items()), clock)
+        return self._cluster_state(at, mine_after, joint.nodes[1 - at], coming), why
 
     def _put(self, facts: State, changes: Sequence[tuple[Place, int | None]]) -> State:
         places = {place for place, _ in changes}
         kept = [one for one in facts if self._world.facts[one][:2] not in places]
         return frozenset([*kept, *(fact for _, fact in changes if fact is not None)])
 
-    def _named(self, version: Version) -> str:
+    def _version_name(self, version: Version) -> str:
         name = repr(version)
         self._versions.setdefault(name, version)
         return name
 
     @staticmethod
-    def _joint(at: int, mine: Node, other: Node, coming: Sequence[tuple[Batch, ...]]) -> Joint:
+    def _cluster_state(
+        at: int, mine: ReplicaState, other: ReplicaState, coming: Sequence[tuple[Batch, ...]]
+    ) -> ClusterState:
         nodes = (mine, other) if at == 0 else (other, mine)
-        return Joint(nodes, (coming[0], coming[1]))
+        return ClusterState(nodes, (coming[0], coming[1]))
 
 
-def _hears(at: int) -> Happening:
-    return Happening(f"{NODES[at]} hears of what {NODES[1 - at]} has written", node=NODES[at])
+def _delivery_event(at: int) -> TraceEvent:
+    return TraceEvent(f"{NODES[at]} hears of what {NODES[1 - at]} has written", node=NODES[at])
 
 
-def _nothing() -> None:
+def _noop() -> None:
     return

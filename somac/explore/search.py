@@ -17,14 +17,14 @@ from typing import NamedTuple
 
 from somart.errors import CONFLICT, FINAL, REQUIRE_FAILED, SomaError
 
-from ..frontend.frozen import Frozen
-from .deeds import Deeds
-from .demands import Demand
-from .happening import Happening
-from .looks import Looks
-from .pace import Pace
-from .symmetry import twins
-from .world import ENDLESS, Deed, State, World
+from ..frontend.lazy_dataclass import Frozen
+from .actions import ActionGenerator
+from .frontier_selection import NoveltyFilter
+from .program_state import ENDLESS, Action, ModelWorld, State
+from .progress import ExplorationMonitor
+from .properties import StateProperty
+from .symmetry import id_swaps
+from .trace_step import TraceEvent
 
 STATES_MAX = 1_000_000
 """Each takes about 2 KB."""
@@ -38,7 +38,7 @@ _REFUSED = "memory invariant violated"
 
 
 @dataclass(eq=False, repr=False)
-class Budget:
+class SearchBudget:
     """How long to look: seconds of CPU, and the most states and steps. What nobody has demanded is
     looked for `aside`: for so many seconds at most, and until so many calls have run (`quiet`) that
     showed nothing new. Who is `thorough` looks for it as long as for all else."""
@@ -48,37 +48,37 @@ class Budget:
     quiet: int = 200
     states: int = STATES_MAX
     depth: int = 1_000
-    pace: Pace = field(default_factory=Pace)
+    pace: ExplorationMonitor = field(default_factory=ExplorationMonitor)
     thorough: bool = False
 
 
-class Way(NamedTuple):
+class ParentLink(NamedTuple):
     """How a state was reached: from which one, and by what."""
 
     start: State
-    deed: Deed
+    deed: Action
     bad: bool
 
 
-class Broken(Frozen):
+class Violation(Frozen):
     """A demand that does not hold, or a wish that came true, with the steps that lead there."""
 
-    demand: Demand
+    demand: StateProperty
     why: str
-    steps: tuple[Happening, ...]
+    steps: tuple[TraceEvent, ...]
 
     @property
-    def by_mishap(self) -> bool:
+    def needs_fault(self) -> bool:
         """Whether it takes a restart, or a handler that has not come to its end."""
-        return any(step.mishap for step in self.steps)
+        return any(step.is_fault for step in self.steps)
 
 
-class Failing(Frozen):
+class FailedCall(Frozen):
     """A call that an invariant refuses, or that fails with an error of the program."""
 
     refused: bool
     error: SomaError
-    steps: tuple[Happening, ...]
+    steps: tuple[TraceEvent, ...]
     unknown: bool = False
     """Whether it is about an id that nothing is known of."""
 
@@ -90,12 +90,12 @@ class Failing(Frozen):
 
 
 @dataclass(eq=False, repr=False)
-class Findings:
+class SearchResult:
     """What a search has come to. `depth` is how many steps were tried everywhere, and `states` how
     many states these reach; `whole` if there are no others."""
 
-    broken: list[Broken] = field(default_factory=list)
-    failing: list[Failing] = field(default_factory=list)
+    broken: list[Violation] = field(default_factory=list)
+    failing: list[FailedCall] = field(default_factory=list)
     depth: int = 0
     states: int = 1
     whole: bool = False
@@ -113,15 +113,15 @@ class Findings:
     """The parts of handlers that have run."""
 
 
-class Search:
+class StateSearch:
     """One walk through a program."""
 
     def __init__(
         self,
-        world: World,
-        deeds: Deeds,
-        demands: list[Demand],
-        budget: Budget,
+        world: ModelWorld,
+        deeds: ActionGenerator,
+        demands: list[StateProperty],
+        budget: SearchBudget,
         alike: frozenset[str] | None,
         far: bool = False,
     ) -> None:
@@ -131,10 +131,10 @@ class Search:
         self._deeds = deeds
         self._open = list(demands)
         self._budget = budget
-        self._twins = twins(world, deeds.usual, alike) if alike is not None else ()
-        self._ways: dict[State, Way | None] = {}
+        self._twins = id_swaps(world, deeds.usual, alike) if alike is not None else ()
+        self._ways: dict[State, ParentLink | None] = {}
         quick = far or not (demands or budget.thorough)
-        self._looks = Looks(world, in_order=not far) if quick else None
+        self._looks = NoveltyFilter(world, in_order=not far) if quick else None
         self._unseen = False
         """Whether a call was stopped before it could show what it does."""
         self._endless: set[str] = set()
@@ -142,37 +142,37 @@ class Search:
         self._failed: set[tuple[str, str, str, bool]] = set()
         self._told = 0
         """How many calls had run when the last failure was found."""
-        self.found = Findings(ids=deeds.usual, sampled=deeds.sampled)
+        self.found = SearchResult(ids=deeds.usual, sampled=deeds.sampled)
         self._asked = 0
 
-    def run(self) -> Findings:
+    def run(self) -> SearchResult:
         """Walks until all is seen, or the budget is used up. Where nothing is open any more it goes
         on for a moment, for calls that fail."""
         found, looks, begin = self.found, self._looks, time.thread_time()
         self._told = self._world.patience.begun
         start: State = frozenset()
         self._ways[start] = None
-        self._judge(self._world.run(_nothing, look=self._look_at_first).found, ())
+        self._judge(self._world.run(_noop, look=self._check_initial_state).found, ())
         level = [start]
         while level and found.depth < self._budget.depth:
             after: list[State] = []
             for state in level:
-                reached = self._from(state)
-                after += reached if looks is None else filter(looks.is_next, reached)
-                if self._has_seen_enough(begin):
+                reached = self._successors(state)
+                after += reached if looks is None else filter(looks.should_expand, reached)
+                if self._should_stop(begin):
                     if self._budget.pace.full:
-                        self._wander(after or level, begin + self._budget.seconds)
+                        self._random_walk(after or level, begin + self._budget.seconds)
                     found.late = bool(self._open)
                     return found
             found.depth += 1
-            level = after or (looks.put_off() if looks is not None else [])
+            level = after or (looks.take_deferred() if looks is not None else [])
             found.states = len(self._ways)
         found.dry = not level
         found.whole = not (level or (looks and looks.any) or self._unseen) and self._deeds.complete
         found.depth -= not level  # the last round has found nothing new
         return found
 
-    def _has_seen_enough(self, begin: float) -> bool:
+    def _should_stop(self, begin: float) -> bool:
         """Whether it has to stop, or need not go on."""
         budget, spent = self._budget, time.thread_time() - begin
         goes_on = budget.pace.goes_on(len(self._ways), self.found.depth)
@@ -182,15 +182,15 @@ class Search:
             return spent > budget.seconds
         return spent > budget.aside or self._world.patience.begun - self._told > budget.quiet
 
-    def _from(self, state: State) -> Iterator[State]:
+    def _successors(self, state: State) -> Iterator[State]:
         """The new states that one step leads to."""
         world = self._world
-        world.go_to(state)
+        world.load_state(state)
         for deed in list(self._deeds.all(state)):
             if deed.happening.handler in self._endless:
                 continue
             for bad in (False, True):
-                reached = self._try(state, deed, bad)
+                reached = self._try_action(state, deed, bad)
                 if reached is not None:
                     yield reached
                 if not world.luck.asked:
@@ -202,35 +202,35 @@ class Search:
         """Tries the handlers that only read. They do not use up the patience for other calls."""
         self._asked += 1
         before = self._world.patience.begun
-        for deed in self._deeds.questions(state) if self._asked <= ASKED_MAX else ():
+        for deed in self._deeds.read_actions(state) if self._asked <= ASKED_MAX else ():
             known = deed.memory and self._world.recall(deed.memory) is not None
             if not (known or deed.happening.handler in self._endless):
-                error, told = deed.do(False, _nothing).error, self._told
+                error, told = deed.do(False, _noop).error, self._told
                 if error is not None:
-                    self._note(state, deed, False, error)
+                    self._record_error(state, deed, False, error)
                 if self._told != told:
                     before = self._told
         self._told += self._world.patience.begun - before
 
-    def _try(self, state: State, deed: Deed, bad: bool) -> State | None:
+    def _try_action(self, state: State, deed: Action, bad: bool) -> State | None:
         self.found.calls += 1
         if deed.memory:
             known = self._world.recall(deed.memory)
             if known is not None and self._is_known(known):
                 self._world.luck.asked = False
                 return None
-        outcome = deed.do(bad, self._look)
+        outcome = deed.do(bad, self._check_state)
         if outcome.error is not None:
-            self._note(state, deed, bad, outcome.error)
+            self._record_error(state, deed, bad, outcome.error)
         reached = outcome.state
         if reached in self._ways or outcome.found is None:
             return None
-        self._ways[reached] = Way(state, deed, bad)
+        self._ways[reached] = ParentLink(state, deed, bad)
         if outcome.found:
             self._judge(outcome.found, self.steps_to(reached))
         return reached
 
-    def _wander(self, states: list[State], end: float) -> None:
+    def _random_walk(self, states: list[State], end: float) -> None:
         """Goes on at random from some states, and keeps none: there is no memory for more. What it
         finds does happen, but there may be a shorter way."""
         rng, world = random.Random(0), self._world
@@ -238,18 +238,18 @@ class Search:
             state = rng.choice(states)
             steps = self.steps_to(state)
             for _ in range(WALK):
-                if not self._budget.pace.wanders_on():
+                if not self._budget.pace.may_continue_walk():
                     return
-                world.go_to(state)
+                world.load_state(state)
                 deed = rng.choice(list(self._deeds.all(state)))
                 if deed.happening.handler in self._endless:
                     break
                 bad = rng.random() < 0.2
-                outcome = deed.do(bad, self._look_at_first)
+                outcome = deed.do(bad, self._check_initial_state)
                 self.found.calls += 1
                 if outcome.error is not None:
                     continue
-                state, steps = outcome.state, (*steps, _told(deed, bad and world.luck.asked))
+                state, steps = outcome.state, (*steps, _trace_event(deed, bad and world.luck.asked))
                 if outcome.found:
                     self._judge(outcome.found, steps)
                     break
@@ -258,7 +258,7 @@ class Search:
         """Makes one call so many times, from each state that was reached, until a time of this
         thread. A limit of ten seats is further away than any search of all states gets."""
         for state in list(self._ways):
-            self._world.go_to(state)
+            self._world.load_state(state)
             for deed in list(self._deeds.calls(state)):
                 for series in self._deeds.series(deed):
                     if time.thread_time() > end or self._budget.pace.stopped:
@@ -266,15 +266,15 @@ class Search:
                     if deed.happening.handler not in self._endless:
                         self._follow(state, itertools.islice(series, times))
 
-    def _follow(self, state: State, series: Iterable[Deed]) -> None:
+    def _follow(self, state: State, series: Iterable[Action]) -> None:
         """Goes on from a state for as long as each step changes something."""
         steps = list(self.steps_to(state))
         for deed in series:
-            self._world.go_to(state)
-            outcome = deed.do(False, self._look_at_first)
+            self._world.load_state(state)
+            outcome = deed.do(False, self._check_initial_state)
             self.found.calls += 1
             if outcome.error is not None and _REFUSED in outcome.error.message:
-                self._keep(Failing(True, outcome.error, (*steps, deed.happening)))
+                self._add_failure(FailedCall(True, outcome.error, (*steps, deed.happening)))
             if outcome.state == state:
                 return
             state = outcome.state
@@ -283,16 +283,16 @@ class Search:
 
     # --- demands ---------------------------------------------------------------------------------
 
-    def _look(self, state: State) -> list[tuple[Demand, str]] | None:
+    def _check_state(self, state: State) -> list[tuple[StateProperty, str]] | None:
         """Which demands do not hold in a new state; None for one that is known."""
-        return None if self._is_known(state) else self._look_at_first(state)
+        return None if self._is_known(state) else self._check_initial_state(state)
 
     def _is_known(self, state: State) -> bool:
         """Whether it was reached before, or the same with other ids."""
         ways = self._ways
         return state in ways or any(twin.of(state) in ways for twin in self._twins)
 
-    def _look_at_first(self, state: State) -> list[tuple[Demand, str]]:
+    def _check_initial_state(self, state: State) -> list[tuple[StateProperty, str]]:
         if not self._open:
             return []
         ids = self._deeds.ids(state)
@@ -303,28 +303,28 @@ class Search:
                 found.append((demand, why))
         return found
 
-    def _judge(self, found: list[tuple[Demand, str]], steps: tuple[Happening, ...]) -> None:
+    def _judge(self, found: list[tuple[StateProperty, str]], steps: tuple[TraceEvent, ...]) -> None:
         for demand, why in found:
             self._open.remove(demand)
-            self.found.broken.append(Broken(demand, why, steps))
+            self.found.broken.append(Violation(demand, why, steps))
 
     # --- calls that fail -------------------------------------------------------------------------
 
-    def _note(self, state: State, deed: Deed, bad: bool, error: SomaError) -> None:
+    def _record_error(self, state: State, deed: Action, bad: bool, error: SomaError) -> None:
         refused = _REFUSED in error.message
         self._unseen |= error.kind == FINAL or error.message == ENDLESS
         if error.message == ENDLESS:
             self._endless.add(deed.happening.handler)
-        if not refused and (self._world.luck.asked or _is_refusal(error)):
+        if not refused and (self._world.luck.asked or _is_rejection(error)):
             return
         present = self._world.keys(state, machines=False)
         strange = [one for one in self._deeds.usual if one not in present]
         unknown = not refused and error.message != ENDLESS
         unknown = unknown and any(arg in strange for arg in deed.happening.args)
-        steps = (*self.steps_to(state), _told(deed, bad))
-        self._keep(Failing(refused, error, steps, unknown))
+        steps = (*self.steps_to(state), _trace_event(deed, bad))
+        self._add_failure(FailedCall(refused, error, steps, unknown))
 
-    def _keep(self, failing: Failing) -> None:
+    def _add_failure(self, failing: FailedCall) -> None:
         if failing.key not in self._failed:
             self._failed.add(failing.key)
             self._told = self._world.patience.begun
@@ -332,25 +332,25 @@ class Search:
 
     # --- ways ------------------------------------------------------------------------------------
 
-    def steps_to(self, state: State) -> tuple[Happening, ...]:
+    def steps_to(self, state: State) -> tuple[TraceEvent, ...]:
         """The shortest way to a state that was reached."""
         steps = []
         while (way := self._ways[state]) is not None:
-            steps.append(_told(way.deed, way.bad))
+            steps.append(_trace_event(way.deed, way.bad))
             state = way.start
         return tuple(reversed(steps))
 
 
-def _told(deed: Deed, bad: bool) -> Happening:
+def _trace_event(deed: Action, bad: bool) -> TraceEvent:
     return replace(deed.happening, bad=True) if bad else deed.happening
 
 
-def _is_refusal(error: SomaError) -> bool:
+def _is_rejection(error: SomaError) -> bool:
     """Whether the program, or the door, has said no: that is no defect."""
     if error.kind in (REQUIRE_FAILED, FINAL, CONFLICT) or error.status is not None:
         return True
     return "require failed: " in error.message
 
 
-def _nothing(*_: object) -> None:
+def _noop(*_: object) -> None:
     return

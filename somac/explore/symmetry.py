@@ -11,14 +11,14 @@ from collections.abc import Collection, Sequence
 from itertools import combinations
 from typing import Any
 
-from somart.memory.table import Entry
+from somart.storage.table import TableEntry
 from somart.values import Variant
 
 from ..frontend import nodes as n
 from ..frontend.program import Program
 from ..resolve import resolve
-from .values import IDS
-from .world import State, World
+from .input_values import IDS
+from .program_state import ModelWorld, State
 
 _ORDER = frozenset({"keys", "values", "list", "entries", "items", "enumerate", "sort", "sort_by"})
 _PLACE = frozenset(
@@ -78,19 +78,19 @@ def words_of(program: Program) -> frozenset[str]:
     return frozenset(word for source in program.sources for word in _WORD.findall(source.text))
 
 
-def twins(world: World, ids: Sequence[str], words: frozenset[str]) -> tuple[Twins, ...]:
+def id_swaps(world: ModelWorld, ids: Sequence[str], words: frozenset[str]) -> tuple[IdSwap, ...]:
     """One for each pair of ids."""
-    return tuple(Twins(world, one, other, words) for one, other in combinations(ids, 2))
+    return tuple(IdSwap(world, one, other, words) for one, other in combinations(ids, 2))
 
 
-class _Entangled(Exception):
+class _NotSymmetric(Exception):
     """A value may have an id in it that cannot be taken out: `"user" + id`."""
 
 
-class Twins:
+class IdSwap:
     """Finds the state in which two ids have changed places."""
 
-    def __init__(self, world: World, one: str, other: str, words: frozenset[str]) -> None:
+    def __init__(self, world: ModelWorld, one: str, other: str, words: frozenset[str]) -> None:
         self._world = world
         self._swapped = {one: other, other: one}
         self._letters = frozenset(one + other + (one + other).upper())
@@ -100,21 +100,21 @@ class Twins:
     def of(self, state: State) -> State:
         """The same state with the ids exchanged; where that cannot be done, one that is none."""
         known = self._known
-        return frozenset([known[one] if one in known else self._twin(one) for one in state])
+        return frozenset([known[one] if one in known else self._swap_fact(one) for one in state])
 
-    def _twin(self, number: int) -> int:
+    def _swap_fact(self, number: int) -> int:
         table, key, entry = self._world.facts[number]
         try:
-            other = Entry(self._swap(entry.value), entry.written, entry.expires)
+            other = TableEntry(self._swap(entry.value), entry.written, entry.expires)
             found = self._world.number(table, self._swap(key), other)
-        except _Entangled:
+        except _NotSymmetric:
             found = NO_FACT
         self._known[number] = found
         return found
 
     def _swap(self, value: Any) -> Any:
         if value.__class__ is str:
-            return _WORD.sub(self._word, value)
+            return _WORD.sub(self._swap_word, value)
         if value.__class__ is list:
             return [self._swap(item) for item in value]
         if value.__class__ is dict:
@@ -124,12 +124,12 @@ class Twins:
             return Variant(value.type_name, value.name, items, self._swap(value.fields))
         if value is None or isinstance(value, int | float):
             return value
-        raise _Entangled
+        raise _NotSymmetric
 
-    def _word(self, found: re.Match[str]) -> str:
+    def _swap_word(self, found: re.Match[str]) -> str:
         word = found[0]
         if word in self._swapped:
             return self._swapped[word]
         if word in self._words or self._letters.isdisjoint(word):
             return word
-        raise _Entangled
+        raise _NotSymmetric

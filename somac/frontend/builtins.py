@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from .frozen import Frozen
+from .lazy_dataclass import Frozen
 
 MODEL_CALLS = "model calls"
 LINEAR_ALGEBRA = "linear algebra and risk functions"

@@ -7,7 +7,7 @@ checker has a catalogue of its own with the same record.
 from __future__ import annotations
 
 from . import limits
-from .frozen import Frozen
+from .lazy_dataclass import Frozen
 
 
 class CodeInfo(Frozen):

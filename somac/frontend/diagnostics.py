@@ -1,16 +1,17 @@
 """Diagnostics are values: found in one place, rendered in another.
 
-Finding code creates `Diagnostic`s; `somac.frontend.render` turns them into terminal text, and
-`somac.cli` prints. The catalogue of codes with their explanations is `somac.frontend.codes`.
+Finding code creates `Diagnostic`s; `somac.frontend.diagnostic_renderer` turns them into terminal
+text, and `somac.cli` prints. The catalogue of codes with their explanations is
+`somac.frontend.codes`.
 """
 
 from __future__ import annotations
 
 from enum import Enum
 
-from .edits import Edit
-from .frozen import Frozen
+from .lazy_dataclass import Frozen
 from .source import Span
+from .text_edits import Edit
 
 
 class Severity(Enum):

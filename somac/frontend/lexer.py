@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from . import limits
-from .edits import Edit
-from .frozen import Frozen
+from .lazy_dataclass import Frozen
+from .text_edits import Edit
 
 RESERVED = frozenset(
     [
@@ -108,7 +108,7 @@ class Token(NamedTuple):
 _make = tuple.__new__  # of a token: a third of what its constructor takes
 
 
-class Problem(Frozen):
+class SyntaxProblem(Frozen):
     """What is wrong with a range of a text; becomes a diagnostic of its source."""
 
     code: str
@@ -121,13 +121,13 @@ class Problem(Frozen):
 
 
 @dataclass
-class Scan:
+class ScanResult:
     """The result of a scan. `clean` has the offsets of the text; comments and errors are blank."""
 
     text: str
     clean: str
     tokens: list[Token]
-    problems: list[Problem]
+    problems: list[SyntaxProblem]
     fatal: bool = False  # nothing can be said about the syntax
     _starts: list[int] | None = field(default=None, repr=False)
 
@@ -149,14 +149,14 @@ class _Scanner:
     def __init__(self, text: str) -> None:
         self.text = text
         self.tokens: list[Token] = []
-        self.problems: list[Problem] = []
+        self.problems: list[SyntaxProblem] = []
         self.gaps: list[tuple[int, int, str]] = []  # what to fill: comments and errors
         self.open: list[str] = []
         self.braces = 0
         self.prefixes = 0  # in a row, up to the last token
         self.fatal = False
 
-    def run(self) -> Scan:
+    def run(self) -> ScanResult:
         text, match, append = self.text, TOKEN.match, self.tokens.append
         position, size = 0, len(text)
         while position < size and not self.fatal:
@@ -170,7 +170,7 @@ class _Scanner:
                 append(_make(Token, (kind, start, position)))
             else:
                 position = self.special(kind, start, position)
-        return Scan(text, self.cleaned(), self.tokens, self.problems, self.fatal)
+        return ScanResult(text, self.cleaned(), self.tokens, self.problems, self.fatal)
 
     def special(self, kind: str, start: int, end: int) -> int:
         if kind == "bracket":
@@ -247,7 +247,7 @@ class _Scanner:
     def problem(
         self, code: str, message: str, start: int, end: int, hint: str | None = None
     ) -> None:
-        self.problems.append(Problem(code, message, start, end, hint))
+        self.problems.append(SyntaxProblem(code, message, start, end, hint))
 
     def cleaned(self) -> str:
         parts, position = [], 0
@@ -285,12 +285,12 @@ def _hint(text: str, position: int) -> str | None:
     return None
 
 
-def scan(text: str) -> Scan:
+def scan(text: str) -> ScanResult:
     """Scan a text for tokens and lexical errors (core 1)."""
     return _Scanner(text).run()
 
 
-def found_text(scanned: Scan, index: int) -> str:
+def describe_token(scanned: ScanResult, index: int) -> str:
     """How an error message names the token at an index (core 4.2)."""
     if index >= len(scanned.tokens):
         return "end of file"

@@ -10,7 +10,7 @@ from pathlib import Path
 from . import limits
 from . import nodes as n
 from .diagnostics import Diagnostic, Severity
-from .frozen import Frozen
+from .lazy_dataclass import Frozen
 from .parser import parse
 from .program import Program
 from .source import Source, Span
@@ -18,7 +18,7 @@ from .source import Source, Span
 _SAVED: Mapping[Path, str] = {}
 
 
-class Loaded(Frozen):
+class LoadResult(Frozen):
     """`program` is None exactly when a diagnostic is an error."""
 
     program: Program | None
@@ -32,18 +32,20 @@ class _ImportFailed(Exception):
         self.message = message
 
 
-def load(path: str | Path) -> Loaded:
+def load(path: str | Path) -> LoadResult:
     """Load a program: the file at `path` and all that it imports, each file once."""
     shown = str(path)
     try:
         text = read_source(Path(path))
     except OSError as error:
         message = f"cannot read '{shown}': {os_message(error)}"
-        return Loaded(None, (Diagnostic("E030", Severity.ERROR, message),))
+        return LoadResult(None, (Diagnostic("E030", Severity.ERROR, message),))
     return load_text(text, shown)
 
 
-def load_text(text: str, path: str = "app.cell", unsaved: Mapping[Path, str] = _SAVED) -> Loaded:
+def load_text(
+    text: str, path: str = "app.cell", unsaved: Mapping[Path, str] = _SAVED
+) -> LoadResult:
     """Load a program whose main file has this text; imports are found relative to `path`. Files
     among `unsaved` (absolute paths) have these texts, whatever is on disk."""
     return _Loader(unsaved).run(Source(path, text))
@@ -76,21 +78,21 @@ class _Loader:
         self.diagnostics: list[Diagnostic] = []
         self.seen: set[Path] = set()
 
-    def run(self, main: Source) -> Loaded:
+    def run(self, main: Source) -> LoadResult:
         """Load breadth by breadth of a file's imports, depth first, as their order demands."""
         self.seen.add(Path(main.path).resolve())
         self.module(main)
         errors = any(d.severity is Severity.ERROR for d in self.diagnostics)
         found = tuple(self.diagnostics)
         if errors:
-            return Loaded(None, found)
+            return LoadResult(None, found)
         program = Program(
             main,
             tuple(self.sources),
             tuple(c for m in self.modules for c in m.cells),
             tuple(p for m in self.modules for p in m.protocols),
         )
-        return Loaded(program, found)
+        return LoadResult(program, found)
 
     def module(self, main: Source) -> None:
         """Parse files from a worklist in the order in which their cells are appended."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import field
 
-from .node import Node as Node
+from .ast_base import Node as Node
 from .patterns import Binding as Binding
 from .patterns import LiteralPattern as LiteralPattern
 from .patterns import MapPattern as MapPattern

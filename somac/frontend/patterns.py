@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from .node import Node
+from .ast_base import Node
 
 if TYPE_CHECKING:
     from .nodes import Bool, Duration, Float, Int, Percent, Str, Unit

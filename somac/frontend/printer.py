@@ -8,9 +8,9 @@ which leave no trace in the tree, end it there.
 from __future__ import annotations
 
 from . import nodes as n
-from .printing.declarations import calendar_text, cell_text, module_text
-from .printing.expressions import ExpressionPrinter
-from .printing.signatures import param_text, params_text, type_text
+from .pretty.declarations import calendar_text, cell_text, module_text
+from .pretty.expressions import ExpressionPrinter
+from .pretty.signatures import param_text, params_text, type_text
 
 __all__ = [
     "calendar_text",

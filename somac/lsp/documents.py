@@ -6,35 +6,35 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from ..autofix import explain
 from ..check import check
-from ..fixing import explain
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.load import load_text
 from ..frontend.program import Program
 from ..manifest import load_manifest
-from .atlas import Atlas
-from .surveying import survey
+from .indexer import build_symbol_index
+from .symbol_index import SymbolIndex
 
 
 @dataclass(frozen=True)
-class Study:
+class DocumentAnalysis:
     """What a text gave: diagnostics, and a program with its atlas unless the text is broken."""
 
     text: str
     diagnostics: tuple[Diagnostic, ...]
     program: Program | None = None
-    atlas: Atlas = field(default_factory=Atlas)
+    atlas: SymbolIndex = field(default_factory=SymbolIndex)
 
 
-def study(path: str, text: str, unsaved: Mapping[Path, str]) -> Study:
+def analyze_document(path: str, text: str, unsaved: Mapping[Path, str]) -> DocumentAnalysis:
     """Reads and checks a text; `unsaved` are texts of other files that are open, too."""
     loaded = load_text(text, path, unsaved)
     if loaded.program is None:
-        return Study(text, explain(loaded))
+        return DocumentAnalysis(text, explain(loaded))
     manifest, about_manifest = load_manifest(path)
     wrong = [found for found in about_manifest if found.severity is Severity.ERROR]
     found = (*wrong, *explain(loaded, check(loaded.program, manifest), manifest))
-    return Study(text, found, loaded.program, survey(loaded.program))
+    return DocumentAnalysis(text, found, loaded.program, build_symbol_index(loaded.program))
 
 
 @dataclass
@@ -44,17 +44,17 @@ class Document:
 
     path: str
     text: str
-    newest: Study | None = None
-    understood: Study | None = None
+    newest: DocumentAnalysis | None = None
+    understood: DocumentAnalysis | None = None
 
-    def take(self, found: Study) -> None:
+    def take(self, found: DocumentAnalysis) -> None:
         """Keeps a study."""
         self.newest = found
         if found.program is not None:
             self.understood = found
 
     @property
-    def exact(self) -> Study | None:
+    def exact(self) -> DocumentAnalysis | None:
         """The study of just this text, if there is one with a program: places in it are right."""
         found = self.understood
         return found if found is not None and found.text == self.text else None

@@ -8,45 +8,47 @@ from dataclasses import dataclass
 from ..frontend import nodes as n
 from ..frontend.program import Program, handlers_of, sections, slots_of
 from ..frontend.source import Span
-from ..plans import plans
-from ..resolve.effects import effects
+from ..query_plans import plans
+from ..resolve.handler_effects import effects
 
 
 @dataclass(frozen=True)
-class Entry:
+class OutlineEntry:
     """A line of the outline, with the lines below it."""
 
     name: str
     kind: str
     span: Span
     detail: str = ""
-    below: tuple[Entry, ...] = ()
+    below: tuple[OutlineEntry, ...] = ()
 
 
-def outline(program: Program) -> list[Entry]:
+def outline(program: Program) -> list[OutlineEntry]:
     """The cells of the main file, in order."""
     return [_cell(cell) for cell in program.cells if cell.span.source is program.source]
 
 
-def _cell(cell: n.Cell) -> Entry:
-    return Entry(cell.name, "type" if cell.kind == "type" else "cell", cell.span, "", _held(cell))
+def _cell(cell: n.Cell) -> OutlineEntry:
+    return OutlineEntry(
+        cell.name, "type" if cell.kind == "type" else "cell", cell.span, "", _child_entries(cell)
+    )
 
 
-def _held(cell: n.Cell) -> tuple[Entry, ...]:
-    def entries() -> Iterator[Entry]:
+def _child_entries(cell: n.Cell) -> tuple[OutlineEntry, ...]:
+    def entries() -> Iterator[OutlineEntry]:
         for slot in slots_of(cell).values():
-            yield Entry(slot.name, "slot", slot.span, slot.type.name)
+            yield OutlineEntry(slot.name, "slot", slot.span, slot.type.name)
         for machine in sections(cell, n.Machine):
-            yield Entry(machine.name, "machine", machine.span)
+            yield OutlineEntry(machine.name, "machine", machine.span)
         for handler in handlers_of(cell).values():
-            yield Entry(handler.name, "handler", handler.span)
+            yield OutlineEntry(handler.name, "handler", handler.span)
         for interior in sections(cell, n.Interior):
             yield from map(_cell, interior.cells)
 
     return tuple(sorted(entries(), key=lambda entry: entry.span.start))
 
 
-def remarks(program: Program) -> list[tuple[Span, str]]:
+def code_lenses(program: Program) -> list[tuple[Span, str]]:
     """What lenses say: what each handler does, and the plan of each line that reads rows."""
     done = [
         (handler.span, " · ".join(effects(program, cell, handler)))

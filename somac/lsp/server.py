@@ -22,18 +22,18 @@ from pygls.lsp.server import LanguageServer
 from pygls.uris import from_fs_path, to_fs_path
 
 from .. import __version__
-from ..formatting import format_text
+from ..formatter import format_text
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.edits import Edit
 from ..frontend.source import Source, Span
-from . import changing
-from .atlas import Mention
-from .completing import matching, propose, typed_word
-from .documents import Document, Study, study
-from .hovering import hover
-from .outline import Entry, outline, remarks
-from .proving import Proofs
-from .tidying import Tidying
+from ..frontend.text_edits import Edit
+from . import code_actions
+from .completion import complete_at, filter_candidates, typed_word
+from .documents import Document, DocumentAnalysis, analyze_document
+from .hover import hover
+from .idle_gc import IdleGcScheduler
+from .outline import OutlineEntry, code_lenses, outline
+from .symbol_index import Occurrence
+from .verify_results import VerificationCache
 
 PAUSE_SECONDS = 0.15
 """How long nobody has typed before a text is studied."""
@@ -75,8 +75,8 @@ class SomaServer(LanguageServer):
         super().__init__("soma", __version__)
         self.documents: dict[str, Document] = {}
         self.pending: dict[str, asyncio.Task[None]] = {}
-        self.proofs = Proofs()
-        self.tidying = Tidying()
+        self.proofs = VerificationCache()
+        self.tidying = IdleGcScheduler()
         before = threading.stack_size(STACK_BYTES)
         self.scholar = ThreadPoolExecutor(1, "soma-study", _start_thread)
         self.scholar.submit(int).result()  # the thread begins now, while the size holds
@@ -94,15 +94,15 @@ class SomaServer(LanguageServer):
         self.tidying.typed()
         if (task := self.pending.get(uri)) is not None:
             task.cancel()
-        self.pending[uri] = asyncio.get_running_loop().create_task(self._study(uri, document))
+        self.pending[uri] = asyncio.get_running_loop().create_task(self._analyze(uri, document))
 
-    async def _study(self, uri: str, document: Document) -> None:
+    async def _analyze(self, uri: str, document: Document) -> None:
         await asyncio.sleep(PAUSE_SECONDS)
-        work = partial(study, document.path, document.text, self._unsaved())
+        work = partial(analyze_document, document.path, document.text, self._unsaved())
         try:
             found = await asyncio.get_running_loop().run_in_executor(self.scholar, work)
         finally:  # also one that a key has made useless
-            self.tidying.studied()
+            self.tidying.analyzed()
         document.take(found)
         self.text_document_publish_diagnostics(
             lsp.PublishDiagnosticsParams(uri, list(self._diagnostics(document, found)))
@@ -112,7 +112,7 @@ class SomaServer(LanguageServer):
         """What the files that are open will hold when they are saved."""
         return {Path(other.path).resolve(): other.text for other in self.documents.values()}
 
-    async def studied(self, uri: str) -> Document:
+    async def analyzed(self, uri: str) -> Document:
         """The document once its newest text has been studied, for what needs exact places."""
         task = self.pending.get(uri)
         if task is not None:
@@ -142,7 +142,7 @@ class SomaServer(LanguageServer):
         before = source.text[start : start + column - 1]
         return lsp.Position(line - 1, self.workspace.position_codec.client_num_units(before))
 
-    def location(self, mention: Mention) -> lsp.Location:
+    def location(self, mention: Occurrence) -> lsp.Location:
         """Where a name stands, in this file or in one that it imports."""
         return lsp.Location(
             from_fs_path(str(Path(mention.source.path).resolve())) or "",
@@ -153,7 +153,7 @@ class SomaServer(LanguageServer):
         """Edits of a text in the client's form."""
         return [lsp.TextEdit(self.range(source, e.start, e.end), e.text) for e in edits]
 
-    def _diagnostics(self, document: Document, found: Study) -> Iterator[lsp.Diagnostic]:
+    def _diagnostics(self, document: Document, found: DocumentAnalysis) -> Iterator[lsp.Diagnostic]:
         here = Source(document.path, found.text)
         for diagnostic in found.diagnostics:
             span = diagnostic.span
@@ -162,7 +162,7 @@ class SomaServer(LanguageServer):
             end = max(span.end, span.start + 1) if span.start < len(here.text) else span.end
             yield lsp.Diagnostic(
                 self.range(span.source, span.start, end),
-                _told(diagnostic),
+                _diagnostic_message(diagnostic),
                 severity=SEVERITIES[diagnostic.severity],
                 code=diagnostic.code,
                 source="soma",
@@ -173,7 +173,7 @@ def _start_thread() -> None:
     sys.setswitchinterval(SWITCH_SECONDS)
 
 
-def _told(found: Diagnostic) -> str:
+def _diagnostic_message(found: Diagnostic) -> str:
     more = [found.hint, found.fix, *found.notes]
     return "\n".join([found.message, *(text for text in more if text)])
 
@@ -182,7 +182,7 @@ server = SomaServer()
 
 
 @server.feature(lsp.TEXT_DOCUMENT_DID_OPEN)
-def opened(ls: SomaServer, params: lsp.DidOpenTextDocumentParams) -> None:
+def did_open(ls: SomaServer, params: lsp.DidOpenTextDocumentParams) -> None:
     ls.changed(params.text_document.uri)
 
 
@@ -192,19 +192,19 @@ def typed(ls: SomaServer, params: lsp.DidChangeTextDocumentParams) -> None:
 
 
 @server.feature(lsp.TEXT_DOCUMENT_DID_SAVE)
-async def saved(ls: SomaServer, params: lsp.DidSaveTextDocumentParams) -> None:
+async def did_save(ls: SomaServer, params: lsp.DidSaveTextDocumentParams) -> None:
     """Other files may import this one; and now is the time to prove."""
     for uri in list(ls.documents):
         if uri != params.text_document.uri:
             ls.changed(uri)
-    document = await ls.studied(params.text_document.uri)
+    document = await ls.analyzed(params.text_document.uri)
     if document.exact is not None:
         loop = asyncio.get_running_loop()
         await loop.run_in_executor(ls.scholar, ls.proofs.renew, document.path, document.exact)
 
 
 @server.feature(lsp.TEXT_DOCUMENT_DID_CLOSE)
-def closed(ls: SomaServer, params: lsp.DidCloseTextDocumentParams) -> None:
+def did_close(ls: SomaServer, params: lsp.DidCloseTextDocumentParams) -> None:
     ls.closed(params.text_document.uri)
 
 
@@ -215,7 +215,7 @@ def closed(ls: SomaServer, params: lsp.DidCloseTextDocumentParams) -> None:
 def completion(ls: SomaServer, params: lsp.CompletionParams) -> lsp.CompletionList:
     document = ls.documents[params.text_document.uri]
     offset = ls.offset(params.text_document.uri, params.position)
-    found = matching(propose(document, offset), typed_word(document.text, offset))
+    found = filter_candidates(complete_at(document, offset), typed_word(document.text, offset))
     items = [
         lsp.CompletionItem(
             proposal.word,
@@ -230,16 +230,16 @@ def completion(ls: SomaServer, params: lsp.CompletionParams) -> lsp.CompletionLi
 
 
 @server.feature(lsp.TEXT_DOCUMENT_HOVER)
-def hovered(ls: SomaServer, params: lsp.HoverParams) -> lsp.Hover | None:
+def on_hover(ls: SomaServer, params: lsp.HoverParams) -> lsp.Hover | None:
     document = ls.documents[params.text_document.uri]
     offset = ls.offset(params.text_document.uri, params.position)
     text = hover(document, offset, ls.proofs.of(document.path))
     return lsp.Hover(lsp.MarkupContent(lsp.MarkupKind.Markdown, text)) if text else None
 
 
-async def _mention(ls: SomaServer, params: Any) -> tuple[Study, Mention] | None:
+async def _occurrence_at(ls: SomaServer, params: Any) -> tuple[DocumentAnalysis, Occurrence] | None:
     uri = params.text_document.uri
-    document = await ls.studied(uri)
+    document = await ls.analyzed(uri)
     if document.exact is None:
         return None
     found = document.exact.atlas.at(document.path, ls.offset(uri, params.position))
@@ -248,14 +248,14 @@ async def _mention(ls: SomaServer, params: Any) -> tuple[Study, Mention] | None:
 
 @server.feature(lsp.TEXT_DOCUMENT_DEFINITION)
 async def definition(ls: SomaServer, params: lsp.DefinitionParams) -> lsp.Location | None:
-    found = await _mention(ls, params)
+    found = await _occurrence_at(ls, params)
     declared = None if found is None else found[0].atlas.declaration(found[1].symbol)
     return None if declared is None else ls.location(declared)
 
 
 @server.feature(lsp.TEXT_DOCUMENT_REFERENCES)
 async def references(ls: SomaServer, params: lsp.ReferenceParams) -> list[lsp.Location]:
-    found = await _mention(ls, params)
+    found = await _occurrence_at(ls, params)
     if found is None:
         return []
     mentions = found[0].atlas.mentions[found[1].symbol]
@@ -264,21 +264,21 @@ async def references(ls: SomaServer, params: lsp.ReferenceParams) -> list[lsp.Lo
 
 
 @server.feature(lsp.TEXT_DOCUMENT_PREPARE_RENAME)
-async def can_rename(ls: SomaServer, params: lsp.PrepareRenameParams) -> lsp.Range | None:
-    found = await _mention(ls, params)
+async def prepare_rename(ls: SomaServer, params: lsp.PrepareRenameParams) -> lsp.Range | None:
+    found = await _occurrence_at(ls, params)
     return None if found is None else ls.location(found[1]).range
 
 
 @server.feature(lsp.TEXT_DOCUMENT_RENAME, lsp.RenameOptions(prepare_provider=True))
-async def renamed(ls: SomaServer, params: lsp.RenameParams) -> lsp.WorkspaceEdit:
-    found = await _mention(ls, params)
+async def on_rename(ls: SomaServer, params: lsp.RenameParams) -> lsp.WorkspaceEdit:
+    found = await _occurrence_at(ls, params)
     if found is None:
         raise JsonRpcInvalidParams(
             "mend the errors of the program first: until then its names are unsure"
         )
     try:
-        places = changing.rename(found[0].atlas, found[1].symbol, params.new_name)
-    except changing.CannotRename as error:
+        places = code_actions.rename(found[0].atlas, found[1].symbol, params.new_name)
+    except code_actions.CannotRename as error:
         raise JsonRpcInvalidParams(str(error)) from error
     changes: dict[str, list[lsp.TextEdit]] = {}
     for mention, text in places:
@@ -291,9 +291,9 @@ async def renamed(ls: SomaServer, params: lsp.RenameParams) -> lsp.WorkspaceEdit
     lsp.TEXT_DOCUMENT_CODE_ACTION,
     lsp.CodeActionOptions(code_action_kinds=[lsp.CodeActionKind.QuickFix]),
 )
-async def actions(ls: SomaServer, params: lsp.CodeActionParams) -> list[lsp.CodeAction]:
+async def on_code_action(ls: SomaServer, params: lsp.CodeActionParams) -> list[lsp.CodeAction]:
     uri = params.text_document.uri
-    document = await ls.studied(uri)
+    document = await ls.analyzed(uri)
     found = document.newest
     if found is None or found.text != document.text:
         return []
@@ -305,17 +305,19 @@ async def actions(ls: SomaServer, params: lsp.CodeActionParams) -> list[lsp.Code
             kind=lsp.CodeActionKind.QuickFix,
             edit=lsp.WorkspaceEdit(changes={uri: ls.edits(source, repair.edits)}),
         )
-        for repair, line in changing.repairs(found)
+        for repair, line in code_actions.quick_fixes(found)
         if first <= line <= last
     ]
 
 
 @server.feature(lsp.TEXT_DOCUMENT_DOCUMENT_SYMBOL)
-async def symbols(ls: SomaServer, params: lsp.DocumentSymbolParams) -> list[lsp.DocumentSymbol]:
-    document = await ls.studied(params.text_document.uri)
+async def on_document_symbol(
+    ls: SomaServer, params: lsp.DocumentSymbolParams
+) -> list[lsp.DocumentSymbol]:
+    document = await ls.analyzed(params.text_document.uri)
     found = document.understood
 
-    def shown(entry: Entry) -> lsp.DocumentSymbol:
+    def shown(entry: OutlineEntry) -> lsp.DocumentSymbol:
         place = ls.range(entry.span.source, entry.span.start, entry.span.end)
         kind = OUTLINE[entry.kind]
         below = [shown(child) for child in entry.below]
@@ -325,12 +327,12 @@ async def symbols(ls: SomaServer, params: lsp.DocumentSymbolParams) -> list[lsp.
 
 
 @server.feature(lsp.TEXT_DOCUMENT_CODE_LENS)
-async def lenses(ls: SomaServer, params: lsp.CodeLensParams) -> list[lsp.CodeLens]:
-    document = await ls.studied(params.text_document.uri)
+async def on_code_lens(ls: SomaServer, params: lsp.CodeLensParams) -> list[lsp.CodeLens]:
+    document = await ls.analyzed(params.text_document.uri)
     program = document.exact.program if document.exact else None
     if program is None:
         return []
-    told = await asyncio.get_running_loop().run_in_executor(ls.scholar, remarks, program)
+    told = await asyncio.get_running_loop().run_in_executor(ls.scholar, code_lenses, program)
     return [
         lsp.CodeLens(ls.range(span.source, span.start, span.start), lsp.Command(text, ""))
         for span, text in told
@@ -339,7 +341,7 @@ async def lenses(ls: SomaServer, params: lsp.CodeLensParams) -> list[lsp.CodeLen
 
 
 @server.feature(lsp.TEXT_DOCUMENT_FORMATTING)
-def formatted(ls: SomaServer, params: lsp.DocumentFormattingParams) -> list[lsp.TextEdit]:
+def on_formatting(ls: SomaServer, params: lsp.DocumentFormattingParams) -> list[lsp.TextEdit]:
     """The style of `soma fmt`; a text that is broken stays as it is."""
     document = ls.documents[params.text_document.uri]
     text = format_text(document.text, document.path).text

@@ -12,7 +12,7 @@ from ..frontend.builtins import BUILTINS, NATIVE, Builtin
 _EXAMPLE = "> "
 
 
-class Entry(NamedTuple):
+class BuiltinDoc(NamedTuple):
     """What the manual says of one builtin."""
 
     name: str
@@ -26,18 +26,18 @@ class Entry(NamedTuple):
 
 
 @cache
-def entries() -> dict[str, Entry]:
+def entries() -> dict[str, BuiltinDoc]:
     """All entries, by the name of the builtin."""
     text = files(__package__).joinpath("builtins.txt").read_text("utf-8")
     found = [_entry(block) for block in text.split("\n\n") if not block.startswith("#")]
     return {entry.name: entry for entry in found}
 
 
-def _entry(block: str) -> Entry:
+def _entry(block: str) -> BuiltinDoc:
     signature, *lines = block.strip("\n").split("\n")
     at = next(i for i, line in enumerate(lines) if line.strip().startswith(_EXAMPLE))
     words, results = lines[:at], lines[at + 1 :]
-    return Entry(
+    return BuiltinDoc(
         signature.partition("(")[0],
         signature,
         " ".join(line.strip() for line in words),

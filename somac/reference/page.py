@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..frontend.builtins import BUILTINS, Builtin
-from .entries import Entry, documented, entries
+from .entries import BuiltinDoc, documented, entries
 
 SETTING = """\
 cell Desk {
@@ -62,7 +62,7 @@ def page() -> str:
     return "\n".join(parts)
 
 
-def _row(entry: Entry) -> str:
+def _row(entry: BuiltinDoc) -> str:
     """One builtin: how it is called, then what it does and an example."""
     result = " ".join(entry.result.split("\n")) or "null"
     shown = f"{entry.text}<br>{_code(entry.example)} → {_code(result)}"
@@ -75,7 +75,7 @@ def _code(text: str) -> str:
     return f"{fence}{text}{fence}".replace("|", "\\|")
 
 
-def explained(entry: Entry) -> str:
+def format_entry(entry: BuiltinDoc) -> str:
     """An entry for the terminal."""
     result = (entry.result or "null").replace("\n", "\n    ")
     return f"{entry.signature}\n\n{entry.text}\n\nExample:\n\n    {entry.example}\n    {result}"

@@ -4,7 +4,7 @@
 (decision 015).
 """
 
-from .callgraph import CallGraph, Step
-from .meanings import Resolution, resolve
+from .callgraph import CallEdge, CallGraph
+from .name_resolution import Resolution, resolve
 
-__all__ = ["CallGraph", "Resolution", "Step", "resolve"]
+__all__ = ["CallEdge", "CallGraph", "Resolution", "resolve"]

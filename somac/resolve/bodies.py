@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ..frontend import nodes as n
-from ..frontend.frozen import Frozen
+from ..frontend.lazy_dataclass import Frozen
 from ..frontend.printer import calendar_text
 from ..frontend.program import handlers_of, sections
 
@@ -61,7 +61,7 @@ def handler_body(cell: n.Cell, handler: n.Handler) -> Body:
 
 def statement_bodies(cell: n.Cell) -> list[Body]:
     """What a cell does: handlers, then timers, then effects, each in source order."""
-    effects = (body for body in _arrow_bodies(cell) if body.kind == "effect")
+    effects = (body for body in _transition_bodies(cell) if body.kind == "effect")
     return [*handler_bodies(cell), *_timers(cell), *effects]
 
 
@@ -69,7 +69,7 @@ def all_bodies(cell: n.Cell) -> Iterator[Body]:
     """Everything of a cell that runs, each in source order; interior cells have their own."""
     yield from handler_bodies(cell)
     yield from _timers(cell)
-    yield from _arrow_bodies(cell)
+    yield from _transition_bodies(cell)
     for memory in sections(cell, n.Memory):
         names = ", ".join(slot.name for slot in memory.slots)
         for rule in memory.invariants:
@@ -90,10 +90,10 @@ def _timers(cell: n.Cell) -> Iterator[Body]:
             word = "every" if isinstance(section, n.Every) else "after"
             stays = isinstance(section, n.After) and section.state
             params = STAY_NAMES if stays else ()
-            yield Body(cell, word, f"{word} {rhythm(section)}", section.body, params)
+            yield Body(cell, word, f"{word} {describe_schedule(section)}", section.body, params)
 
 
-def _arrow_bodies(cell: n.Cell) -> Iterator[Body]:
+def _transition_bodies(cell: n.Cell) -> Iterator[Body]:
     for machine in sections(cell, n.Machine):
         for arrow in machine.transitions:
             if arrow.guard is None and arrow.effect is None:
@@ -105,7 +105,7 @@ def _arrow_bodies(cell: n.Cell) -> Iterator[Body]:
                 yield Body(cell, "effect", f"effect of {title}", arrow.effect, MACHINE_NAMES)
 
 
-def rhythm(timer: n.Every | n.After) -> str:
+def describe_schedule(timer: n.Every | n.After) -> str:
     """When a timer runs, in a few words."""
     if isinstance(timer, n.Every) and timer.calendar is not None:
         return calendar_text(timer.calendar)

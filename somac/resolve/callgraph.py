@@ -10,16 +10,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ..frontend import nodes as n
-from ..frontend.frozen import Frozen
+from ..frontend.ast_walk import walk
+from ..frontend.lazy_dataclass import Frozen
 from ..frontend.program import Program, sections
-from ..frontend.slots import WRITES
-from ..frontend.walk import walk
+from ..frontend.slot_operations import WRITES
 from .bodies import Body, all_bodies
-from .calls import pipe_parts
-from .meanings import BuiltinCall, HandlerCall, resolve
+from .call_syntax import pipe_parts
+from .name_resolution import BuiltinCall, HandlerCall, resolve
 
 
-class Step(Frozen):
+class CallEdge(Frozen):
     """`caller` runs `callee` at a node, with these arguments. `way` is "call", "delegate", "emit",
     "transition" or "invariant"; the last two have no arguments of the program's."""
 
@@ -47,12 +47,12 @@ class CallGraph:
         """All bodies, cell by cell."""
         return tuple(self._by_root.values())
 
-    def steps(self, body: Body) -> Iterator[Step]:
+    def steps(self, body: Body) -> Iterator[CallEdge]:
         """All that a body may run by itself."""
         for node in self.resolution.nodes(body):
-            yield from self.steps_at(body, node)
+            yield from self.edges_at(body, node)
 
-    def steps_at(self, body: Body, node: n.Node) -> Iterator[Step]:
+    def edges_at(self, body: Body, node: n.Node) -> Iterator[CallEdge]:
         """What one node of a body may run by itself, apart from the nodes below it."""
         if isinstance(node, n.Call):
             if id(node) not in self.resolution.scopes(body).piped:
@@ -62,14 +62,14 @@ class CallGraph:
                 yield from self._called(body, *parts)
         elif isinstance(node, n.Emit):
             for callee in self.resolution.receivers(body.cell, node.name):
-                yield Step(body, callee, node, "emit", node.args)
+                yield CallEdge(body, callee, node, "emit", node.args)
         elif isinstance(node, n.Method) and node.name in WRITES:
             for rule in self._invariants(body, node.target):
-                yield Step(body, self._by_root[id(rule)], node, "invariant")
+                yield CallEdge(body, self._by_root[id(rule)], node, "invariant")
 
     def returns(self, body: Body, part: n.Node) -> bool:
         """Whether a part of a body may run the body again, be it by others."""
-        pending = [step.callee for node in walk(part) for step in self.steps_at(body, node)]
+        pending = [step.callee for node in walk(part) for step in self.edges_at(body, node)]
         seen = {id(callee.root) for callee in pending}
         while pending:
             current = pending.pop()
@@ -89,23 +89,23 @@ class CallGraph:
 
     def _called(
         self, body: Body, node: n.Node, name: str, args: tuple[n.Node, ...]
-    ) -> Iterator[Step]:
+    ) -> Iterator[CallEdge]:
         target = self.resolution.call(body, node, name, args)
         if isinstance(target, HandlerCall):
-            yield Step(body, target.body, node, "call", args)
+            yield CallEdge(body, target.body, node, "call", args)
         elif isinstance(target, BuiltinCall):
             given = args[2:] if name == "delegate" else ()
             for callee in self.run_by_builtin(body, name, args):
-                yield Step(body, callee, node, name, given)
+                yield CallEdge(body, callee, node, name, given)
 
     def run_by_builtin(self, body: Body, name: str, args: Sequence[n.Node]) -> Iterator[Body]:
         """The bodies that a builtin may run: `delegate` and `transition` run some."""
         if name == "delegate":
             yield from self.resolution.delegates(body.cell, args)
         elif name == "transition" and len(args) >= 2:
-            yield from (self._by_root[id(part)] for part in self._crossed(body, args[1]))
+            yield from (self._by_root[id(part)] for part in self._transition_nodes(body, args[1]))
 
-    def _crossed(self, body: Body, target: n.Node) -> Iterator[n.Node]:
+    def _transition_nodes(self, body: Body, target: n.Node) -> Iterator[n.Node]:
         """Guards and effects of the arrows that a transition can take, whatever the state is."""
         owner = self.resolution.machine_cell(body.cell)
         machines = sections(owner, n.Machine) if owner is not None else ()

@@ -36,18 +36,18 @@ def own_file(folder: Path, name: str) -> Path | None:
     return next((file for file in files if file.is_file()), None)
 
 
-class Found(NamedTuple):
+class FoundModule(NamedTuple):
     """A module; `file` is None where there is nothing to read, as with one written in C."""
 
     file: Path | None
 
 
-def find_module(folder: Path, name: str) -> Found | None:
+def find_module(folder: Path, name: str) -> FoundModule | None:
     """A module of the program, or else one that is installed here; None when there is neither.
     A parent is looked into, and not imported."""
     own = own_file(folder, name)
     if own is not None or name in sys.builtin_module_names:
-        return Found(own)
+        return FoundModule(own)
     path: list[str] | None = None
     spec = None
     for end in range(1, name.count(".") + 2):
@@ -56,7 +56,7 @@ def find_module(folder: Path, name: str) -> Found | None:
             return None
         path = list(spec.submodule_search_locations or ())
     readable = spec is not None and spec.origin is not None and spec.origin.endswith(".py")
-    return Found(Path(spec.origin) if spec is not None and spec.origin and readable else None)
+    return FoundModule(Path(spec.origin) if spec is not None and spec.origin and readable else None)
 
 
 def own_files(program: Program) -> tuple[Path, ...]:

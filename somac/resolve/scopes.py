@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from ..frontend import nodes as n
-from ..frontend.walk import children, walk
-from .calls import pipe_parts
+from ..frontend.ast_walk import children, walk
+from .call_syntax import pipe_parts
 
 
 @dataclass(eq=False, repr=False)
@@ -21,7 +21,7 @@ class Var:
 
     name: str
     origin: str  # "param", "let", "assigned", "for", "pattern", "lambda" or "copy"
-    function: Function
+    function: FunctionScope
     loops: tuple[int, ...] = ()
     writes: int = 0
     reads: int = 0
@@ -29,10 +29,10 @@ class Var:
 
 
 @dataclass(eq=False, repr=False)
-class Function:
+class FunctionScope:
     """The body of a handler, or that of a lambda, with the variables that it owns."""
 
-    parent: Function | None = None
+    parent: FunctionScope | None = None
     variables: list[Var] = field(default_factory=list)
     captures: list[Var] = field(default_factory=list)  # read here, owned further out
     copies: dict[Var, Var] = field(default_factory=dict)  # outer variable → own copy
@@ -47,9 +47,9 @@ class Scopes:
     that a pipe gives one argument more than is written in them.
     """
 
-    function: Function
+    function: FunctionScope
     variables: dict[int, Var] = field(default_factory=dict)
-    functions: dict[int, Function] = field(default_factory=dict)  # of lambdas
+    functions: dict[int, FunctionScope] = field(default_factory=dict)  # of lambdas
     loops: dict[int, tuple[int, ...]] = field(default_factory=dict)  # around reads and writes
     order: dict[int, int] = field(default_factory=dict)  # of reads and writes
     literal_holes: dict[int, n.Node] = field(default_factory=dict)
@@ -81,31 +81,31 @@ class Scopes:
         return [var for function in functions for var in function.variables]
 
 
-class Surroundings(Protocol):
+class NameEnvironment(Protocol):
     """What names mean that are no variables."""
 
-    def means_name(self, name: str, before_dot: bool) -> bool:
+    def resolves_name(self, name: str, before_dot: bool) -> bool:
         """Whether a name has a meaning, on its own or before a dot."""
 
-    def means_call(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
+    def resolves_call(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
         """Whether there is something to call, even in a string; `node` carries the name."""
 
     def calls_variable(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
         """Whether a call means the variable of that name, which there is."""
 
 
-class Resolver:
+class ScopeResolver:
     """Walks one body in source order. `native` ones have strings without holes (core §6)."""
 
-    def __init__(self, around: Surroundings, native: bool = False) -> None:
+    def __init__(self, around: NameEnvironment, native: bool = False) -> None:
         self.around = around
         self.native = native
-        self.function = Function()
+        self.function = FunctionScope()
         self.scopes = Scopes(self.function)
-        self.blocks: list[tuple[Function, dict[str, Var]]] = [(self.function, {})]
+        self.blocks: list[tuple[FunctionScope, dict[str, Var]]] = [(self.function, {})]
         self.loops: list[int] = []
         self.ground = self.blocks[0][1]  # where `x = e` makes a variable of the whole handler
-        self.pending: list[tuple[n.Node, str, Function, dict[str, Var]]] = []
+        self.pending: list[tuple[n.Node, str, FunctionScope, dict[str, Var]]] = []
         self.assigned: set[str] = set()
 
     def resolve(self, params: Iterable[str], nodes: Sequence[n.Node]) -> Scopes:
@@ -125,7 +125,7 @@ class Resolver:
         for node, name, function, ground in self.pending:
             var = ground.get(name)
             if var is not None:
-                self._read(node, self._reach(var, function), function)
+                self._read(node, self._capture(var, function), function)
         return self.scopes
 
     # --- variables ---
@@ -133,12 +133,12 @@ class Resolver:
     def _lookup(self, name: str) -> Var | None:
         for _, names in reversed(self.blocks):
             if name in names:
-                return self._reach(names[name], self.function)
+                return self._capture(names[name], self.function)
         return None
 
-    def _reach(self, var: Var, function: Function) -> Var:
+    def _capture(self, var: Var, function: FunctionScope) -> Var:
         """The variable, or the copy of it that an enclosing lambda works on."""
-        inner: Function | None = function
+        inner: FunctionScope | None = function
         while inner is not None and inner is not var.function:
             if var in inner.copies:
                 return inner.copies[var]
@@ -155,15 +155,15 @@ class Resolver:
         names[name] = var
         return var
 
-    def _note(self, node: n.Node, var: Var) -> None:
+    def _record_use(self, node: n.Node, var: Var) -> None:
         self.scopes.variables[id(node)] = var
         self.scopes.loops[id(node)] = tuple(self.loops)
         self.scopes.order[id(node)] = len(self.scopes.order)
 
-    def _read(self, node: n.Node, var: Var, function: Function | None = None) -> None:
-        self._note(node, var)
+    def _read(self, node: n.Node, var: Var, function: FunctionScope | None = None) -> None:
+        self._record_use(node, var)
         var.reads += 1
-        inner: Function | None = function or self.function
+        inner: FunctionScope | None = function or self.function
         while inner is not None and inner is not var.function:
             if var not in inner.captures:
                 inner.captures.append(var)
@@ -171,7 +171,7 @@ class Resolver:
             inner = inner.parent
 
     def _write(self, node: n.Node, var: Var) -> None:
-        self._note(node, var)
+        self._record_use(node, var)
         var.writes += 1
 
     def _assign(self, node: n.Assign) -> None:
@@ -253,13 +253,15 @@ class Resolver:
     def _string(self, node: n.Str) -> None:
         for part in node.parts:
             if isinstance(part, n.Hole) and part.expr is not None:
-                stranger = part if self.native else self._stranger(part.expr, _binds(part.expr))
+                stranger = (
+                    part if self.native else self._first_unresolved(part.expr, _binds(part.expr))
+                )
                 if stranger is None:
                     self._visit(part.expr)
                 else:
                     self.scopes.literal_holes[id(part)] = stranger
 
-    def _stranger(self, node: n.Node, bound: frozenset[str]) -> n.Node | None:
+    def _first_unresolved(self, node: n.Node, bound: frozenset[str]) -> n.Node | None:
         """The first node in a hole whose name means nothing here (mend 2); `bound` are the names
         that the hole itself binds."""
         below: Iterable[n.Node] = children(node)
@@ -275,16 +277,16 @@ class Resolver:
             if not self._is_callable(*parts, bound):
                 return node
             below = parts[2]
-        found = (self._stranger(child, bound) for child in below)
+        found = (self._first_unresolved(child, bound) for child in below)
         return next((stranger for stranger in found if stranger is not None), None)
 
     def _is_known(self, name: str, bound: frozenset[str], before_dot: bool = False) -> bool:
-        return self._is_local(name, bound) or self.around.means_name(name, before_dot)
+        return self._is_local(name, bound) or self.around.resolves_name(name, before_dot)
 
     def _is_callable(
         self, node: n.Node, name: str, args: tuple[n.Expr, ...], bound: frozenset[str]
     ) -> bool:
-        return self._is_local(name, bound) or self.around.means_call(node, name, args)
+        return self._is_local(name, bound) or self.around.resolves_call(node, name, args)
 
     def _is_local(self, name: str, bound: frozenset[str]) -> bool:
         return name in bound or name in self.assigned or self._lookup(name) is not None
@@ -324,7 +326,7 @@ class Resolver:
         """What follows an `each` goes on with the handler's variables, in a function of its own: of
         those that it assigns it has copies from the start, for a loop may read before it writes."""
         outer, ground = self.function, self.ground
-        self.function = self.scopes.functions[id(node)] = Function(parent=outer)
+        self.function = self.scopes.functions[id(node)] = FunctionScope(parent=outer)
         self.ground = {}
         self.blocks.append((self.function, self.ground))
         self._write(node, self._declare(node.param, "lambda"))
@@ -353,7 +355,7 @@ class Resolver:
 
     def _lambda(self, node: n.Lambda) -> None:
         outer = self.function
-        self.function = Function(parent=outer)
+        self.function = FunctionScope(parent=outer)
         self.scopes.functions[id(node)] = self.function
         self.blocks.append((self.function, {}))
         self._write(node, self._declare(node.param, "lambda"))
@@ -376,20 +378,20 @@ def _binds(node: n.Node) -> frozenset[str]:
 
 
 _VISITORS: dict[type[n.Node], Callable[..., None]] = {
-    n.Block: Resolver._block,
-    n.Name: Resolver._name,
-    n.Call: Resolver._call,
-    n.Pipe: Resolver._pipe,
-    n.Str: Resolver._string,
-    n.Let: Resolver._let,
-    n.Assign: Resolver._assign,
-    n.If: Resolver._if,
-    n.IfExpr: Resolver._if,
-    n.For: Resolver._for,
-    n.While: Resolver._while,
-    n.Each: Resolver._each,
-    n.Arm: Resolver._arm,
-    n.Binding: Resolver._binding,
-    n.PrefixPattern: Resolver._prefix,
-    n.Lambda: Resolver._lambda,
+    n.Block: ScopeResolver._block,
+    n.Name: ScopeResolver._name,
+    n.Call: ScopeResolver._call,
+    n.Pipe: ScopeResolver._pipe,
+    n.Str: ScopeResolver._string,
+    n.Let: ScopeResolver._let,
+    n.Assign: ScopeResolver._assign,
+    n.If: ScopeResolver._if,
+    n.IfExpr: ScopeResolver._if,
+    n.For: ScopeResolver._for,
+    n.While: ScopeResolver._while,
+    n.Each: ScopeResolver._each,
+    n.Arm: ScopeResolver._arm,
+    n.Binding: ScopeResolver._binding,
+    n.PrefixPattern: ScopeResolver._prefix,
+    n.Lambda: ScopeResolver._lambda,
 }

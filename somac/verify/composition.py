@@ -5,24 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
 from ..frontend.program import Program, handlers_of, sections
-from ..frontend.walk import walk
 from ..resolve.bodies import statement_bodies
-from ..resolve.calls import calls, literal_text
-from .report import Block, Check, failed, passed, warned
+from ..resolve.call_syntax import calls, literal_string
+from .report import CheckResult, ReportBlock, failed, passed, warned
 
 PARENT = "(parent)"
 
 
-def composition_blocks(cell: n.Cell) -> Iterator[Block]:
+def composition_blocks(cell: n.Cell) -> Iterator[ReportBlock]:
     """One block per interior of a cell whose children exchange, or should exchange, signals."""
     for interior in sections(cell, n.Interior):
         checks = tuple(_composition(cell, interior))
         if checks:
-            yield Block(f"{cell.name}/composition", checks=checks)
+            yield ReportBlock(f"{cell.name}/composition", checks=checks)
 
 
-def _composition(parent: n.Cell, interior: n.Interior) -> Iterator[Check]:
+def _composition(parent: n.Cell, interior: n.Interior) -> Iterator[CheckResult]:
     emitted = list(dict.fromkeys(_emitted(parent, interior)))
     handled = [(cell.name, name) for cell in interior.cells for name in handlers_of(cell)]
     matched = [
@@ -80,18 +80,18 @@ def _exposed(parent: n.Cell) -> set[str]:
     for body in statement_bodies(parent):
         for name, args, _ in calls(walk(body.block)):
             if name == "delegate" and len(args) >= 2:
-                names.add(literal_text(args[1]) or "")
+                names.add(literal_string(args[1]) or "")
     return names
 
 
-def protocol_blocks(program: Program) -> Iterator[Block]:
+def protocol_blocks(program: Program) -> Iterator[ReportBlock]:
     """One block per protocol."""
     for protocol in program.protocols:
         checks = tuple(_protocol(program, protocol))
-        yield Block(f"protocol/{protocol.name}", checks=checks)
+        yield ReportBlock(f"protocol/{protocol.name}", checks=checks)
 
 
-def _protocol(program: Program, protocol: n.Protocol) -> Iterator[Check]:
+def _protocol(program: Program, protocol: n.Protocol) -> Iterator[CheckResult]:
     wrong = [check for message in protocol.messages for check in _step(program, protocol, message)]
     if wrong:
         yield from dict.fromkeys(wrong)
@@ -99,7 +99,7 @@ def _protocol(program: Program, protocol: n.Protocol) -> Iterator[Check]:
         yield passed(f"protocol '{protocol.name}': {len(protocol.messages)} steps all match")
 
 
-def _step(program: Program, protocol: n.Protocol, message: n.Message) -> Iterator[Check]:
+def _step(program: Program, protocol: n.Protocol, message: n.Message) -> Iterator[CheckResult]:
     head = f"protocol '{protocol.name}'"
     roles = dict(protocol.roles)
     for role in dict.fromkeys((message.sender, message.receiver)):

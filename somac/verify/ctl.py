@@ -94,10 +94,10 @@ def parse(text: str) -> Formula:
     """The formula that a text means. Raises FormulaError."""
     if len(text) > CHARACTERS_MAX:
         raise FormulaError(f"the formula is longer than {CHARACTERS_MAX} characters", 0)
-    return _Parser(text).run()
+    return _FormulaParser(text).run()
 
 
-class _Parser:
+class _FormulaParser:
     def __init__(self, text: str) -> None:
         self.tokens: list[tuple[str, str, int]] = []  # kind, text, offset
         for found in _TOKEN.finditer(text):

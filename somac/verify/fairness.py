@@ -20,7 +20,7 @@ Edge = tuple[int, int]
 
 
 @dataclass(eq=False, repr=False)
-class Fair:
+class FairnessConstraint:
     """One constraint: the edges of which some must be taken if they are offered for ever. `offers`
     are states that offer them although the edges begin elsewhere."""
 
@@ -28,7 +28,7 @@ class Fair:
     offers: frozenset[int] = frozenset()
 
     @cached_property
-    def offering(self) -> frozenset[int]:
+    def enabled_states(self) -> frozenset[int]:
         """The states that offer it."""
         return self.offers.union(self.targets)
 
@@ -41,7 +41,9 @@ class Fair:
         return found
 
 
-def fair_components(graph: Kripke, inside: States, fair: Sequence[Fair]) -> list[list[int]]:
+def fair_components(
+    graph: Kripke, inside: States, fair: Sequence[FairnessConstraint]
+) -> list[list[int]]:
     """Sets of states that a fair path can visit for ever, all of them, without leaving `inside`.
 
     They are the strongly connected parts with at least one edge in which each constraint is either
@@ -49,10 +51,10 @@ def fair_components(graph: Kripke, inside: States, fair: Sequence[Fair]) -> list
     """
     found = []
     todo = [component for component in components(graph, inside) if _has_edge(graph, component)]
-    offers = _offers(fair) if todo else {}
+    offers = _enabled_constraints(fair) if todo else {}
     while todo:
         component = todo.pop()
-        spoiled = _spoiled(set(component), offers)
+        spoiled = _unfair_states(set(component), offers)
         if not spoiled:
             found.append(component)
             continue
@@ -70,20 +72,22 @@ def _has_edge(graph: Kripke, component: Sequence[int]) -> bool:
     return len(component) > 1 or component[0] in graph.successors[component[0]]
 
 
-def _offers(fair: Iterable[Fair]) -> dict[int, list[Fair]]:
+def _enabled_constraints(fair: Iterable[FairnessConstraint]) -> dict[int, list[FairnessConstraint]]:
     """The constraints that each state offers. A small component meets few of them."""
-    found: dict[int, list[Fair]] = defaultdict(list)
+    found: dict[int, list[FairnessConstraint]] = defaultdict(list)
     for constraint in fair:
-        for state in constraint.offering:
+        for state in constraint.enabled_states:
             found[state].append(constraint)
     return found
 
 
-def _spoiled(component: set[int], offers: Mapping[int, Sequence[Fair]]) -> set[int]:
+def _unfair_states(
+    component: set[int], offers: Mapping[int, Sequence[FairnessConstraint]]
+) -> set[int]:
     """The states that offer what cannot be taken within the component."""
     spoiled: set[int] = set()
     for constraint in set().union(*[offers[state] for state in component]):
-        offered, targets = component & constraint.offering, constraint.targets
+        offered, targets = component & constraint.enabled_states, constraint.targets
         for state in offered:
             if not component.isdisjoint(targets.get(state, ())):
                 break
@@ -92,7 +96,9 @@ def _spoiled(component: set[int], offers: Mapping[int, Sequence[Fair]]) -> set[i
     return spoiled
 
 
-def fair_cycle(graph: Kripke, component: Sequence[int], fair: Sequence[Fair]) -> list[int]:
+def fair_cycle(
+    graph: Kripke, component: Sequence[int], fair: Sequence[FairnessConstraint]
+) -> list[int]:
     """A cycle through a fair component that takes each constraint offered in it.
 
     The states of the cycle in order; an edge leads from the last back to the first.

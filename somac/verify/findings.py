@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ..frontend.frozen import Frozen
+from ..frontend.lazy_dataclass import Frozen
 from ..frontend.source import Span
 
 

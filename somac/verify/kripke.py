@@ -106,7 +106,7 @@ class Kripke:
                 if came_from[target] < 0:
                     came_from[target] = state
                     if goal(target):
-                        return _trail(came_from, target)
+                        return _reconstruct_path(came_from, target)
                     queue.append(target)
         return None
 
@@ -130,7 +130,7 @@ def _closure(
     return found
 
 
-def _trail(came_from: Sequence[int], last: int) -> list[int]:
+def _reconstruct_path(came_from: Sequence[int], last: int) -> list[int]:
     path = [last]
     while came_from[path[-1]] != path[-1]:
         path.append(came_from[path[-1]])

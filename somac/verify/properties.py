@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.frozen import Frozen
-from ..frontend.names import nearest
+from ..frontend.lazy_dataclass import Frozen
 from ..frontend.source import Source, Span
+from ..frontend.spelling import nearest
 from ..manifest import DATA_KEYS, VERIFY_KEYS, Manifest
 from .ctl import Formula, FormulaError, any_of, atom, atoms, negation, parse
 
@@ -26,7 +26,7 @@ LISTED_MAX = 8  # states that advice lists
 Arrow = tuple[str, str]
 
 
-class Demand(Frozen):
+class TemporalProperty(Frozen):
     """One property. `kind` is eventually, never, always, after_eventually, after_never or ctl; for
     the `after` kinds `start` is the state that it begins at. (A verdict's may be deadlock_free.)"""
 
@@ -39,7 +39,7 @@ class Demand(Frozen):
     start_place: Span | None = None
 
     @property
-    def meaning(self) -> Formula:
+    def to_formula(self) -> Formula:
         """The formula that the property stands for."""
         if self.formula is not None:
             return self.formula
@@ -56,26 +56,26 @@ class Demand(Frozen):
         return Formula("AG", (Formula("->", (atom(self.start), goals)),)) if self.start else goals
 
 
-class Demands(Frozen):
+class MachineProperties(Frozen):
     """All that is demanded of one machine."""
 
-    properties: tuple[Demand, ...] = ()
+    properties: tuple[TemporalProperty, ...] = ()
     final: tuple[str, ...] | None = None
     fair: tuple[tuple[Arrow, ...], ...] = ()
     deadlock_free: bool = False
 
 
 @dataclass(eq=False, repr=False)
-class _Section:
+class _VerifySection:
     """`[verify]` or `[verify.NAME]`: its table, and where it stands."""
 
     path: str
     table: Mapping[str, Any]
     machine: str | None = None
-    properties: list[Demand] = field(default_factory=list)
+    properties: list[TemporalProperty] = field(default_factory=list)
 
 
-class Wishes:
+class VerifyConfig:
     """The `[verify]` part of a manifest, read against the machines of a program.
 
     `machines` maps the name of each machine to its states; those of cells in an `interior` are
@@ -93,8 +93,8 @@ class Wishes:
         self.inner = frozenset(inner)
         self.everywhere = {state for states in machines.values() for state in states}
         self.diagnostics: list[Diagnostic] = []
-        self._places = Places(manifest.source)
-        self._sections = [_Section("verify", manifest.verify)]
+        self._places = ManifestLocations(manifest.source)
+        self._sections = [_VerifySection("verify", manifest.verify)]
         self._find_sections(manifest.verify)
         for section in self._sections:
             section.properties += self._read(section)
@@ -109,10 +109,10 @@ class Wishes:
                 total += 1 if demand.kind == "ctl" else len(demand.names)
         return total
 
-    def of(self, machine: str) -> Demands:
+    def of(self, machine: str) -> MachineProperties:
         """What is demanded of a machine: `[verify]` first, then its own section."""
         states = self.machines[machine]
-        properties: list[Demand] = []
+        properties: list[TemporalProperty] = []
         final: tuple[str, ...] | None = None
         fair: list[tuple[Arrow, ...]] = []
         deadlock_free = False
@@ -121,7 +121,7 @@ class Wishes:
                 continue
             deadlock_free = section.table.get("deadlock_free", deadlock_free) is True
             if section.machine is None:
-                properties += [d for d in section.properties if self._concerns(d, machine)]
+                properties += [d for d in section.properties if self._applies_to(d, machine)]
             else:
                 properties += section.properties
             wanted = section.table.get("final")
@@ -133,9 +133,9 @@ class Wishes:
             fair += [arrows for arrows, _ in self._fair(section)]
         ordered = [d for d in properties if d.kind != "ctl"]
         ordered += [d for d in properties if d.kind == "ctl"]
-        return Demands(tuple(ordered), final, tuple(fair), deadlock_free)
+        return MachineProperties(tuple(ordered), final, tuple(fair), deadlock_free)
 
-    def unknown(self, machine: str, demand: Demand) -> Iterator[Diagnostic]:
+    def unknown(self, machine: str, demand: TemporalProperty) -> Iterator[Diagnostic]:
         """Warnings about names of a property that the machine does not have."""
         states = self.machines[machine]
         mentioned = [*demand.names, *([demand.start] if demand.start else [])]
@@ -157,7 +157,7 @@ class Wishes:
                 Severity.WARNING,
                 f"soma.toml: state '{name}' is unknown to state machine '{machine}'",
                 place,
-                hint=_meant(name, states),
+                hint=_suggestion(name, states),
                 fix=fix,
             )
 
@@ -168,7 +168,7 @@ class Wishes:
             if key in VERIFY_KEYS or (key in DATA_KEYS and key not in self.machines):
                 continue
             if isinstance(value, dict) and key in self.machines:
-                self._sections.append(_Section(f"verify.{key}", value, key))
+                self._sections.append(_VerifySection(f"verify.{key}", value, key))
                 for inner in value:
                     if inner not in VERIFY_KEYS:
                         self._unknown_key(f"verify.{key}", inner, VERIFY_KEYS)
@@ -187,7 +187,7 @@ class Wishes:
         hint = f"did you mean '{near}'?" if near else None
         self.diagnostics.append(Diagnostic("E281", Severity.ERROR, message, place, hint=hint))
 
-    def _read(self, section: _Section) -> Iterator[Demand]:
+    def _read(self, section: _VerifySection) -> Iterator[TemporalProperty]:
         table, path = section.table, section.path
 
         def names(key: str) -> tuple[str, ...]:
@@ -197,31 +197,31 @@ class Wishes:
             return self._places.key(path, key)
 
         if names("eventually"):
-            yield Demand("eventually", names("eventually"), place=place("eventually"))
+            yield TemporalProperty("eventually", names("eventually"), place=place("eventually"))
         for kind in ("never", "always"):
             for name in names(kind):
-                yield Demand(kind, (name,), place=place(kind))
+                yield TemporalProperty(kind, (name,), place=place(kind))
         for start, rules in sorted(table.get("after", {}).items()):
             inner = f"{path}.after.{start}"
             head = self._places.key(f"{path}.after", start)
             if rules.get("eventually"):
                 where = place("eventually", inner)
-                yield Demand(
+                yield TemporalProperty(
                     "after_eventually", tuple(rules["eventually"]), start, None, "", where, head
                 )
             for name in rules.get("never", ()):
                 where = place("never", inner)
-                yield Demand("after_never", (name,), start, None, "", where, head)
+                yield TemporalProperty("after_never", (name,), start, None, "", where, head)
             for key in rules:
                 if key not in ("eventually", "never"):
                     self._unknown_key(inner, key, frozenset({"eventually", "never"}))
         for title, text in table.get("ctl", {}).items():
             yield from self._formula(path, title, text)
 
-    def _formula(self, path: str, title: str, text: str) -> Iterator[Demand]:
+    def _formula(self, path: str, title: str, text: str) -> Iterator[TemporalProperty]:
         place = self._places.key(f"{path}.ctl", title)
         try:
-            yield Demand("ctl", formula=parse(text), title=title, place=place)
+            yield TemporalProperty("ctl", formula=parse(text), title=title, place=place)
         except FormulaError as error:
             where = self._places.text(place, text, error.offset)
             message = f"soma.toml: formula `{title}`: {error.message}"
@@ -229,7 +229,7 @@ class Wishes:
                 Diagnostic("E280", Severity.ERROR, message, where, hint=error.hint)
             )
 
-    def _concerns(self, demand: Demand, machine: str) -> bool:
+    def _applies_to(self, demand: TemporalProperty, machine: str) -> bool:
         """Whether a property of `[verify]` is about a machine.
 
         A formula is about the machines that have its states, any other property about all; both are
@@ -246,7 +246,7 @@ class Wishes:
             return demand.formula is None and not inside
         return not inside or self.inner == self.machines.keys() or not wanted.isdisjoint(states)
 
-    def _fair(self, section: _Section) -> Iterator[tuple[tuple[Arrow, ...], str]]:
+    def _fair(self, section: _VerifySection) -> Iterator[tuple[tuple[Arrow, ...], str]]:
         """The constraints of a section: an arrow, or a list of arrows of which one is taken."""
         for item in section.table.get("fair", ()):
             texts = [item] if isinstance(item, str) else item
@@ -272,15 +272,15 @@ class Wishes:
                         if name != "*":
                             self._known_state(section, "fair", name, known)
 
-    def _known_state(self, section: _Section, key: str, name: str, known: set[str]) -> None:
+    def _known_state(self, section: _VerifySection, key: str, name: str, known: set[str]) -> None:
         if name not in known:
             place = self._places.text(self._places.key(section.path, key), name)
             message = f"soma.toml: `{key}` in [{section.path}] names the unknown state '{name}'"
-            hint = _meant(name, known)
+            hint = _suggestion(name, known)
             self.diagnostics.append(Diagnostic("W282", Severity.WARNING, message, place, hint=hint))
 
 
-def _meant(name: str, states: Collection[str]) -> str | None:
+def _suggestion(name: str, states: Collection[str]) -> str | None:
     """Advice on an unknown state: one that looks alike, or which ones there are."""
     if len(states) > COMPARED_MAX:
         return None
@@ -291,7 +291,7 @@ def _meant(name: str, states: Collection[str]) -> str | None:
     return f"the states are {', '.join(sorted(states))}" if len(states) <= LISTED_MAX else None
 
 
-class Places:
+class ManifestLocations:
     """Where keys and texts of soma.toml stand. tomllib keeps no positions: this looks at the
     text, and falls back to the section or the beginning."""
 

@@ -6,23 +6,23 @@ from collections.abc import Iterator
 from functools import cached_property
 
 from ..frontend.diagnostics import Diagnostic, Severity
-from .checker import Checker, vacuous
-from .conduct import Conduct
 from .ctl import UNARY, Formula, any_of
-from .doubts import RESTART, Doubts
-from .evidence import Explainer, Trace, words
-from .fairness import Fair
+from .fairness import FairnessConstraint
+from .graph_checks import stuck_message
+from .handler_graph import EffectiveMachine
 from .kripke import Kripke, members
-from .properties import Arrow, Demand, Demands
-from .refinement import Driver, Takers
-from .rendering import listed
-from .report import Step, Verdict
-from .structure import nobody_leads_on
+from .model_checker import CtlChecker, vacuous
+from .properties import Arrow, MachineProperties, TemporalProperty
+from .refinement import MachineOwner, StepResolver
+from .report import PropertyVerdict, TraceStep
+from .report_format import format_states
+from .unmodeled_transitions import RESTART, Interference
+from .witness_paths import Trace, TraceFinder, format_trace
 
 ON_ALL_PATHS = "all paths eventually satisfy the predicate"
 
 
-def constraints(graph: Kripke, fair: tuple[tuple[Arrow, ...], ...]) -> list[Fair]:
+def constraints(graph: Kripke, fair: tuple[tuple[Arrow, ...], ...]) -> list[FairnessConstraint]:
     """The fairness constraints that speak of edges which the graph has, the loop of a `* -> x`
     included. An arrow that nobody takes promises nothing."""
     found = []
@@ -35,27 +35,33 @@ def constraints(graph: Kripke, fair: tuple[tuple[Arrow, ...], ...]) -> list[Fair
             if not {(names[source], names[target]), ("*", names[target])}.isdisjoint(arrows)
         )
         if edges:
-            found.append(Fair(edges))
+            found.append(FairnessConstraint(edges))
     return found
 
 
-class Judge:
+class TemporalChecker:
     """Decides what is demanded of one machine."""
 
-    def __init__(self, conduct: Conduct, demands: Demands, driver: Driver, doubts: Doubts) -> None:
+    def __init__(
+        self,
+        conduct: EffectiveMachine,
+        demands: MachineProperties,
+        driver: MachineOwner,
+        doubts: Interference,
+    ) -> None:
         self.conduct = conduct
         self.life = conduct.judged
         self.graph = conduct.graph
         self.demands = demands
         self.driver = driver
         self.doubts = doubts
-        self.checker = Checker(self.graph, constraints(self.graph, demands.fair))
-        self.explainer = Explainer(self.checker)
+        self.checker = CtlChecker(self.graph, constraints(self.graph, demands.fair))
+        self.explainer = TraceFinder(self.checker)
         self.diagnostics: list[Diagnostic] = []
 
-    def verdicts(self) -> Iterator[Verdict]:
+    def verdicts(self) -> Iterator[PropertyVerdict]:
         """`deadlock_free`, then the properties in the order of the manifest's keys."""
-        demanded = Demand("deadlock_free") if self.demands.deadlock_free else None
+        demanded = TemporalProperty("deadlock_free") if self.demands.deadlock_free else None
         yield self.deadlock_free().on(demanded)
         decide = {
             "eventually": self.eventually,
@@ -72,42 +78,42 @@ class Judge:
                 self.diagnostics.append(self.doubts.remark())
             yield verdict.on(demand, doubt)
 
-    def deadlock_free(self) -> Verdict:
-        stuck = self.conduct.stranded
+    def deadlock_free(self) -> PropertyVerdict:
+        stuck = self.conduct.stuck_states
         if not stuck:
-            return Verdict("deadlock_free", True, "no deadlocks in any reachable state")
+            return PropertyVerdict("deadlock_free", True, "no deadlocks in any reachable state")
         if self.demands.final is None and not self.demands.deadlock_free:
-            return Verdict("deadlock_free", True, nobody_leads_on(stuck), doubtful=True)
+            return PropertyVerdict("deadlock_free", True, stuck_message(stuck), doubtful=True)
         trace = self.path_to(stuck[0])
-        return self.refuted("deadlock_free", f"deadlock states: {listed(stuck)}", trace)
+        return self.refuted("deadlock_free", f"deadlock states: {format_states(stuck)}", trace)
 
-    def eventually(self, demand: Demand) -> Verdict:
+    def eventually(self, demand: TemporalProperty) -> PropertyVerdict:
         text = f"eventually({_among(demand)})"
         goals = any_of(demand.names)
         if self.checker.holds(Formula("AF", (goals,))):
-            return Verdict(text, True, ON_ALL_PATHS)
+            return PropertyVerdict(text, True, ON_ALL_PATHS)
         trace = self.explainer.avoid(self.checker.states(goals), self.graph.initial)
         return self.refuted(text, "exists a path that never satisfies the predicate", trace)
 
-    def never(self, demand: Demand) -> Verdict:
+    def never(self, demand: TemporalProperty) -> PropertyVerdict:
         (name,) = demand.names
         text = f"never(state == '{name}')"
         if not self.reached(name):
-            return Verdict(text, True, "never reached in any execution")
+            return PropertyVerdict(text, True, "never reached in any execution")
         return self.refuted(text, f"violated: state '{name}' is reachable", self.path_to(name))
 
-    def always(self, demand: Demand) -> Verdict:
+    def always(self, demand: TemporalProperty) -> PropertyVerdict:
         (name,) = demand.names
         text = f"always(state == '{name}')"
         names = self.graph.names
         path = self.graph.shortest_path(self.graph.initial, lambda state: names[state] != name)
         if path is None:
             count = len({names[state] for state in members(self.graph.reachable)})
-            return Verdict(text, True, f"holds in all {count} reachable states")
+            return PropertyVerdict(text, True, f"holds in all {count} reachable states")
         message = f"violated in state '{names[path[-1]]}'"
         return self.refuted(text, message, Trace(tuple(path)))
 
-    def after(self, demand: Demand) -> Verdict:
+    def after(self, demand: TemporalProperty) -> PropertyVerdict:
         start = demand.start
         never = demand.kind == "after_never"
         predicate = f"state != '{demand.names[0]}'" if never else _among(demand)
@@ -116,22 +122,22 @@ class Judge:
         if not begins:
             if start in self.graph.index:
                 self.doubt(demand, f"state '{start}' is unreachable: '{text}' says nothing")
-            return Verdict(text, True, f"state '{start}' is unreachable (vacuously true)")
+            return PropertyVerdict(text, True, f"state '{start}' is unreachable (vacuously true)")
         for state in begins:
             ending = self._reaching(state, demand) if never else self._avoiding(state, demand)
             if ending is not None:
                 stem = self.graph.shortest_path(self.graph.initial, state.__eq__) or [state]
                 message = f"after reaching '{start}', predicate can be avoided"
                 return self.refuted(text, message, ending.after(stem))
-        return Verdict(text, True, f"after '{start}', {ON_ALL_PATHS}")
+        return PropertyVerdict(text, True, f"after '{start}', {ON_ALL_PATHS}")
 
-    def _avoiding(self, start: int, demand: Demand) -> Trace | None:
+    def _avoiding(self, start: int, demand: TemporalProperty) -> Trace | None:
         goals = any_of(demand.names)
         if self.checker.holds(Formula("AF", (goals,)), start):
             return None
         return self.explainer.avoid(self.checker.states(goals), start)
 
-    def _reaching(self, start: int, demand: Demand) -> Trace | None:
+    def _reaching(self, start: int, demand: TemporalProperty) -> Trace | None:
         """A path of at least one step to the forbidden state."""
         goals = self.graph.named(demand.names[0])
         if start in goals and start in self.life.loops:
@@ -143,7 +149,7 @@ class Judge:
         ]
         return Trace((start, *min(found, key=len))) if found else None
 
-    def formula(self, demand: Demand) -> Verdict:
+    def formula(self, demand: TemporalProperty) -> PropertyVerdict:
         formula = demand.formula
         assert formula is not None
         text = f"{demand.title}: {formula}"
@@ -153,19 +159,19 @@ class Judge:
             if empty is not None:
                 self.doubt(demand, f"'{demand.title}' holds vacuously: nothing reaches '{empty}'")
             if not some_path:
-                return Verdict(
+                return PropertyVerdict(
                     text, True, "holds on all paths" if _about_paths(formula) else "holds"
                 )
             trace = self.explainer.witness(formula)
-            return Verdict(
+            return PropertyVerdict(
                 text,
                 True,
                 "some path shows it",
-                witness=tuple(words(trace, self.graph.names)),
+                witness=tuple(format_trace(trace, self.graph.names)),
                 steps=self.steps(trace),
             )
         if some_path:
-            return Verdict(text, False, "no path shows it")
+            return PropertyVerdict(text, False, "no path shows it")
         return self.refuted(text, "violated", self.explainer.counter_example(formula))
 
     # --- what they share -------------------------------------------------------------------------
@@ -179,32 +185,32 @@ class Judge:
         path = self.graph.shortest_path(self.graph.initial, goals.__contains__)
         return Trace(tuple(path or ()))
 
-    def refuted(self, text: str, message: str, trace: Trace) -> Verdict:
-        return Verdict(
+    def refuted(self, text: str, message: str, trace: Trace) -> PropertyVerdict:
+        return PropertyVerdict(
             text,
             False,
             message,
-            counter_example=tuple(words(trace, self.graph.names)),
+            counter_example=tuple(format_trace(trace, self.graph.names)),
             steps=self.steps(trace),
             loop=trace.loop,
         )
 
-    def steps(self, trace: Trace) -> tuple[Step, ...]:
+    def steps(self, trace: Trace) -> tuple[TraceStep, ...]:
         names = self.graph.names
         edges = [(names[source], names[target]) for source, target in trace.edges()]
-        return self._takers.of(edges)
+        return self._step_resolver.of(edges)
 
     @cached_property
-    def _takers(self) -> Takers:
-        return Takers(self.driver, self.life)
+    def _step_resolver(self) -> StepResolver:
+        return StepResolver(self.driver, self.life)
 
-    def doubt(self, demand: Demand, message: str) -> None:
+    def doubt(self, demand: TemporalProperty, message: str) -> None:
         text = f"soma.toml: {message} (state machine '{self.life.name}')"
         self.diagnostics.append(Diagnostic("W283", Severity.WARNING, text, demand.place))
 
 
-def _among(demand: Demand) -> str:
-    return f"state in {listed(list(demand.names))}"
+def _among(demand: TemporalProperty) -> str:
+    return f"state in {format_states(list(demand.names))}"
 
 
 def _about_paths(formula: Formula) -> bool:

@@ -16,14 +16,14 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
 from ..frontend.program import Program
-from ..frontend.walk import walk
 from ..resolve import resolve
 from ..resolve.bodies import Body, handler_bodies
-from ..resolve.calls import calls
-from .callgraph import Call, CallGraph
+from ..resolve.call_syntax import calls
+from .callgraph import CallEdge, CallGraph
 from .kripke import Kripke, components
-from .report import About, Check, aside, passed, warned
+from .report import CheckResult, CheckSubject, advisory, passed, warned
 
 FOR = "for-loop with unbounded iterator (add [loop_bound(N)] or use range(0, N) with literal N)"
 WHILE = (
@@ -34,7 +34,7 @@ RECURSION = "recursive call without provable decreasing argument"
 UNSURE = "which may not terminate"
 
 
-class Endings:
+class TerminationChecker:
     """Judges the cells of one program, on one graph of calls."""
 
     def __init__(self, program: Program) -> None:
@@ -48,7 +48,7 @@ class Endings:
     def recursive(self) -> set[int]:
         """The pieces that call themselves, alone or in a circle, without a proof that this ends."""
         unproven: set[int] = set()
-        for circle in _circles(self.graph):
+        for circle in _cycles(self.graph):
             if not _decreases(self.graph.pieces, circle):
                 unproven |= {call.caller for call in circle}
         return unproven
@@ -59,7 +59,7 @@ class Endings:
         written = resolve(self.program).written
         return [list(_loops(written(piece.root))) for piece in self.graph.pieces]
 
-    def checks(self, cell: n.Cell) -> Iterator[Check]:
+    def checks(self, cell: n.Cell) -> Iterator[CheckResult]:
         """One line for all handlers of a cell, or one per reason to doubt."""
         handlers = handler_bodies(cell)
         doubts = [
@@ -68,15 +68,15 @@ class Endings:
             if piece.cell is cell
             for reason in [*self._loops[at], *([RECURSION] if at in self.recursive else [])]
         ]
-        doubts = doubts or list(self._doubts_elsewhere(cell))
+        doubts = doubts or list(self._inconclusive_callees(cell))
         if doubts:
             for doubt in doubts:  # lists are finite, wherever they come from
-                yield (aside if doubt.endswith(FOR) else warned)(doubt)
+                yield (advisory if doubt.endswith(FOR) else warned)(doubt)
         elif handlers:
             text = f"termination: all {len(handlers)} handlers structurally terminate"
-            yield passed(text, About("every handler ends"))
+            yield passed(text, CheckSubject("every handler ends"))
 
-    def _doubts_elsewhere(self, cell: n.Cell) -> Iterator[str]:
+    def _inconclusive_callees(self, cell: n.Cell) -> Iterator[str]:
         """Which pieces of a cell call something doubtful that another cell has."""
         pieces = self.graph.pieces
         for at, piece in enumerate(pieces):
@@ -89,7 +89,7 @@ class Endings:
                         break
 
 
-def _circles(graph: CallGraph) -> Iterator[list[Call]]:
+def _cycles(graph: CallGraph) -> Iterator[list[CallEdge]]:
     """The calls inside of each circle of pieces."""
     size = len(graph.pieces)
     if not size:
@@ -102,7 +102,7 @@ def _circles(graph: CallGraph) -> Iterator[list[Call]]:
     for number, component in enumerate(components(kripke, bytearray(b"\x01" * size))):
         for at in component:
             component_of[at] = number
-    circles: dict[int, list[Call]] = {}
+    circles: dict[int, list[CallEdge]] = {}
     for call in graph.calls:
         if component_of[call.caller] == component_of[call.callee]:
             circles.setdefault(component_of[call.caller], []).append(call)
@@ -117,11 +117,11 @@ def _loops(nodes: Sequence[n.Node]) -> Iterator[str]:
             finite = isinstance(node.iterable, n.Name | n.Field | n.Method | n.Call)
             if not finite:
                 yield FOR
-    if _hands_functions_on(nodes):
+    if _passes_functions(nodes):
         yield RECURSION
 
 
-def _hands_functions_on(nodes: Sequence[n.Node]) -> bool:
+def _passes_functions(nodes: Sequence[n.Node]) -> bool:
     """Whether a lambda calls a function that it was given with one among the arguments."""
     lambdas = [node for node in nodes if isinstance(node, n.Lambda)]
     if not lambdas:
@@ -140,10 +140,10 @@ def _hands_functions_on(nodes: Sequence[n.Node]) -> bool:
     )
 
 
-def _decreases(pieces: Sequence[Body], circle: list[Call]) -> bool:
+def _decreases(pieces: Sequence[Body], circle: list[CallEdge]) -> bool:
     """Whether the calls of a circle decrease lexicographically, and something can leave it."""
     callers = {call.caller for call in circle}
-    if not any(_can_leave(pieces[at]) for at in callers):
+    if not any(_has_base_case(pieces[at]) for at in callers):
         return False
     fixed = {at: _unchanged_params(pieces[at]) for at in callers}
     left = list(circle)
@@ -160,7 +160,7 @@ def _decreases(pieces: Sequence[Body], circle: list[Call]) -> bool:
     return True
 
 
-def _step(call: Call, position: int, params: list[str]) -> int:
+def _step(call: CallEdge, position: int, params: list[str]) -> int:
     """-1 when the argument is the caller's parameter minus a literal, 0 when it is the parameter,
     1 for all else."""
     if position >= len(call.args) or not params[position]:
@@ -187,7 +187,7 @@ def _unchanged_params(piece: Body) -> list[str]:
     return ["" if name in bound else name for name in piece.params]
 
 
-def _can_leave(piece: Body) -> bool:
+def _has_base_case(piece: Body) -> bool:
     """Whether something in a piece is conditional, so that a call need not happen."""
     for node in walk(piece.root):
         if isinstance(node, n.If | n.IfExpr | n.Match | n.Require | n.Ensure | n.For | n.Lambda):

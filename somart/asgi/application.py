@@ -9,14 +9,14 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from .. import limits
+from ..base import limits
 from ..errors import SomaError
 
 if TYPE_CHECKING:
     from ..embedded import EmbeddedApp
-    from ..program.spec import ProgramSpec
-    from ..running.app import App
-    from ..serve.site import Site
+    from ..executor.app import App
+    from ..http.application import Site
+    from ..model.program_spec import ProgramSpec
     from .messages import Receive, Scope, Send
 
 ONE_PROCESS = "one process uses a data directory: start the server with one worker"
@@ -63,7 +63,7 @@ class AsgiApp:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
-            await self._live(receive, send)
+            await self._run_lifespan(receive, send)
             return
         if self._app is None:
             import anyio.to_thread
@@ -71,17 +71,17 @@ class AsgiApp:
             await anyio.to_thread.run_sync(lambda: self.app)
         portal = self.app.portal
         if scope["type"] == "http":
-            from .exchange import Exchange
+            from .request_handler import AsgiExchange
 
-            await Exchange(self._site, portal, scope, send).run(receive)
+            await AsgiExchange(self._site, portal, scope, send).run(receive)
         elif scope["type"] == "websocket":
-            from .conversation import Conversation
+            from .websocket_session import AsgiSocketSession
 
-            await Conversation(self._site, portal, scope, send).run(receive)
+            await AsgiSocketSession(self._site, portal, scope, send).run(receive)
         else:
             raise ValueError(f"an ASGI server asks for '{scope['type']}', which is not known here")
 
-    async def _live(self, receive: Receive, send: Send) -> None:
+    async def _run_lifespan(self, receive: Receive, send: Send) -> None:
         """The lifespan protocol of ASGI."""
         await receive()
         life = self.lifespan()
@@ -112,15 +112,15 @@ class AsgiApp:
     @asynccontextmanager
     async def _serving(self, environment: Mapping[str, str]) -> AsyncIterator[App]:
         """Runs in the loop of the program."""
-        from ..engines.standalone import StandaloneEngine
-        from ..idempotency import Answers
-        from ..inside import running
-        from .hosted import site_of
+        from ..backends.sqlite.engine import StandaloneEngine
+        from ..http.idempotency import IdempotencyStore
+        from ..node.lifespan import app_lifespan
+        from .site_setup import site_of
 
         folder = Path(environment.get("SOMA_DATA") or ".soma_data")
         engine = StandaloneEngine(folder, cache=self._spec.manifest.cache or limits.CACHE_BYTES)
-        answers = Answers(self._spec, engine)
-        async with running(self._spec, engine, timers=True) as app:
+        answers = IdempotencyStore(self._spec, engine)
+        async with app_lifespan(self._spec, engine, timers=True) as app:
             self._site = site_of(app, engine, answers, environment)
             yield app
             self._site.stop()

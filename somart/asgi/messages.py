@@ -8,9 +8,9 @@ from typing import Any
 from urllib.parse import quote
 
 from ..errors import type_error
-from ..serve.message import BadHeader, Headers, Request, Response, check_header
-from ..serve.parsing import joined
-from ..serve.replies import error_reply
+from ..http.message import BadHeader, Headers, Request, Response, check_header
+from ..http.request_parser import join_header
+from ..http.response_builder import error_reply
 
 Scope = MutableMapping[str, Any]
 Message = MutableMapping[str, Any]
@@ -33,7 +33,7 @@ def request_of(scope: Scope, body: bytes) -> Request:
     headers: dict[bytes, bytes] = {}
     for name, value in scope["headers"]:
         name = name.lower()
-        headers[name] = joined(name, headers[name], value) if name in headers else value
+        headers[name] = join_header(name, headers[name], value) if name in headers else value
     query = scope.get("query_string", b"").decode("latin-1")
     target = path_of(scope) + (f"?{query}" if query else "")
     if scope["type"] == "websocket":
@@ -54,7 +54,7 @@ def path_of(scope: Scope) -> str:
     return "/" + "/".join(raw.split("/")[root.count("/") + 1 :])
 
 
-def sender_of(scope: Scope) -> str:
+def client_address(scope: Scope) -> str:
     """The address of the client, as far as the server knows it."""
     return str((scope.get("client") or ("",))[0])
 
@@ -62,7 +62,7 @@ def sender_of(scope: Scope) -> str:
 def is_local(scope: Scope) -> bool:
     """Whether the client is on this machine. One that the server does not know is elsewhere."""
     try:
-        return ipaddress.ip_address(sender_of(scope)).is_loopback
+        return ipaddress.ip_address(client_address(scope)).is_loopback
     except ValueError:
         return False
 
@@ -75,7 +75,7 @@ def start_of(response: Response) -> Message:
     return {
         "type": "http.response.start",
         "status": response.status,
-        "headers": encoded(headers),
+        "headers": encode_headers(headers),
     }
 
 
@@ -96,7 +96,7 @@ def messages_of(response: Response, request: Request | None) -> tuple[Message, M
     return start, {"type": "http.response.body", "body": body}
 
 
-def encoded(headers: Headers) -> list[tuple[bytes, bytes]]:
+def encode_headers(headers: Headers) -> list[tuple[bytes, bytes]]:
     """Headers as ASGI wants them. Raises BadHeader for what could break the framing."""
     for name, value in headers:
         check_header(name, value)

@@ -24,23 +24,23 @@ from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..engines.database import DATABASE, RESTORING, Changes, Database
-from ..engines.shared import STAMPS, SYSTEM, Shared
-from ..engines.stamped import GONE, check_of, stamps_row
-from ..files import make_folder, sync_folder
-from ..memory.properties import SlotRules
-from ..memory.table import Entry, Key, Table
-from ..replica.idblocks import LAST_ID
-from ..replica.ids import TABLE as ID_TABLE
-from ..replica.replica import entry_of_write, from_wire
-from ..replica.versions import packed, unpacked
-from ..replica.versiontable import Held, Moment
-from .members.identity import digests_of
+from ..backends.eventual.replicated_memory import STAMPS, SYSTEM, ReplicatedStore
+from ..backends.eventual.standalone_import import GONE, row_checksum, version_row
+from ..backends.sqlite.database import DATABASE, RESTORING, Changes, Database
+from ..base.atomic_files import make_folder, sync_folder
+from ..protocols.replica.id_allocator import TABLE as ID_TABLE
+from ..protocols.replica.id_blocks import LAST_ID
+from ..protocols.replica.key_versions import decode_version, encode_version
+from ..protocols.replica.replica_state import entry_of_write, from_wire
+from ..protocols.replica.version_table import VersionInfo, VersionSnapshot
+from ..storage.table import Key, Table, TableEntry
+from ..txn.slot_properties import SlotRules
+from .membership.program_fingerprint import digests_of
 
 if TYPE_CHECKING:
-    from ..engines.standalone import StandaloneEngine
-    from ..program.spec import ProgramSpec
-    from ..wire.messages import Write
+    from ..backends.sqlite.engine import StandaloneEngine
+    from ..model.program_spec import ProgramSpec
+    from ..protocols.wire.messages import Write
 
 FORMAT = 1
 CHUNK_BYTES = 32 * 1024
@@ -53,7 +53,7 @@ NEXT_ID = "next_id"
 _COUNTER = ".#next_id"
 _REGION = (1 << 51, (1 << 52) - 1)
 """The region of ids that a restored cluster divides among its nodes: none of its predecessor, which
-took its own from both ends of what there is (`replica/ids.py`)."""
+took its own from both ends of what there is (`protocols/replica/id_allocator.py`)."""
 
 assert _REGION[1] < LAST_ID
 _DURABLE = SlotRules(persistent=True)
@@ -66,7 +66,7 @@ class BackupError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Restored:
+class RestoreSummary:
     """What was in a backup."""
 
     program: str
@@ -81,43 +81,43 @@ class Restored:
 
 
 @dataclass(slots=True)
-class Part:
+class TableBackup:
     """What is copied of one table."""
 
     table: Table
-    entries: dict[Key, Entry]
+    entries: dict[Key, TableEntry]
     """Where there are `rows`, only those of other nodes."""
-    versions: Moment | None
+    versions: VersionSnapshot | None
     """With the keys that were deleted; None if there are none."""
-    rows: Iterator[tuple[Key, Entry]] | None = None
+    rows: Iterator[tuple[Key, TableEntry]] | None = None
     """Of a table that lies on disk: its entries, read page by page."""
-    fetched: dict[str, Held] = field(default_factory=dict)
+    fetched: dict[str, VersionInfo] = field(default_factory=dict)
     """The versions that have come from other nodes, in the place of those here."""
 
-    def _held(self, key: str) -> Held | None:
+    def _version_info(self, key: str) -> VersionInfo | None:
         return self.fetched.get(key) or (None if self.versions is None else self.versions.get(key))
 
     def take(self, writes: Iterable[Write]) -> None:
         """Adds what other nodes hold, where it is newer. Raises SomaError for unreadable values."""
         for write in writes:
             version = from_wire(write.version)
-            known = self._held(write.key)
+            known = self._version_info(write.key)
             if known is not None and known.version.stamp >= version.stamp:
                 continue
             entry = entry_of_write(write)
-            self.fetched[write.key] = Held(version, write.expires, entry is not None)
+            self.fetched[write.key] = VersionInfo(version, write.expires, entry is not None)
             if entry is not None:
                 self.entries[write.key] = entry
             else:
                 self.entries.pop(write.key, None)
 
-    def present(self) -> Iterator[tuple[Key, Entry, Held | None]]:
+    def present(self) -> Iterator[tuple[Key, TableEntry, VersionInfo | None]]:
         """Each entry once, with its version if it has one."""
         own = (row for row in self.rows or () if row[0] not in self.fetched)
         for key, entry in chain(own, self.entries.items()):
-            yield key, entry, self._held(key)
+            yield key, entry, self._version_info(key)
 
-    def absent(self) -> Iterator[tuple[str, Held]]:
+    def absent(self) -> Iterator[tuple[str, VersionInfo]]:
         """The keys that have a version and no entry."""
         for key, held in () if self.versions is None else self.versions.items():
             has_entry = key in self.entries if self.rows is None else held.present
@@ -126,7 +126,7 @@ class Part:
         yield from ((key, held) for key, held in self.fetched.items() if not held.present)
 
 
-class Copy:
+class BackupSnapshot:
     """All durable memory of an open engine, as it is when this object is made. A node of a cluster
     has versions in `shared`, and the `revision` of its strong memory."""
 
@@ -135,11 +135,11 @@ class Copy:
         spec: ProgramSpec,
         engine: StandaloneEngine,
         node: str = "",
-        shared: Shared | None = None,
+        shared: ReplicatedStore | None = None,
         revision: int | None = None,
     ) -> None:
         self._engine = engine
-        self.parts = _parts_of(engine, shared)
+        self.parts = _table_backups(engine, shared)
         self.counters = [p.table.name for p in self.parts if p.table.name.endswith(_COUNTER)]
         self.ticket = engine.last_ticket
         """What must be durable before any of it may be told."""
@@ -159,7 +159,7 @@ class Copy:
                 for slot in cell.soma_slots.values()
             },
             "digests": digests_of(spec),
-            "proof": _text(engine.proof()),
+            "proof": _to_base64(engine.proof()),
         }
 
     def chunks(self) -> Iterator[bytes]:
@@ -174,59 +174,59 @@ class Copy:
                 yield bytes(buffer)
                 buffer.clear()
         digest.update(buffer)
-        yield bytes(buffer + _line({"rows": rows - 1, "sha256": digest.hexdigest()}))
+        yield bytes(buffer + _json_line({"rows": rows - 1, "sha256": digest.hexdigest()}))
 
     def _lines(self) -> Iterator[bytes]:
         tables = [
             [c.table.name, c.table.log, c.table.textual, bool(c.versions is not None or c.fetched)]
             for c in self.parts
         ]
-        yield _line({**self._header, "tables": tables, "ids": self.ids})
+        yield _json_line({**self._header, "tables": tables, "ids": self.ids})
         for number, copy in enumerate(self.parts):
             for key, entry, known in copy.present():
                 row = self._engine.row(copy.table, key, entry)
                 assert row is not None
-                version = "" if known is None else packed(known.version)
-                yield _line([number, key, _plain(row[1]), *row[2:], version])
+                version = "" if known is None else encode_version(known.version)
+                yield _json_line([number, key, _encode_value(row[1]), *row[2:], version])
             for key, (deleted, expires, _) in copy.absent():
-                yield _line([number, key, None, "", GONE, expires, packed(deleted)])
+                yield _json_line([number, key, None, "", GONE, expires, encode_version(deleted)])
 
 
-def _parts_of(engine: StandaloneEngine, shared: Shared | None) -> list[Part]:
+def _table_backups(engine: StandaloneEngine, shared: ReplicatedStore | None) -> list[TableBackup]:
     """All tables by name. Histories are copied as their shelves will be, without pages."""
     tables = list(engine.stored())
-    parts = [_copy_of(table, shared) for table in tables]
+    parts = [_backup_table(table, shared) for table in tables]
     for beside in (table.beside for table in tables if table.beside is not None):
-        parts.append(Part(beside.shelves, {}, None, beside.copy()[1]))
+        parts.append(TableBackup(beside.shelves, {}, None, beside.copy()[1]))
     return sorted(parts, key=lambda part: part.table.name)
 
 
-def _copy_of(table: Table, shared: Shared | None) -> Part:
+def _backup_table(table: Table, shared: ReplicatedStore | None) -> TableBackup:
     table.ready()
     versions = None if shared is None else shared.versions_of(table)
     found = versions.moment() if versions is not None and len(versions) else None
     if table.resident:
-        return Part(table, dict(table.scan()), found)
-    return Part(table, {}, found, table.moment())
+        return TableBackup(table, dict(table.scan()), found)
+    return TableBackup(table, {}, found, table.moment())
 
 
-def _line(what: Any) -> bytes:
+def _json_line(what: Any) -> bytes:
     return json.dumps(what, separators=(",", ":")).encode() + b"\n"
 
 
-def _plain(value: str | bytes) -> str | list[str]:
+def _encode_value(value: str | bytes) -> str | list[str]:
     """Sealed values are bytes: they stand in a list."""
     return value if isinstance(value, str) else [b64encode(value).decode()]
 
 
-def _text(value: bytes | None) -> str | None:
+def _to_base64(value: bytes | None) -> str | None:
     return None if value is None else b64encode(value).decode()
 
 
 # --- reading -------------------------------------------------------------------------------------
 
 
-class Reader:
+class BackupReader:
     """The lines of a backup, checked as they come. Raises BackupError."""
 
     def __init__(self, lines: Iterable[bytes], name: str) -> None:
@@ -260,7 +260,7 @@ class Reader:
             except ValueError:
                 if not line.endswith(b"\n"):
                     break
-                raise self._damaged() from None
+                raise self._corruption_error() from None
             if isinstance(found, dict):
                 self._finish(found)
                 if held is not None:
@@ -275,26 +275,28 @@ class Reader:
 
     def _finish(self, trailer: Mapping[str, Any]) -> None:
         if trailer != {"rows": self.rows, "sha256": self._digest.hexdigest()}:
-            raise self._damaged()
+            raise self._corruption_error()
         if next(self._lines, None) is not None:
-            raise self._damaged()
+            raise self._corruption_error()
 
-    def _damaged(self) -> BackupError:
+    def _corruption_error(self) -> BackupError:
         return BackupError(f"'{self._name}' is damaged: its checksum is not that of its rows")
 
 
-def verify(file: Path) -> Restored:
+def verify(file: Path) -> RestoreSummary:
     """Reads a whole backup. Raises BackupError when it is not complete, OSError."""
     with file.open("rb") as lines:
-        reader = Reader(lines, str(file))
+        reader = BackupReader(lines, str(file))
         for _ in reader:
             continue
     header = reader.header
     sealed = header["proof"] is not None
-    return Restored(header["program"], header["node"], header["revision"], reader.rows, sealed)
+    return RestoreSummary(
+        header["program"], header["node"], header["revision"], reader.rows, sealed
+    )
 
 
-def restore(file: Path, data: Path, anew: bool = False) -> Restored:
+def restore(file: Path, data: Path, anew: bool = False) -> RestoreSummary:
     """Makes a data directory of a backup, all of it or nothing; an empty folder may be there, also
     one that a volume is mounted on.
 
@@ -306,7 +308,10 @@ def restore(file: Path, data: Path, anew: bool = False) -> Restored:
     Raises BackupError when the file is not complete or the directory is in use, SomaError and
     OSError when it cannot be written.
     """
-    if data.exists() and (not data.is_dir() or any(map(_taken if anew else _odd, data.iterdir()))):
+    if data.exists() and (
+        not data.is_dir()
+        or any(map(_is_database_file if anew else _is_unexpected_file, data.iterdir()))
+    ):
         raise BackupError(f"'{data}' is not empty: choose a fresh folder with --data")
     found = verify(file)  # what its checksum does not cover is never interpreted
     fresh, work = not data.exists(), data / RESTORING
@@ -315,7 +320,7 @@ def restore(file: Path, data: Path, anew: bool = False) -> Restored:
         shutil.rmtree(work, ignore_errors=True)  # of a restore that was killed
         make_folder(work)
         with file.open("rb") as lines:
-            _write(Reader(lines, str(file)), work)
+            _write(BackupReader(lines, str(file)), work)
         (work / DATABASE).replace(data / DATABASE)
         sync_folder(data)
     except BaseException:
@@ -327,19 +332,19 @@ def restore(file: Path, data: Path, anew: bool = False) -> Restored:
     return found
 
 
-def _odd(path: Path) -> bool:
+def _is_unexpected_file(path: Path) -> bool:
     return path.name not in _EMPTY
 
 
-def _taken(path: Path) -> bool:
+def _is_database_file(path: Path) -> bool:
     """Whether it is a database, or a part of one."""
     return path.name.startswith(DATABASE)
 
 
-def _write(reader: Reader, folder: Path) -> None:
+def _write(reader: BackupReader, folder: Path) -> None:
     database = Database(folder)
     try:
-        writer = _Writer(reader.header, database)
+        writer = _RestoreWriter(reader.header, database)
         for row in reader:
             writer.take(row)
         writer.end()
@@ -349,7 +354,7 @@ def _write(reader: Reader, folder: Path) -> None:
         raise BackupError("the disk did not take all of it")  # SQLite keeps its log beside it then
 
 
-class _Writer:
+class _RestoreWriter:
     """Rows of a backup on their way into a database."""
 
     def __init__(self, header: Mapping[str, Any], database: Database) -> None:
@@ -368,7 +373,7 @@ class _Writer:
         tables.append(Table(f"{SYSTEM}{ID_TABLE}", _DURABLE))
         database.prepare(tables)
         if header["proof"] is not None:
-            database.set_proof(b64decode(header["proof"]))
+            database.set_key_check(b64decode(header["proof"]))
 
     def take(self, line: list[Any]) -> None:
         number, key, value, kind, written, expires, version = line
@@ -379,7 +384,7 @@ class _Writer:
             row = (key, stored, kind, written, expires)
             self._changes[name, key] = row
         if version:
-            stamps = stamps_row(key, unpacked(version), check_of(row), expires)
+            stamps = version_row(key, decode_version(version), row_checksum(row), expires)
             self._changes[f"{name}{STAMPS}", key] = stamps
         if len(self._changes) >= BATCH_ROWS:
             self._store()

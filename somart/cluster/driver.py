@@ -10,24 +10,30 @@ import random
 from collections.abc import Collection
 from typing import get_args
 
-from ..consensus.core import HardState, Raft, RaftConfig
-from ..consensus.log import Log
-from ..consensus.messages import Configuration, Here, ServiceMessage
-from ..consensus.service import Service, ServiceConfig
-from ..consensus.state import State
-from ..consensus.storage import Changes, Loaded, load, write_applied, write_snapshot
-from ..engines.cluster import ClusterEngine
-from ..wire.clocks import Clock
-from ..wire.handshake import Hello
-from ..wire.messages import Message, Signal
-from ..wire.outputs import Note, Output, Send
-from .agreement import Agreement
-from .feed import Feed
-from .hosts import Host
-from .members.table import READY
+from ..backends.cluster_engine import ClusterEngine
+from ..protocols.raft.core import HardState, Raft, RaftConfig
+from ..protocols.raft.log import RaftLog
+from ..protocols.raft.log_storage import (
+    Changes,
+    RecoveredState,
+    load,
+    write_applied,
+    write_snapshot,
+)
+from ..protocols.raft.messages import Configuration, Here, ServiceMessage
+from ..protocols.raft.service import ConsensusService, ServiceConfig
+from ..protocols.raft.state_machine import ReplicatedState
+from ..protocols.wire.clocks import Clock
+from ..protocols.wire.handshake import Hello
+from ..protocols.wire.io_actions import LogLine, Output, Send
+from ..protocols.wire.messages import Message, Signal
+from .event_broadcast import ClusterEventFeed
+from .host_interface import NodeHost
+from .membership.member_table import READY
+from .quorum_phase import QuorumState
+from .raft_voters import VoterManager
 from .replication.core import ClusterCore
-from .replication.origins import member_of
-from .voting import Voting
+from .replication.version_vector import member_of
 
 AUTOPILOT_MS = 500
 UNKNOWN_DEBT = 1 << 62
@@ -39,7 +45,7 @@ MAIL_MS = 10
 _CONSENSUS = get_args(ServiceMessage)
 
 
-class Driver:
+class NodeDriver:
     """What `Bus` asks of a node (`bus.Driven`). `replicas`: how many vote; 0: no strong cells."""
 
     def __init__(
@@ -48,8 +54,8 @@ class Driver:
         engine: ClusterEngine,
         clock: Clock,
         rng: random.Random,
-        feed: Feed,
-        host: Host,
+        feed: ClusterEventFeed,
+        host: NodeHost,
         *,
         replicas: int = 0,
         raft: RaftConfig | None = None,
@@ -75,9 +81,9 @@ class Driver:
         self._debt = 0
         self._identity = engine.shared.origin
         self._begun = False
-        self.agreement: Agreement | None = None
+        self.agreement: QuorumState | None = None
         """How the node stands with the others that vote; None without strong cells."""
-        self.voting: Voting | None = None
+        self.voting: VoterManager | None = None
         """Who votes, likewise."""
 
     # --- life ------------------------------------------------------------------------------------
@@ -98,18 +104,18 @@ class Driver:
                 local.commits.on_durable(local.commits.last, lambda _: self._host.wake())
                 return
             self._start_consensus(beginning.founds and self.core.membership.me.ring == READY)
-        beginning.has_begun()
+        beginning.on_bootstrapped()
         self._begun = True
 
     def _start_consensus(self, founds: bool) -> None:
         engine, log, now = self.engine, self.log, self._clock.monotonic()
-        state = State(log.tables, breathe=log.breathe, on_many=log.tables.expect)
-        loaded = Loaded(HardState(), Log(), 0, fresh=True)
+        state = ReplicatedState(log.tables, breathe=log.breathe, on_many=log.tables.expect)
+        loaded = RecoveredState(HardState(), RaftLog(), 0, fresh=True)
         if engine.local.database is not None:
             loaded = load(engine.local.database, state)
         if loaded.fresh and founds:
             # What the node brings from before counts as a snapshot, so that others get it, too.
-            loaded.log, loaded.applied = Log(1, 0, Configuration((engine.shared.origin,))), 1
+            loaded.log, loaded.applied = RaftLog(1, 0, Configuration((engine.shared.origin,))), 1
             changes: Changes = {}
             write_snapshot(changes, loaded.log, 1)
             write_applied(changes, state, 1)
@@ -124,12 +130,14 @@ class Driver:
             applied=loaded.applied,
         )
         config = self._service_config
-        service = Service(raft, state, log.tables, engine.shared.boot, config)
+        service = ConsensusService(raft, state, log.tables, engine.shared.boot, config)
         service.on_events = self._feed.applied
         if self.core.continuity.asking:
             raft.owes = UNKNOWN_DEBT
-        self.voting = Voting(self.core, service, self.replicas, self._outputs.append)
-        self.agreement = Agreement(service, self._heard_of, self.core.membership.reach)
+        self.voting = VoterManager(self.core, service, self.replicas, self._outputs.append)
+        self.agreement = QuorumState(
+            service, self._count_recent_voters, self.core.membership.count_reachable
+        )
         log.start(service, self.agreement)
         for peer in self.core.context.linked:  # they came while a founder waited, and heard nothing
             self.voting.greet(peer, last=raft.stable)
@@ -138,11 +146,11 @@ class Driver:
         """The node is about to stop: leadership goes to another one first, if it may."""
         service = self.log.service
         if service is not None and self.voting is not None and service.leads:
-            self.voting.hand_over(self._clock.monotonic())
+            self.voting.transfer_leadership(self._clock.monotonic())
         self.core.leave(for_good)
 
     @property
-    def handing_over(self) -> bool:
+    def is_transferring_leadership(self) -> bool:
         """Whether another member is about to take over the leadership."""
         service = self.log.service
         return service is not None and bool(service.raft.transferee)
@@ -163,7 +171,7 @@ class Driver:
     def disconnected(self, peer: str) -> None:
         """The link with that node has gone."""
         if self.log.service is not None:
-            self._remember(self.log.service)
+            self._record_match_indexes(self.log.service)
         self.core.disconnected(peer)
         if self.voting is not None:
             self.voting.lost(peer)
@@ -194,16 +202,16 @@ class Driver:
         service = self.log.service
         if service is None:
             return
-        if service.wakeup() <= now and self._has_read_its_mail(service, now):
+        if service.wakeup() <= now and self._has_drained_inbox(service, now):
             service.tick(now)
         if now >= self._autopilot_at:
             self._autopilot_at = now + AUTOPILOT_MS
             if service.leads:
-                self._remember(service)
+                self._record_match_indexes(service)
             if self.voting is not None:
                 self.voting.steer(now)
 
-    def _has_read_its_mail(self, service: Service, now: int) -> bool:
+    def _has_drained_inbox(self, service: ConsensusService, now: int) -> bool:
         """Whether to judge others by their silence. A node that was held up has not read yet what
         they have said meanwhile: it does so first, once."""
         if now < self._judges_at:
@@ -241,7 +249,7 @@ class Driver:
             self.agreement.look(now)
         log.drive(now)
         if raft.leader != self._led:
-            self._tell_leader(raft)
+            self._notify_leader_change(raft)
         context = self.core.context
         outputs = self.core.take() if context.bell.rung or context.outputs else []
         if self._outputs:
@@ -256,30 +264,30 @@ class Driver:
         """Stores what the log waits for, if that takes no time; True: `take` again."""
         return self.log.queued and self.log.store()
 
-    def _heard_of(self, voters: Collection[str]) -> int:
+    def _count_recent_voters(self, voters: Collection[str]) -> int:
         """How many voters, in the lives that vote, have been heard of lately."""
         own, hears = self._identity, self.core.membership.members.hears
         known = {} if self.voting is None else self.voting.identities
         peers = [member_of(one) for one in voters if one in (own, known.get(member_of(one)))]
         return sum(map(hears, peers))
 
-    def _tell_leader(self, raft: Raft) -> None:
+    def _notify_leader_change(self, raft: Raft) -> None:
         self._led = raft.leader
         leader = member_of(self._led) if self._led else ""
         shown = f"'{leader}' leads" if leader else "no leader"
-        self._outputs.append(Note(f"cluster: {shown} in term {raft.term}"))
-        self._host.led(leader)
+        self._outputs.append(LogLine(f"cluster: {shown} in term {raft.term}"))
+        self._host.on_leader_change(leader)
 
     # --- older copies (decision 017) -------------------------------------------------------------
 
-    def _remember(self, service: Service) -> None:
+    def _record_match_indexes(self, service: ConsensusService) -> None:
         """Which committed entries members have, as this node knows from leading them: they may come
         back without."""
         raft = service.raft
         for identity, progress in raft.progress.items():
             self._matches[identity] = min(progress.match, raft.commit)
 
-    def _compare_logs(self, peer: str, message: Here, voting: Voting) -> None:
+    def _compare_logs(self, peer: str, message: Here, voting: VoterManager) -> None:
         """A member says how long its log is, or that this node's was longer once."""
         service = self.log.service
         if service is None:
@@ -294,7 +302,7 @@ class Driver:
             )
         if message.last < 0:
             return
-        self._remember(service)
+        self._record_match_indexes(service)
         progress = raft.progress.get(message.sender)
         if progress is not None and message.last < progress.match:
             progress.match = message.last  # it counts for no more, and gets the rest again

@@ -5,6 +5,7 @@ Arguments are positional. Builtins raise the errors of the reference; surplus ar
 
 from __future__ import annotations
 
+from .authentication import check_password, hash_password, sign_in, sign_out
 from .bits import (
     band,
     bit_clr,
@@ -21,13 +22,14 @@ from .bits import (
     shr,
     sqrt_int,
 )
-from .call_keys import call_key
 from .clock import format_date, now, now_ms, sleep, today
-from .core import from_json, is_type, to_float, to_int, to_json, to_string, type_of
-from .core import print_ as print
-from .csvtext import from_csv, to_csv
+from .connections import link, subscribe, ws_connect, ws_send
+from .conversions import from_json, is_type, to_float, to_int, to_json, to_string, type_of
+from .conversions import print_ as print
+from .csv_format import from_csv, to_csv
 from .digests import base64_decode, base64_encode, hmac, md5, sha1, sha256, sha512
 from .digests import bytes_ as bytes
+from .environment import env
 from .files import read_csv, read_file, read_files, write_csv, write_file
 from .higher_order import all_ as all
 from .higher_order import (
@@ -46,9 +48,9 @@ from .higher_order import (
 from .higher_order import any_ as any
 from .higher_order import filter_ as filter
 from .higher_order import map_ as map
-from .http_client import http_get, http_post
+from .http_get_post import http_get, http_post
 from .http_request import http_request
-from .links import link, subscribe, ws_connect, ws_send
+from .job_key import call_key
 from .lists import (
     append,
     bottom,
@@ -79,7 +81,51 @@ from .markup import (
     in_text,
     markup,
 )
-from .missing import (
+from .numeric import abs_ as abs
+from .numeric import ceil, clamp, exp, floor, idiv, log, log10, sqrt
+from .numeric import max_ as max
+from .numeric import min_ as min
+from .numeric import pow_ as pow
+from .numeric import round_ as round
+from .randomness import random, uuid
+from .responses import html, redirect, response, sse
+from .row_queries import (
+    agg,
+    avg_by,
+    count_by,
+    filter_by,
+    group_by,
+    inner_join,
+    join,
+    left_join,
+    max_by,
+    min_by,
+    pluck,
+    select,
+    sort_by,
+    sum_by,
+)
+from .strings import (
+    concat,
+    contains,
+    ends_with,
+    escape_html,
+    index_of,
+    lowercase,
+    replace,
+    split,
+    starts_with,
+    str_at,
+    str_eq,
+    str_len,
+    substring,
+    trim,
+    uppercase,
+)
+from .strings import len_ as len
+from .templates import load_template, render, render_each
+from .time_format import format_time, parse_time
+from .unsupported import (
     approve,
     clean_covariance,
     clear_context,
@@ -112,53 +158,7 @@ from .missing import (
     var_historical,
     zeros,
 )
-from .numeric import abs_ as abs
-from .numeric import ceil, clamp, exp, floor, idiv, log, log10, sqrt
-from .numeric import max_ as max
-from .numeric import min_ as min
-from .numeric import pow_ as pow
-from .numeric import round_ as round
-from .queries import (
-    agg,
-    avg_by,
-    count_by,
-    filter_by,
-    group_by,
-    inner_join,
-    join,
-    left_join,
-    max_by,
-    min_by,
-    pluck,
-    select,
-    sort_by,
-    sum_by,
-)
-from .randomness import random, uuid
-from .responses import html, redirect, response, sse
-from .signing import check_password, hash_password, sign_in, sign_out
-from .strings import (
-    concat,
-    contains,
-    ends_with,
-    escape_html,
-    index_of,
-    lowercase,
-    replace,
-    split,
-    starts_with,
-    str_at,
-    str_eq,
-    str_len,
-    substring,
-    trim,
-    uppercase,
-)
-from .strings import len_ as len
-from .surroundings import env
-from .templates import load_template, render, render_each
-from .times import format_time, parse_time
-from .words import par_word_count, word_count
+from .word_count import par_word_count, word_count
 
 # Other names of the same functions.
 is_a = is_type

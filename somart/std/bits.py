@@ -1,7 +1,7 @@
 """Bits and number theory on 64-bit integers (builtins §3.2).
 
 Arguments go through *int*, so big integers count as 0. The same functions on integers of any size,
-for `[native]` handlers, are in `somart.native`.
+for `[native]` handlers, are in `somart.std.native`.
 """
 
 from __future__ import annotations
@@ -9,9 +9,9 @@ from __future__ import annotations
 import math
 
 from ..errors import type_error
-from ..values.kinds import Value
 from ..values.numbers import I64_MAX, I64_MIN, as_int, wrap
-from ..values.text import int_text
+from ..values.string_format import int_text
+from ..values.value_types import Value
 
 _MASK = 2**64 - 1
 _DIGITS_TO_BITS = 3.3219280948873626  # log2(10), as the reference gives it

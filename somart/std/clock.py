@@ -6,10 +6,10 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from ..program.tape import Tape, observe
-from ..program.transaction import waiting
-from ..values.kinds import Value
+from ..txn.replay_recording import Recording, observe
+from ..txn.transaction import waiting
 from ..values.numbers import as_int
+from ..values.value_types import Value
 
 SECONDS_A_DAY = 86_400
 
@@ -37,7 +37,7 @@ def _milliseconds() -> int:
     return time.time_ns() // 1_000_000
 
 
-class ClockTape(Tape):
+class ClockOverride(Recording):
     """Lets handlers see the time of another clock, in milliseconds since the epoch."""
 
     def __init__(self, wall: Callable[[], int]) -> None:

@@ -9,8 +9,8 @@ from binascii import Error, a2b_base64
 from collections.abc import Callable
 
 from ..errors import type_error
-from ..values.binary import bytes_of
-from ..values.kinds import Value
+from ..values.byte_strings import bytes_of
+from ..values.value_types import Value
 
 _ENCODINGS: dict[str, Callable[[bytes], str]] = {
     "hex": bytes.hex,

@@ -8,10 +8,10 @@ from __future__ import annotations
 from pathlib import Path
 
 from ..errors import type_error
-from ..program.transaction import check_final
-from ..values.kinds import Value
-from ..values.text import text
-from .csvtext import csv_of, decoded, rows_of
+from ..txn.transaction import check_final
+from ..values.string_format import text
+from ..values.value_types import Value
+from .csv_format import csv_of, decode_csv_bytes, rows_of
 
 Row = dict[str, Value]
 
@@ -65,7 +65,7 @@ def read_csv(*args: Value) -> Value:
     if not args or type(args[0]) is not str:
         raise type_error("read_csv(path)")
     try:
-        content = decoded(Path(args[0]).read_bytes())
+        content = decode_csv_bytes(Path(args[0]).read_bytes())
     except (OSError, ValueError) as error:
         return _failure(error)
     return rows_of(content)

@@ -13,8 +13,8 @@ from types import GeneratorType
 
 from ..errors import type_error, undefined_function
 from ..ops import truthy
-from ..values.kinds import Value
-from .arguments import Args, is_function, need
+from ..values.value_types import Value
+from .argument_checks import Args, is_function, require_args
 from .maps import make_map
 
 
@@ -93,7 +93,7 @@ def reduce(*args: Value, meant: str | None = None) -> Value:
 def _reduce_operands(args: Args, meant: str | None) -> tuple[list[Value], Value, Value]:
     if not any(map(is_function, args)):
         raise undefined_function("reduce", meant)
-    need(args, 3, "reduce expects (list, initial, lambda)")
+    require_args(args, 3, "reduce expects (list, initial, lambda)")
     if type(args[0]) is not list:
         raise type_error("reduce: first argument must be a list")
     if not is_function(args[2]):

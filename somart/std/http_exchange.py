@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 from urllib.parse import SplitResult, quote, urljoin, urlsplit
 
-from ..program import traces
-from ..running.calls import HEADER, header_for
-from .sockets import ConnectionFailed, open_tcp
+from ..executor.reentrant_calls import HEADER, header_for
+from ..txn import trace_context
+from .client_sockets import ConnectionFailed, open_tcp
 
 if TYPE_CHECKING:
     import trio
@@ -30,7 +30,7 @@ class HTTPFailure(Exception):
 
 
 @dataclass(frozen=True)
-class Request:
+class ClientRequest:
     """What to send. `max_bytes` cuts the answer's body; without it a long one is an error."""
 
     method: str
@@ -40,7 +40,7 @@ class Request:
 
 
 @dataclass
-class Answer:
+class ClientResponse:
     """What came back, filled in by the parser's call-backs; interim answers (1xx) are forgotten."""
 
     status: int = 0
@@ -78,7 +78,7 @@ class Answer:
         return self.headers_done and not framed
 
 
-async def fetch(request: Request) -> str:
+async def fetch(request: ClientRequest) -> str:
     """The body of the answer to a request, redirects followed. Raises HTTPFailure."""
     for _ in range(MAX_REDIRECTS + 1):
         answer = await _exchange(request)
@@ -93,14 +93,14 @@ async def fetch(request: Request) -> str:
     return bytes(answer.body).decode("utf-8", "replace")
 
 
-def _redirected(request: Request, status: int, location: str) -> Request:
+def _redirected(request: ClientRequest, status: int, location: str) -> ClientRequest:
     url = urljoin(request.url, location)
     if status in (307, 308):
-        return Request(request.method, url, request.body, request.max_bytes)
-    return Request("GET", url, None, request.max_bytes)
+        return ClientRequest(request.method, url, request.body, request.max_bytes)
+    return ClientRequest("GET", url, None, request.max_bytes)
 
 
-async def _exchange(request: Request) -> Answer:
+async def _exchange(request: ClientRequest) -> ClientResponse:
     target = _split(request.url)
     try:
         stream = await _connect(target)
@@ -144,7 +144,7 @@ def _port(target: SplitResult) -> int:
     return target.port or (443 if target.scheme == "https" else 80)
 
 
-def _head(request: Request, target: SplitResult) -> bytes:
+def _head(request: ClientRequest, target: SplitResult) -> bytes:
     path = quote(target.path or "/", safe=_PATH_CHARACTERS)
     if target.query:
         path += f"?{quote(target.query, safe=_PATH_CHARACTERS)}"
@@ -159,18 +159,18 @@ def _head(request: Request, target: SplitResult) -> bytes:
     call = header_for(target.hostname or "", _port(target))
     if call is not None:
         lines.append(f"{HEADER}: {call}")
-    trace = traces.outgoing()
+    trace = trace_context.outgoing_traceparent()
     if trace is not None:
-        lines.append(f"{traces.HEADER}: {trace}")
+        lines.append(f"{trace_context.HEADER}: {trace}")
     if request.body is not None:
         lines += ["Content-Type: application/json", f"Content-Length: {len(request.body)}"]
     return "\r\n".join([*lines, "", ""]).encode("latin-1")
 
 
-async def _receive(stream: trio.abc.Stream, request: Request) -> Answer:
+async def _receive(stream: trio.abc.Stream, request: ClientRequest) -> ClientResponse:
     import httptools
 
-    answer = Answer()
+    answer = ClientResponse()
     parser = httptools.HttpResponseParser(answer)
     limit = request.max_bytes or MAX_BODY
     while not answer.done and len(answer.body) <= limit:

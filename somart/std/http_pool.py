@@ -8,9 +8,9 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
-from .. import limits
-from ..program import traces
-from ..running.calls import HEADER, header_for
+from ..base import limits
+from ..executor.reentrant_calls import HEADER, header_for
+from ..txn import trace_context
 
 if TYPE_CHECKING:
     import ssl
@@ -37,7 +37,7 @@ async def client() -> httpx.AsyncClient:
     known = _clients.get(token)
     if known is None:
         known = _clients[token] = _new_client()
-        trio.lowlevel.spawn_system_task(_keep, known)
+        trio.lowlevel.spawn_system_task(_close_on_exit, known)
     return known
 
 
@@ -48,7 +48,7 @@ def _new_client() -> httpx.AsyncClient:
 
     nobody = DefaultCookiePolicy(allowed_domains=[])  # one caller's cookies are not for the next
     return httpx.AsyncClient(
-        verify=_trusted(),
+        verify=_ssl_context(),
         cookies=CookieJar(nobody),
         timeout=None,  # the whole exchange has one
         limits=httpx.Limits(
@@ -56,31 +56,32 @@ def _new_client() -> httpx.AsyncClient:
             keepalive_expiry=limits.HTTP_KEPT_SECONDS,
         ),
         headers={"User-Agent": "somart"},
-        event_hooks={"request": [_name_the_caller]},
+        event_hooks={"request": [_add_caller_header]},
     )
 
 
 @cache
-def _trusted() -> ssl.SSLContext:
+def _ssl_context() -> ssl.SSLContext:
     """The authorities that the system trusts."""
     import ssl
 
     return ssl.create_default_context()
 
 
-async def _name_the_caller(request: httpx.Request) -> None:
-    """A handler may call its own node: see `calls.py`. Other hosts learn nothing of it."""
+async def _add_caller_header(request: httpx.Request) -> None:
+    """A handler may call its own node: see `executor/reentrant_calls.py`. Other hosts learn nothing
+    of it."""
     request.headers.pop(HEADER, None)
     port = request.url.port or (443 if request.url.scheme == "https" else 80)
     call = header_for(request.url.host, port)
     if call is not None:
         request.headers[HEADER] = call
-    trace = traces.outgoing()
+    trace = trace_context.outgoing_traceparent()
     if trace is not None:
-        request.headers.setdefault(traces.HEADER, trace)
+        request.headers.setdefault(trace_context.HEADER, trace)
 
 
-async def _keep(kept: httpx.AsyncClient) -> None:
+async def _close_on_exit(kept: httpx.AsyncClient) -> None:
     """Closes the connections when the event loop ends."""
     import trio
 

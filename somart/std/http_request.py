@@ -11,17 +11,17 @@ from base64 import b64encode
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .. import limits
+from ..base import limits
 from ..errors import type_error
-from ..program.transaction import check_final, waiting
-from ..values.binary import TYPE as BINARY
-from ..values.jsontext import InvalidJSON, parse_json, to_json
-from ..values.kinds import Value
-from ..values.text import text
-from .http_files import Part, parts_of
+from ..txn.transaction import check_final, waiting
+from ..values.byte_strings import TYPE as BINARY
+from ..values.json_codec import InvalidJSON, parse_json, to_json
+from ..values.string_format import text
+from ..values.value_types import Value
+from .client_sockets import reason
+from .http_multipart import Part, parts_of
 from .http_pool import client, ready
-from .received import NoRoom, Received
-from .sockets import reason
+from .http_response_body import BodySink, BodyTooLarge
 
 if TYPE_CHECKING:
     import httpx
@@ -49,7 +49,7 @@ _BODIES = {
 }
 
 
-class Options(NamedTuple):
+class RequestOptions(NamedTuple):
     """What a request is to be like, as far as it is not in its address."""
 
     headers: list[tuple[bytes, bytes]]
@@ -74,10 +74,10 @@ async def http_request(*args: Value) -> Value:
         check_final("http_request")
     async with waiting():
         await ready()
-        return await _answer(method.upper(), url, options)
+        return await _perform_request(method.upper(), url, options)
 
 
-async def _answer(method: str, url: str, options: Options) -> Value:
+async def _perform_request(method: str, url: str, options: RequestOptions) -> Value:
     import httpx
     import trio
 
@@ -88,7 +88,7 @@ async def _answer(method: str, url: str, options: Options) -> Value:
         why = f"no answer within {options.timeout_ms} ms"
     except httpx.TooManyRedirects:
         why = f"more than {options.redirects} redirects"
-    except NoRoom as error:
+    except BodyTooLarge as error:
         why = str(error)
     except httpx.ConnectError as error:
         why = f"cannot connect: {_cause(error)}"
@@ -104,7 +104,7 @@ def _cause(error: Exception) -> str:
     return reason(first if isinstance(first, Exception) else error)
 
 
-async def _exchange(method: str, url: str, options: Options) -> Value:
+async def _exchange(method: str, url: str, options: RequestOptions) -> Value:
     import httpx
 
     http = await client()
@@ -135,10 +135,10 @@ async def _exchange(method: str, url: str, options: Options) -> Value:
             await response.aclose()
 
 
-async def _value(response: httpx.Response, options: Options) -> Value:
+async def _value(response: httpx.Response, options: RequestOptions) -> Value:
     import trio
 
-    received = Received(options.max_bytes, options.file if response.is_success else None)
+    received = BodySink(options.max_bytes, options.file if response.is_success else None)
     async with received:
         with trio.CancelScope() as reading:  # httpx leaves a loop in good order only from within
             async for piece in response.aiter_bytes():
@@ -181,7 +181,7 @@ def body_of(data: bytes, content_type: str) -> dict[str, Value]:
 # --- what was asked for --------------------------------------------------------------------------
 
 
-def _options(given: Value) -> Options:
+def _options(given: Value) -> RequestOptions:
     if type(given) is not dict:
         raise type_error(f"{CALL} takes the options as a Map")
     for name in given:
@@ -200,7 +200,7 @@ def _options(given: Value) -> Options:
     if file is not None and type(file) is not str:
         raise type_error(f"{CALL}: `file` is the name of a file")
     most = limits.HTTP_BODY if file is None else limits.HTTP_FILE
-    return Options(
+    return RequestOptions(
         headers,
         _pairs(given, "query"),
         _body(given, kinds[0]) if kinds and not files else None,

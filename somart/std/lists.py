@@ -6,10 +6,10 @@ from collections.abc import Callable
 from typing import Any
 
 from ..errors import type_error, undefined_function
-from ..values.kinds import Value, operator_kind
 from ..values.numbers import as_int
-from ..values.text import text
-from .arguments import need
+from ..values.string_format import text
+from ..values.value_types import Value, operand_type_name
+from .argument_checks import require_args
 
 _SORTABLE = (int, float, str)
 
@@ -39,7 +39,7 @@ def append(xs: Value, *items: Value) -> list[Value]:
 
 def nth(*args: Value) -> Value:
     """The item at an index from 0, `()` when out of range."""
-    need(args, 2, "nth(list, index)")
+    require_args(args, 2, "nth(list, index)")
     xs, index = args[:2]
     if type(xs) is not list:
         raise type_error("nth: first argument must be a list")
@@ -50,7 +50,7 @@ def nth(*args: Value) -> Value:
 
 def range_(*args: Value) -> list[Value]:
     """The Ints from a to b-1."""
-    need(args, 2, "range expects (start, end)")
+    require_args(args, 2, "range expects (start, end)")
     try:
         return list(range(*range_bounds(args[0], args[1])))
     except OverflowError:
@@ -85,7 +85,7 @@ def sort(*args: Value) -> list[Value]:
     descending = len(args) > 1 and args[1] == "desc"
     kinds = {type(x) for x in xs}
     if len(kinds) > 1 and kinds != {int, float}:
-        raise _mixed_kinds(xs)
+        raise _mixed_types_error(xs)
     if not kinds <= set(_SORTABLE):
         return list(xs)
     key: Callable[[Any], Any] | None = _nan_last if float in kinds else None
@@ -96,7 +96,7 @@ def _nan_last(x: float) -> tuple[bool, float]:
     return x != x, x
 
 
-def _mixed_kinds(xs: list[Value]) -> Exception:
+def _mixed_types_error(xs: list[Value]) -> Exception:
     first = xs[0]
     numbers = (int, float)
     other = next(
@@ -104,7 +104,9 @@ def _mixed_kinds(xs: list[Value]) -> Exception:
         for x in xs
         if type(x) is not type(first) and not (type(x) in numbers and type(first) in numbers)
     )
-    return type_error(f"sort: cannot order {operator_kind(first)} and {operator_kind(other)}")
+    return type_error(
+        f"sort: cannot order {operand_type_name(first)} and {operand_type_name(other)}"
+    )
 
 
 def flatten(xs: Value, *_: Value) -> list[Value]:
@@ -122,7 +124,7 @@ def flatten(xs: Value, *_: Value) -> list[Value]:
 
 def zip_(*args: Value) -> list[Value]:
     """Maps `left`, `right` of the items at equal places."""
-    need(args, 2, "zip expects (list, list)")
+    require_args(args, 2, "zip expects (list, list)")
     xs, ys = args[:2]
     if type(xs) is not list or type(ys) is not list:
         return []
@@ -156,7 +158,7 @@ def _first_of(xs: list[Value]) -> list[Value]:
 
 def top(*args: Value) -> Value:
     """The first n items; all when n is negative."""
-    need(args, 2, "top expects (list, n)")
+    require_args(args, 2, "top expects (list, n)")
     xs, n = args[0], as_int(args[1])
     if type(xs) is not list:
         return xs
@@ -165,13 +167,13 @@ def top(*args: Value) -> Value:
 
 def take(*args: Value) -> Value:
     """The same by the name that most people look for."""
-    need(args, 2, "take expects (list, n)")
+    require_args(args, 2, "take expects (list, n)")
     return top(*args)
 
 
 def bottom(*args: Value) -> Value:
     """The last n items in their order; all when n is negative."""
-    need(args, 2, "bottom expects (list, n)")
+    require_args(args, 2, "bottom expects (list, n)")
     xs, n = args[0], as_int(args[1])
     if type(xs) is not list:
         return xs
@@ -180,7 +182,7 @@ def bottom(*args: Value) -> Value:
 
 def drop(*args: Value) -> list[Value]:
     """The items behind the first n: what `take` leaves."""
-    need(args, 2, "drop expects (list, n)")
+    require_args(args, 2, "drop expects (list, n)")
     xs, n = args[:2]
     if type(xs) is not list or type(n) is not int:
         raise type_error("drop expects (list, n)")
@@ -189,7 +191,7 @@ def drop(*args: Value) -> list[Value]:
 
 def slice_(*args: Value) -> Value:
     """A part of a List, a String or Bytes, by places from 0 or, if negative, from the end."""
-    need(args, 2, "slice expects (list, start)")
+    require_args(args, 2, "slice expects (list, start)")
     xs, start = args[:2]
     end = args[2] if len(args) > 2 else None
     places = type(start) is int and (end is None or type(end) is int)

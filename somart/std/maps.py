@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from ..errors import type_error
-from ..values.kinds import Value
-from ..values.text import text
-from .arguments import need
+from ..values.string_format import text
+from ..values.value_types import Value
+from .argument_checks import require_args
 
 
 def make_map(*args: Value) -> dict[str, Value]:
@@ -40,6 +40,6 @@ def without(*args: Value) -> dict[str, Value]:
 
 def merge(*args: Value) -> Value:
     """Both maps in one; the second wins, keys of the first keep their place."""
-    need(args, 2, "merge expects (map1, map2)")
+    require_args(args, 2, "merge expects (map1, map2)")
     a, b = args[:2]
     return {**a, **b} if type(a) is dict and type(b) is dict else a

@@ -1,7 +1,7 @@
 """`markup("<p>{name}</p>")`: the compiler puts one of these functions around each hole.
 
-Which one says the place of the hole (`somac/resolve/markup.py`). What they give stands there as
-text, whatever the value is, and ends neither the text nor the attribute that it is in.
+Which one says the place of the hole (`somac/resolve/html_contexts.py`). What they give stands there
+as text, whatever the value is, and ends neither the text nor the attribute that it is in.
 """
 
 from __future__ import annotations
@@ -9,10 +9,10 @@ from __future__ import annotations
 import re
 from urllib.parse import quote
 
-from ..answers import STATUS, has_mark
-from ..values.kinds import Value
 from ..values.markup import escaped, is_markup, markup_of
-from ..values.text import text
+from ..values.response_marker import STATUS, has_marker
+from ..values.string_format import text
+from ..values.value_types import Value
 
 BLOCKED = "about:invalid"
 """What stands for an address that would run code; a browser goes nowhere with it."""
@@ -44,7 +44,7 @@ def in_text(value: Value) -> str:
 
 def _is_page(value: dict[str, Value]) -> bool:
     """Whether a Map is what `html(…)` has made: the program says that its text is markup."""
-    return has_mark(value, STATUS) and str(value.get("_content_type")).startswith("text/html")
+    return has_marker(value, STATUS) and str(value.get("_content_type")).startswith("text/html")
 
 
 def in_attribute(value: Value) -> str:

@@ -7,10 +7,10 @@ from collections.abc import Callable
 
 from ..errors import type_error
 from ..values.arithmetic import truncated_quotient
-from ..values.kinds import Value
 from ..values.numbers import I64_MAX, I64_MIN, as_int, as_number
-from ..values.text import number_text
-from .arguments import need
+from ..values.string_format import number_text
+from ..values.value_types import Value
+from .argument_checks import require_args
 
 
 def abs_(v: Value, *_: Value) -> Value:
@@ -124,7 +124,7 @@ def max_(*args: Value) -> Value:
 
 
 def clamp(*args: Value) -> Value:
-    need(args, 3, "clamp expects (value, min, max)")
+    require_args(args, 3, "clamp expects (value, min, max)")
     v, low, high = args[:3]
     if float in (type(v), type(low), type(high)):
         return _clamped(as_number(v), as_number(low), as_number(high))
@@ -151,5 +151,5 @@ def _bound(v: float) -> str:
 
 def idiv(*args: Value) -> int:
     """The quotient rounded toward zero."""
-    need(args, 2, "idiv(a, b) requires 2 args")
+    require_args(args, 2, "idiv(a, b) requires 2 args")
     return truncated_quotient(_whole(args[0]), _whole(args[1]))

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import random as _random
 
-from ..program.tape import observe
-from ..values.kinds import Value
+from ..txn.replay_recording import observe
 from ..values.numbers import as_int
+from ..values.value_types import Value
 
 generator = _random.Random()
 """Where `random` draws from; tests of the runtime may replace its state."""

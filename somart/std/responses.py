@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from ..answers import STATUS, STREAM
-from ..values.kinds import Value
 from ..values.markup import with_htmx
-from ..values.text import text
+from ..values.response_marker import STATUS, STREAM
+from ..values.string_format import text
+from ..values.value_types import Value
 
 
 def response(*args: Value) -> dict[str, Value]:

@@ -6,11 +6,11 @@ from functools import lru_cache
 
 from ..errors import type_error
 from ..values.compare import equal
-from ..values.kinds import Value
+from ..values.field_access import split as split_text
 from ..values.markup import escaped, plain
-from ..values.members import split as split_text
-from ..values.text import text
-from .arguments import need
+from ..values.string_format import text
+from ..values.value_types import Value
+from .argument_checks import require_args
 
 WHITE_SPACE = "\t\n\x0b\x0c\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(
     map(chr, range(0x2000, 0x200B))
@@ -28,48 +28,48 @@ def len_(v: Value, *_: Value) -> int:
 
 def concat(*args: Value) -> Value:
     """The texts of the first two arguments; a single argument is returned unchanged."""
-    need(args, 1, "concat expects arguments")
+    require_args(args, 1, "concat expects arguments")
     return text(args[0]) + text(args[1]) if len(args) > 1 else args[0]
 
 
-def _all_text(*values: Value) -> bool:
+def _all_strings(*values: Value) -> bool:
     return all(type(v) is str for v in values)
 
 
 def split(*args: Value) -> list[Value]:
-    need(args, 2, "split expects 2 arguments")
-    if not _all_text(*args[:2]):
+    require_args(args, 2, "split expects 2 arguments")
+    if not _all_strings(*args[:2]):
         raise type_error("split expects (string, delimiter)")
     return split_text(args[0], args[1])
 
 
 def replace(*args: Value) -> str:
-    need(args, 3, "replace expects 3 arguments")
+    require_args(args, 3, "replace expects 3 arguments")
     s, old, new = args[:3]
-    if not _all_text(s, old, new):
+    if not _all_strings(s, old, new):
         raise type_error("replace expects strings")
     return str(s.replace(old, new))
 
 
 def contains(*args: Value) -> bool:
     """Whether a String, or markup, has a substring, or a List an item."""
-    need(args, 2, "contains(string, substring)")
+    require_args(args, 2, "contains(string, substring)")
     whole, part = plain(args[0]), plain(args[1])
     if type(whole) is list:
         return any(equal(item, part) for item in whole)
-    return _all_text(whole, part) and part in whole
+    return _all_strings(whole, part) and part in whole
 
 
 def starts_with(*args: Value) -> bool:
-    need(args, 2, "starts_with expects 2 arguments")
-    if not _all_text(*args[:2]):
+    require_args(args, 2, "starts_with expects 2 arguments")
+    if not _all_strings(*args[:2]):
         raise type_error("starts_with expects strings")
     return bool(args[0].startswith(args[1]))
 
 
 def ends_with(*args: Value) -> bool:
-    need(args, 2, "ends_with expects 2 arguments")
-    if not _all_text(*args[:2]):
+    require_args(args, 2, "ends_with expects 2 arguments")
+    if not _all_strings(*args[:2]):
         raise type_error("ends_with expects strings")
     return bool(args[0].endswith(args[1]))
 
@@ -90,16 +90,16 @@ def trim(v: Value, *_: Value) -> str:
 
 def index_of(*args: Value) -> int:
     """The index of the first match of a substring, or of an item in a List; -1 if there is none."""
-    need(args, 2, "index_of(string, substring)")
+    require_args(args, 2, "index_of(string, substring)")
     whole, part = args[:2]
     if type(whole) is list:
         return next((i for i, item in enumerate(whole) if equal(item, part)), -1)
-    return whole.find(part) if _all_text(whole, part) else -1
+    return whole.find(part) if _all_strings(whole, part) else -1
 
 
 def substring(*args: Value) -> Value:
     """Code points, or Bytes, from start up to end; a negative end is the end of them all."""
-    need(args, 3, "substring(string, start, end)")
+    require_args(args, 3, "substring(string, start, end)")
     s, start, end = args[:3]
     if type(s) not in (str, bytes) or type(start) is not int or type(end) is not int:
         return None
@@ -141,6 +141,6 @@ def str_at(s: Value, i: Value, *_: Value) -> int:
 
 
 def str_eq(a: Value, b: Value, *_: Value) -> bool:
-    if not _all_text(a, b):
+    if not _all_strings(a, b):
         raise type_error("str_eq expects two Strings")
     return bool(a == b)

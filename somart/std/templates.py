@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ..errors import type_error
-from ..values.kinds import Value
-from ..values.text import text
-from .arguments import need
+from ..values.string_format import text
+from ..values.value_types import Value
+from .argument_checks import require_args
 from .files import os_message, read_text
 
 
@@ -39,7 +39,7 @@ def render(*args: Value) -> str:
 
 def render_each(*args: Value) -> str:
     """The template once for each Map of a list, filled from its entries."""
-    need(args, 2, "render_each expects 2 arguments")
+    require_args(args, 2, "render_each expects 2 arguments")
     rows, template = args[:2]
     if type(rows) is not list or type(template) is not str:
         raise type_error("render_each expects (list, template)")

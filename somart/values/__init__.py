@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from .compare import equal, equals_strictly, order
-from .kinds import Lambda, Value, Variant, operator_kind, type_name
 from .numbers import I64_MAX, I64_MIN, as_float, as_int, as_number, is_big, parse_float, parse_int
-from .text import debug, quote, text
+from .string_format import debug, quote, text
+from .value_types import Lambda, Value, Variant, operand_type_name, type_name
 
 __all__ = [
     "I64_MAX",
@@ -20,7 +20,7 @@ __all__ = [
     "equal",
     "equals_strictly",
     "is_big",
-    "operator_kind",
+    "operand_type_name",
     "order",
     "parse_float",
     "parse_int",

@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 
 from ..errors import SomaError, type_error
-from .kinds import Value, operator_kind
 from .markup import is_markup, sum_of
 from .numbers import I64_MAX, I64_MIN, int_to_float
-from .text import debug, text
+from .string_format import debug, text
+from .value_types import Value, operand_type_name
 
 _PLURALS: dict[type, str] = {str: "strings", list: "lists", bool: "bools"}
 
@@ -22,7 +22,7 @@ def invalid_operands(verb: str, op: str, a: Value, b: Value) -> SomaError:
         return type_error(f"expected Float, got {debug(a)}")
     if ka is kb and ka in _PLURALS:
         return type_error(f"invalid op for {_PLURALS[ka]}")
-    left, right = operator_kind(a), operator_kind(b)
+    left, right = operand_type_name(a), operand_type_name(b)
     return type_error(f"cannot {verb} {left} and {right}: {text(a)} {op} {text(b)}")
 
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from ..errors import SomaError, type_error
-from .kinds import Value, Variant, operator_kind
 from .markup import is_markup, plain
-from .text import debug
+from .string_format import debug
+from .value_types import Value, Variant, operand_type_name
 
 
 def equal(a: Value, b: Value) -> bool:
@@ -15,7 +15,7 @@ def equal(a: Value, b: Value) -> bool:
     if ka is not kb:
         if _is_number(ka) and _is_number(kb):
             return bool(a == b)  # exact between int and float
-        return _are_texts(a, b) and bool(plain(a) == plain(b))
+        return _is_markup_and_string(a, b) and bool(plain(a) == plain(b))
     if ka is list:
         return _equal_lists(a, b)
     if ka is dict:
@@ -105,7 +105,7 @@ def incomparable(a: Value, b: Value) -> SomaError:
         return type_error(f"expected Float, got {debug(b)}")
     if kb is float and ka is not int:
         return type_error(f"expected Float, got {debug(a)}")
-    return type_error(f"cannot compare {operator_kind(a)} and {operator_kind(b)}")
+    return type_error(f"cannot compare {operand_type_name(a)} and {operand_type_name(b)}")
 
 
 def comparable(a: Value, b: Value) -> bool:
@@ -113,9 +113,11 @@ def comparable(a: Value, b: Value) -> bool:
     ka, kb = type(a), type(b)
     if ka is kb:
         return ka in (int, str, float, bool, list, dict, Variant, type(None), bytes)
-    return (_is_number(ka) and _is_number(kb)) or a is None or b is None or _are_texts(a, b)
+    return (
+        (_is_number(ka) and _is_number(kb)) or a is None or b is None or _is_markup_and_string(a, b)
+    )
 
 
-def _are_texts(a: Value, b: Value) -> bool:
+def _is_markup_and_string(a: Value, b: Value) -> bool:
     """Whether one is markup and the other a String."""
     return (type(a) is str and is_markup(b)) or (type(b) is str and is_markup(a))

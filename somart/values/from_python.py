@@ -7,8 +7,8 @@ to see a list or a dict of the other: what is stored changes in transactions onl
 from __future__ import annotations
 
 from ..errors import type_error
-from .kinds import Lambda, Value, Variant
 from .markup import is_markup, plain
+from .value_types import Lambda, Value, Variant
 
 _FINAL = frozenset({str, bytes, int, float, bool, type(None), Lambda})
 """Kinds whose values nobody can change."""

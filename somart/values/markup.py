@@ -6,7 +6,7 @@ any other, and nothing that a client sends can become one.
 
 from __future__ import annotations
 
-from .kinds import Value, Variant
+from .value_types import Value, Variant
 
 TYPE = "text/html"
 _NAME = "markup"
@@ -36,11 +36,11 @@ def escaped(plain: str) -> str:
 
 def sum_of(a: Value, b: Value) -> Value:
     """`a + b` where one of them is markup and the other markup or a String; else None."""
-    pieces = [_piece(a), _piece(b)]
+    pieces = [_html_fragment(a), _html_fragment(b)]
     return None if None in pieces else markup_of("".join(map(str, pieces)))
 
 
-def _piece(value: Value) -> str | None:
+def _html_fragment(value: Value) -> str | None:
     if is_markup(value):
         return str(plain(value))
     return escaped(value) if type(value) is str else None

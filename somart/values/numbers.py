@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 import re
 
-from .kinds import Value
+from .value_types import Value
 
 I64_MIN = -(2**63)
 I64_MAX = 2**63 - 1

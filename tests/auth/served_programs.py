@@ -12,12 +12,12 @@ from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.auth.credentials import credentials_of
-from somart.engines.standalone import StandaloneEngine
-from somart.running.app import App
-from somart.serve.log import ServerLog
-from somart.serve.message import Request
-from somart.serve.site import Site, SiteOptions, served_cell
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.executor.app import App
+from somart.http.access_log import ServerLog
+from somart.http.application import Site, SiteOptions, served_cell
+from somart.http.auth.credentials import credentials_of
+from somart.http.message import Request
 
 
 class Answer(NamedTuple):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import trio
 from served_programs import Served
 
-from somart.serve.message import Request
+from somart.http.message import Request
 
 PICTURE = bytes(range(240, 256)) + b"\0{"
 PROGRAM = """
@@ -30,7 +30,7 @@ def put(target: str, body: bytes, kind: str = "") -> bytes:
     return found
 
 
-def test_a_body_is_the_parameter_that_is_open() -> None:
+def test_the_body_binds_to_the_unbound_parameter() -> None:
     form = "application/x-www-form-urlencoded"  # what curl says of everything
     assert put("/put/a", PICTURE) == PICTURE
     assert put("/put?id=a", PICTURE, form) == PICTURE
@@ -48,13 +48,13 @@ def test_base64_in_json() -> None:
     assert put("/put", body, "application/json") == PICTURE
 
 
-def test_other_texts_are_refused_in_json() -> None:
+def test_non_base64_strings_are_rejected_in_json() -> None:
     answer = Served(PROGRAM).ask("POST", "/put", '{"id": "a", "picture": "a cat!"}')
     assert answer.status == 422
     assert answer.json["fields"][0]["wanted"] == "Bytes (in base64)"
 
 
-def test_beside_the_request_itself() -> None:
+def test_bytes_parameter_next_to_a_request_parameter() -> None:
     assert Served(PROGRAM).ask("POST", "/whole", PICTURE).json == [len(PICTURE), "POST"]
 
 
@@ -69,7 +69,7 @@ def test_a_type_of_the_program_wins() -> None:
     assert Served(own).ask("POST", "/f", '{"count": 3}').json == {"result": 3}
 
 
-def test_answers_are_the_bytes_themselves() -> None:
+def test_bytes_responses_are_sent_raw() -> None:
     served = Served(PROGRAM)
     served.app.call("Pictures", "put", ["a", PICTURE])
 
@@ -86,7 +86,7 @@ def test_answers_are_the_bytes_themselves() -> None:
     assert first == again == (200, "image/png", PICTURE)
 
 
-def test_what_the_document_says() -> None:
+def test_openapi_describes_bytes() -> None:
     paths = Served(PROGRAM).ask("GET", "/openapi.json").json["paths"]
     asked = paths["/maybe"]["post"]["requestBody"]["content"]
     assert asked["application/octet-stream"] == {}

@@ -9,17 +9,17 @@ import pytest
 from served_programs import Served
 
 from somac.cli import run_command
-from somac.manifest import Auth, Manifest
-from somart.auth.credentials import SESSION_KEY, credentials_of
-from somart.auth.keys import keys_in_file, parse_keys
-from somart.auth.passwords import QUICK, hashed, is_password
-from somart.auth.sessions import Session, Sessions
+from somac.manifest import AuthSection, Manifest
+from somart.http.auth.api_keys import keys_in_file, parse_keys
+from somart.http.auth.credentials import SESSION_KEY, credentials_of
+from somart.http.auth.passwords import QUICK, make_password_hash, verify_password
+from somart.http.auth.sessions import Session, SessionSigner
 
 DAY = 86_400.0
 HALL = "cell Hall { on mine(req: Request) [user] { req.user } }"
 
 
-def test_a_key_is_shown_once_and_void_when_its_line_is_gone(
+def test_an_api_key_is_shown_once_and_revoked_by_deleting_its_line(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "api.keys"
@@ -33,7 +33,7 @@ def test_a_key_is_shown_once_and_void_when_its_line_is_gone(
         ("till", ("clerk",)),
         ("report", ()),
     ]
-    hall = Served(HALL, Manifest(auth=Auth(keys=f"file:{file}")))
+    hall = Served(HALL, Manifest(auth=AuthSection(keys=f"file:{file}")))
     assert hall.ask("GET", "/mine", headers={"X-API-Key": first}).json == {"result": "till"}
     file.write_text(f"# the till is gone\n{file.read_text().splitlines()[1]}\n")
     assert hall.ask("GET", "/mine", headers={"X-API-Key": first}).status == 401
@@ -42,7 +42,7 @@ def test_a_key_is_shown_once_and_void_when_its_line_is_gone(
     assert hall.ask("GET", "/mine", headers={"X-API-Key": second}).status == 401
 
 
-def test_what_is_no_key_is_not_repeated(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_invalid_key_is_not_echoed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "notes"
     file.write_text("my password is hunter2\n")
     with pytest.raises(ValueError, match="line 1") as raised:
@@ -54,16 +54,16 @@ def test_what_is_no_key_is_not_repeated(tmp_path: Path, capsys: pytest.CaptureFi
     assert file.read_text() == "my password is hunter2\n"
 
 
-def test_a_session_in_use_is_renewed_and_an_old_one_is_over() -> None:
+def test_an_active_session_is_renewed_and_an_old_one_expires() -> None:
     now = 0.0
-    sessions = Sessions(b"s" * 32, "hall", 14 * DAY, lambda: now)
+    sessions = SessionSigner(b"s" * 32, "hall", 14 * DAY, lambda: now)
     token = sessions.token("ann", ("clerk",))
     assert sessions.read(token) == Session("ann", ("clerk",), stale=False)
     now = 4 * DAY
     assert sessions.read(token) == Session("ann", ("clerk",), stale=True)
     now = 14 * DAY
     assert sessions.read(token) is None
-    assert Sessions(b"s" * 32, "other", clock=lambda: 0.0).read(token) is None
+    assert SessionSigner(b"s" * 32, "other", clock=lambda: 0.0).read(token) is None
     for nonsense in ("", ".", "a.b", token[:-1], f"{token}=", "é.é"):
         assert sessions.read(nonsense) is None
     with pytest.raises(ValueError, match="too long"):
@@ -85,14 +85,14 @@ def test_nodes_know_each_others_sessions(tmp_path: Path) -> None:
 
 def test_old_hashes_count_when_the_costs_rise() -> None:
     salt = os.urandom(16)
-    kept = hashed("tea", salt)
+    kept = make_password_hash("tea", salt)
     assert kept.startswith("scrypt$16384$8$5$")
-    assert is_password("tea", kept)
+    assert verify_password("tea", kept)
     token = QUICK.set(True)
-    cheap = hashed("tea", salt)
+    cheap = make_password_hash("tea", salt)
     QUICK.reset(token)
     assert cheap.startswith("scrypt$2$8$5$")
-    assert is_password("tea", cheap)
-    assert not is_password("Tea", cheap)
-    assert not is_password("tea", kept.replace("$16384$", "$16383$")), "no power of two"
-    assert not is_password("tea", kept.replace("$16384$", "$99999999$")), "too much memory"
+    assert verify_password("tea", cheap)
+    assert not verify_password("Tea", cheap)
+    assert not verify_password("tea", kept.replace("$16384$", "$16383$")), "no power of two"
+    assert not verify_password("tea", kept.replace("$16384$", "$99999999$")), "too much memory"

@@ -31,7 +31,7 @@ def test_a_handler_of_the_name_is_called_as_before() -> None:
     assert check(program, Manifest()) == ()
 
 
-def test_so_is_a_variable() -> None:
+def test_a_variable_shadows_a_late_builtin() -> None:
     assert result("cell A { on run() { let sign_in = x => x + 1  sign_in(1) } }") == 2
     assert result("cell A { on run() { let sign_out = 5  sign_out } }") == 5
 
@@ -75,6 +75,6 @@ def test_passwords_from_the_inside() -> None:
 
 
 @pytest.mark.parametrize("call", ["hash_password(1)", "sign_in(())", 'sign_in("a", list(1))'])
-def test_wrong_kinds_are_refused(call: str) -> None:
+def test_wrong_types_are_rejected(call: str) -> None:
     with pytest.raises(SomaError, match="takes the"):
         result(f"cell A {{ on run() {{ {call} }} }}")

@@ -9,9 +9,9 @@ import anyio
 import pytest
 from served_programs import Served
 
-from somac.manifest import Auth, Manifest
+from somac.manifest import AuthSection, Manifest
 from somart.asgi import AsgiApp
-from somart.auth.keys import add_to_file, new_key
+from somart.http.auth.api_keys import add_to_file, new_key
 
 HALL = """
 cell Hall {
@@ -20,12 +20,14 @@ cell Hall {
 """
 
 
-def test_only_guests_talk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_authenticated_clients_can_send(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("SOMA_DATA", str(tmp_path / "data"))
     keys = tmp_path / "keys"
     shown, key = new_key("ann", ("guest",))
     add_to_file(keys, key)
-    asgi = AsgiApp(Served(HALL, Manifest(auth=Auth(keys=f"file:{keys}"))).spec)
+    asgi = AsgiApp(Served(HALL, Manifest(auth=AuthSection(keys=f"file:{keys}"))).spec)
 
     async def talk(*headers: tuple[bytes, bytes]) -> list[dict[str, Any]]:
         """What the server is told for a client that says two things, and is no guest after one."""

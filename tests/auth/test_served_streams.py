@@ -24,7 +24,7 @@ from wsproto.events import (
     TextMessage,
 )
 
-from somart.auth.keys import add_to_file, new_key
+from somart.http.auth.api_keys import add_to_file, new_key
 
 HALL = """
 cell Hall {
@@ -118,7 +118,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 
 
 @pytest.mark.slow
-def test_an_event_stream_is_for_those_who_may_call(node: Node) -> None:
+def test_an_event_stream_requires_authorization(node: Node) -> None:
     with pytest.raises(urllib.error.HTTPError, match="401"):
         node.ask("/listen")
     stream = node.ask("/listen", node.new_key("till"))
@@ -133,7 +133,7 @@ def test_an_event_stream_is_for_those_who_may_call(node: Node) -> None:
 
 
 @pytest.mark.slow
-def test_a_websocket_is_for_those_who_may_call(node: Node) -> None:
+def test_a_websocket_requires_authorization(node: Node) -> None:
     with closing(SocketClient(node.socket_port, {})) as stranger:
         refused = next(stranger.events())
         assert isinstance(refused, RejectConnection)

@@ -8,11 +8,11 @@ from base64 import b64encode
 
 import pytest
 
-from somart.auth.signatures import Webhook
+from somart.http.auth.webhook_signatures import WebhookVerifier
 
 
-def at(now: float, scheme: str, secret: str, header: str = "") -> Webhook:
-    return Webhook(scheme, secret, header, clock=lambda: now)
+def at(now: float, scheme: str, secret: str, header: str = "") -> WebhookVerifier:
+    return WebhookVerifier(scheme, secret, header, clock=lambda: now)
 
 
 def test_github() -> None:
@@ -73,7 +73,7 @@ def test_a_plain_signature_in_a_header_of_the_senders_choice(form: str) -> None:
 @pytest.mark.parametrize(
     ("scheme", "secret"), [("md5", "x"), ("plain", "x"), ("standard", "whsec_no base64")]
 )
-def test_what_cannot_be_used_is_refused(scheme: str, secret: str) -> None:
+def test_invalid_input_is_rejected(scheme: str, secret: str) -> None:
     with pytest.raises(ValueError, match=r".") as raised:
-        Webhook(scheme, secret)
+        WebhookVerifier(scheme, secret)
     assert "no base64" not in str(raised.value)

@@ -5,8 +5,8 @@ from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.engines.standalone import StandaloneEngine
-from somart.running.app import App
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.executor.app import App
 
 
 def findings(text):

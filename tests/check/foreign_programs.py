@@ -9,13 +9,13 @@ from typing import NamedTuple
 
 from checked_programs import app_of, errors
 
+from somac.autofix import explain, repair_foreign_syntax
 from somac.check import check
-from somac.fixing import explain, repair_habits
 from somac.frontend.diagnostics import Diagnostic, Severity
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import SomaError
-from somart.values.jsontext import to_json
+from somart.values.json_codec import to_json
 
 ARGUMENTS = {"a": 2, "b": 3, "xs": [1, 2, 3], "m": {"k": 7}}
 AROUND = (
@@ -193,7 +193,7 @@ def fault(case: Case) -> str:
         return f"{len(found)} messages"
     if any(d.span is None or not (d.fix or d.hint) for d in found):
         return "no place, or no way out"
-    _, repaired = repair_habits(case.text, "app.cell")
+    _, repaired = repair_foreign_syntax(case.text, "app.cell")
     if load_text(repaired).program is None or errors(repaired):
         return "the repaired program is wrong"
     got = result(repaired)

@@ -5,11 +5,11 @@ import inspect
 import pytest
 from checked_programs import app_of, errors
 
-from somac.check.arguments import METHODS
+from somac.check.argument_counts import METHODS
 from somac.codegen.calls import _COUNTS as CONTEXT_CALLS
 from somac.codegen.calls import std_name
 from somac.frontend.builtins import BUILTINS
-from somac.frontend.slots import OPERATIONS
+from somac.frontend.slot_operations import OPERATIONS
 from somart import std
 from somart.errors import SomaError
 from somart.ops import method
@@ -144,7 +144,7 @@ def test_all_arguments_count_and_others_do_not(name, tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("name", [n for n, b in LIBRARY.items() if b.pairs and n != "map"])
-def test_a_last_key_without_value_is_left_out(name, tmp_path, monkeypatch):
+def test_a_last_key_without_value_is_omitted(name, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "{a}.txt").write_text("{a}{b}")
     first = {"with": [{}], "render": ["{a}{b}"], "response": [200, ""]}.get(name, ["{a}.txt"])
@@ -167,7 +167,7 @@ def test_no_value_has_other_methods(value):
 
 
 @pytest.mark.parametrize("name", [n for n, b in BUILTINS.items() if b.max_args is not None])
-def test_check_refuses_one_more(name):
+def test_check_rejects_one_more(name):
     builtin = BUILTINS[name]
     args = [*["p"] * builtin.max_args, "x => x" if builtin.lambda_only else "p"]
     assert errors(f"cell A {{ on f(p: Int) {{ {name}({', '.join(args)}) }} }}") == ["E203"]
@@ -177,13 +177,13 @@ def test_check_refuses_one_more(name):
 
 
 @pytest.mark.parametrize("written", OPERATIONS)
-def test_check_refuses_one_more_for_a_slot(written):
+def test_check_rejects_one_more_for_a_slot(written):
     takes = OPERATIONS[written].arguments
     text = "cell A {{ memory {{ s: Map<String, Int> }} on f(p: Int) {{ s.{}({}) }} }}"
     assert errors(text.format(written, ", ".join(["p"] * takes))) == []
     assert errors(text.format(written, ", ".join(["p"] * (takes + 1)))) == ["E203"]
 
 
-def test_what_is_surplus_stays_without_effect_at_run_time():
+def test_extra_arguments_are_ignored_at_run_time():
     with app_of("cell A { on f() { round(1.257, 2) } }") as app:
         assert app.call("A", "f", []) == 1

@@ -16,9 +16,9 @@ from somac.check.codes import CODES as CHECK_CODES
 from somac.check.report import text_report
 from somac.frontend.codes import CODES as FRONTEND_CODES
 from somac.frontend.codes import CodeInfo
+from somac.frontend.diagnostic_renderer import render
 from somac.frontend.diagnostics import Diagnostic
 from somac.frontend.load import load_text
-from somac.frontend.render import render
 from somac.manifest import Manifest, parse_manifest
 
 FOLDER = Path(__file__).with_name("wrong")
@@ -54,7 +54,7 @@ def shown(diagnostics: Sequence[Diagnostic]) -> str:
 
 
 @pytest.mark.parametrize("program", PROGRAMS, ids=lambda p: p.stem)
-def test_a_wrong_program_gets_its_diagnostics(program: Path) -> None:
+def test_an_invalid_program_gets_its_diagnostics(program: Path) -> None:
     golden = program.with_suffix(".txt")
     text = shown(diagnose(program))
     if os.environ.get("UPDATE_GOLDEN"):
@@ -62,7 +62,7 @@ def test_a_wrong_program_gets_its_diagnostics(program: Path) -> None:
     assert text == golden.read_text("utf-8")
 
 
-def test_there_are_enough_wrong_programs() -> None:
+def test_there_are_enough_invalid_programs() -> None:
     assert len(PROGRAMS) >= 60
 
 

@@ -51,7 +51,7 @@ def body(text: str, more: str = "") -> list[str]:
         "emit nobody(1, 2, 3)",
     ],
 )
-def test_what_may_succeed_is_no_error(text: str) -> None:
+def test_code_that_may_succeed_is_not_an_error(text: str) -> None:
     assert [c for c in body(text, "on other(x: Int) { x }") if c[0] == "E"] == []
 
 
@@ -82,7 +82,7 @@ def test_what_may_succeed_is_no_error(text: str) -> None:
         ("break", "E210"),
     ],
 )
-def test_what_must_fail_is_an_error(text: str, code: str) -> None:
+def test_code_that_must_fail_is_an_error(text: str, code: str) -> None:
     assert body(text, "on other(x: Int) { x }") == [code]
 
 
@@ -99,7 +99,7 @@ def test_the_own_handler_wins() -> None:
     assert codes(text) == []
 
 
-def test_assertions_of_test_cells_are_judged() -> None:
+def test_assertions_of_test_cells_are_checked() -> None:
     text = "cell A { on f() { 1 } } cell test T { rules { assert zz == missing() } }"
     assert codes(text) == ["E201", "E202"]
 

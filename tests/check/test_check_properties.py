@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.check import check
-from somac.check.properties import BUILT_IN, PropertyTable, duration_text, property_table
+from somac.check.slot_properties import BUILT_IN, PropertyTable, format_duration, property_table
 from somac.frontend.diagnostics import Severity
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
@@ -44,7 +44,7 @@ def test_a_set_has_a_contradiction_error_for_each_excluded_pair(names: list[str]
 
 @given(st.lists(st.sampled_from(NAMES), max_size=4, unique=True))
 @settings(max_examples=40, deadline=None)
-def test_what_is_added_excludes_nothing(names: list[str]) -> None:
+def test_implied_properties_add_no_contradiction(names: list[str]) -> None:
     for message in messages(", ".join(names)):
         if message.startswith("note:"):
             added = message.split("implies '")[1].split("'")[0]
@@ -71,7 +71,7 @@ def test_times_are_shown_in_the_largest_unit() -> None:
     [(0, "0ms"), (999, "999ms"), (1500, "1.5s"), (90_000, "1.5min"), (7_200_000, "2h")],
 )
 def test_duration_text(milliseconds: int, text: str) -> None:
-    assert duration_text(milliseconds) == text
+    assert format_duration(milliseconds) == text
 
 
 def test_a_program_replaces_a_built_in_property() -> None:

@@ -23,7 +23,7 @@ ORDER = "cell type Order { id: String amount: Int note: String? price: Money } "
         "made(n)",
     ],
 )
-def test_values_that_may_fit_are_let_through(value):
+def test_values_that_may_fit_are_accepted(value):
     cell = "cell A { memory { s: Map<String, Order> } on made(n: Int) { n }"
     assert errors(f'{ORDER}{cell} on f(n: Int) {{ s.set("a", {value}) }} }}') == []
 
@@ -40,7 +40,7 @@ def test_values_that_may_fit_are_let_through(value):
         ("5", "expected Order, got Int"),
     ],
 )
-def test_values_that_cannot_fit_are_refused(value, message):
+def test_values_that_cannot_fit_are_rejected(value, message):
     cell = "cell A { memory { s: Map<String, Order> l: List<Order> }"
     text = f'{ORDER}{cell} on f() {{ s.set("a", {value}) }} on g() {{ l.append({value}) }} }}'
     assert [d.message for d in findings(text) if d.code == "E186"] == [message, message]
@@ -72,7 +72,7 @@ cell C { on say() { emit hear(1) } }
 """
 
 
-def test_a_call_may_leave_out_what_stands_at_the_end(capsys):
+def test_a_call_may_omit_trailing_arguments(capsys):
     assert errors(CALLS) == []
     with app_of(CALLS) as app:
         pages = [[1, 20, None], [1, 2, None], [1, 2, "x"]]
@@ -87,7 +87,7 @@ def test_a_call_may_leave_out_what_stands_at_the_end(capsys):
             app.call("A", "page", [1, 2, 3, 4])
 
 
-def test_a_call_with_too_few_or_too_many_arguments_is_refused():
+def test_a_call_with_too_few_or_too_many_arguments_is_rejected():
     cell = "cell A {{ on f(a: Int, b: Int = 1) {{ a }} on g() {{ {} }} }}"
     assert errors(cell.format("f(1) f(1, 2)")) == []
     assert errors(cell.format("f()")) == errors(cell.format("f(1, 2, 3)")) == ["E203"]

@@ -94,19 +94,19 @@ def test_cors_may_be_one_word() -> None:
         ('[package]\nname = "a"\n[unknown]\n', "W272"),
     ],
 )
-def test_mistakes_are_reported_with_a_place(text: str, code: str) -> None:
+def test_errors_are_reported_with_a_location(text: str, code: str) -> None:
     _, found = parse_manifest(text, PATH, "app")
     assert code in [d.code for d in found]
     assert all(d.span is not None and d.span.line >= 1 and d.span.column >= 1 for d in found)
 
 
-def test_the_place_of_a_syntax_error() -> None:
+def test_the_location_of_a_syntax_error() -> None:
     _, (found,) = parse_manifest('[package]\nname = \nversion = "1"\n', PATH, "app")
     assert found.span is not None
     assert (found.span.line, found.severity) == (2, Severity.ERROR)
 
 
-def test_the_place_of_a_wrong_value() -> None:
+def test_the_location_of_a_wrong_value() -> None:
     text = '[package]\nname = "a"\n[serve]\nport = 1\ntimeout = "long"\n'
     _, (found,) = parse_manifest(text, PATH, "app")
     assert found.span is not None

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from somac.cli import run_command
-from somac.cli.pipeline import compile_in_memory, read_runnable
-from somac.migration import Finding, compare
-from somart.cluster.members.identity import difference, digests_of
-from somart.program.spec import ProgramSpec
+from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+from somac.migration_check import MigrationFinding, compare
+from somart.cluster.membership.program_fingerprint import difference, digests_of
+from somart.model.program_spec import ProgramSpec
 
 OLD = """
 cell type Level { variants { Low High(Int) } }
@@ -54,7 +54,9 @@ def old(tmp_path_factory: pytest.TempPathFactory) -> ProgramSpec:
     return compiled(tmp_path_factory.mktemp("old"), OLD)
 
 
-def changed(folder: Path, old: ProgramSpec, *changes: tuple[str, str]) -> tuple[Finding, ...]:
+def changed(
+    folder: Path, old: ProgramSpec, *changes: tuple[str, str]
+) -> tuple[MigrationFinding, ...]:
     text = OLD
     for before, after in changes:
         assert before in text
@@ -81,7 +83,9 @@ ADDITIONS = {
 
 
 @pytest.mark.parametrize("kind", ADDITIONS)
-def test_additions_are_rolled_out_node_by_node(kind: str, old: ProgramSpec, tmp_path: Path) -> None:
+def test_additive_changes_allow_a_rolling_upgrade(
+    kind: str, old: ProgramSpec, tmp_path: Path
+) -> None:
     (before,), after, said = ADDITIONS[kind]
     new = compiled(tmp_path, OLD.replace(before, after))
     found = compare(old, new)
@@ -170,7 +174,7 @@ STOPS = [
 
 
 @pytest.mark.parametrize(("change", "said"), STOPS)
-def test_what_two_versions_cannot_run_side_by_side(
+def test_changes_that_prevent_a_rolling_upgrade(
     change: tuple[str, str], said: str, old: ProgramSpec, tmp_path: Path
 ) -> None:
     new = compiled(tmp_path, OLD.replace(*change))

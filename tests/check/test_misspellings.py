@@ -5,9 +5,9 @@ from checked_programs import errors
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somac.check.properties import BUILT_IN
+from somac.check.slot_properties import BUILT_IN
 from somac.cli.commands import invoke
-from somac.frontend.names import edits, misspelt
+from somac.frontend.spelling import edit_distance, misspelt
 
 PROPERTIES = [info.name for info in BUILT_IN]
 OWN_WORDS = """
@@ -38,12 +38,12 @@ def slips(draw):
 
 @given(slips())
 @settings(max_examples=200, deadline=None)
-def test_one_slip_is_a_misspelling(slip):
+def test_one_typo_is_a_misspelling(slip):
     name, slipped = slip
     if slipped not in PROPERTIES:
         near = misspelt(slipped, PROPERTIES)
         assert near is not None
-        assert edits(slipped, near) <= edits(slipped, name) <= 1
+        assert edit_distance(slipped, near) <= edit_distance(slipped, name) <= 1
 
 
 @pytest.mark.parametrize("word", OWN_WORDS.split())
@@ -52,7 +52,7 @@ def test_other_words_may_be_meant(word):
 
 
 @pytest.mark.parametrize("word", ["persistant", "persist", "presistent", "persistence"])
-def test_the_data_would_be_gone(word):
+def test_a_typo_that_would_lose_data(word):
     assert errors(f"cell A {{ memory {{ s: Map<String, Int> [{word}] }} }}") == ["E105"]
 
 
@@ -77,7 +77,7 @@ def test_values_of_properties(properties, found):
     assert errors(f"cell A {{ memory {{ s: Map<String, Int> [{properties}] }} }}") == found
 
 
-def test_what_a_program_defines_takes_what_it_likes():
+def test_user_defined_properties_accept_any_value():
     own = "cell property ttl { } cell property persistant { }"
     text = f"{own} cell A {{ memory {{ s: Map<String, Int> [ttl(long), persistant] }} }}"
     assert errors(text) == []

@@ -6,7 +6,7 @@ import pytest
 from checked_programs import app_of, compiled, errors
 
 from somart.errors import SomaError
-from somart.tests_runner import run_tests
+from somart.node.cell_test_runner import run_tests
 
 IN_A_HANDLER = {
     "require": "require adminn else forbidden",

@@ -6,8 +6,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.frontend import nodes as n
+from somac.frontend.ast_walk import child_fields, children, walk
 from somac.frontend.load import load_text
-from somac.frontend.walk import child_fields, children, walk
 
 LEAVES = st.integers(0, 99).map(n.Int) | st.sampled_from(["a", "b"]).map(n.Name)
 TREES = st.recursive(
@@ -34,7 +34,7 @@ def test_a_walk_is_the_recursion_over_children(tree: n.Node) -> None:
 
 @given(TREES)
 @settings(max_examples=30, deadline=None)
-def test_what_is_not_entered_is_left_out(tree: n.Node) -> None:
+def test_skipped_subtrees_are_not_visited(tree: n.Node) -> None:
     seen = list(walk(tree, lambda node: not isinstance(node, n.Call)))
     assert sum(isinstance(node, n.Call) for node in seen) <= len(by_recursion(tree))
     assert seen[0] is tree
@@ -49,7 +49,7 @@ def test_plain_fields_hold_no_nodes() -> None:
     assert child_fields(n.Match) == ("subject", "arms")
 
 
-def test_a_walk_reaches_holes_patterns_and_guards() -> None:
+def test_a_walk_reaches_interpolations_patterns_and_guards() -> None:
     program = load_text(
         "cell A { state m { initial: a a -> b { guard { g } effect { e() } } }"
         ' on f(v: Int) { match v { {x: p} if q -> "{h}" } } }'

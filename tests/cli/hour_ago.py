@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 from pathlib import Path
 
-from somac.cli.pipeline import compile_in_memory, read_runnable
+from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somart import App, StandaloneEngine
-from somart.auth.keys import new_key
+from somart.http.auth.api_keys import new_key
 
 QUEUE = """
 cell Queue {

@@ -59,7 +59,7 @@ def test_fetch(page: Page) -> None:
     assert (status, json.loads(body)["fields"][0]["field"]) == (422, "note.stars")
 
 
-def test_a_session_lasts_until_it_is_left(page: Page) -> None:
+def test_a_session_lasts_until_logout(page: Page) -> None:
     assert page.evaluate(ASK, ["/mine", {}])[0] == 401
     assert page.evaluate(ASK, ["/enter/ann", {"method": "POST"}])[0] == 200
     assert page.evaluate("document.cookie") == "", "no script can read it"
@@ -69,7 +69,7 @@ def test_a_session_lasts_until_it_is_left(page: Page) -> None:
     assert page.evaluate(ASK, ["/mine", {}])[0] == 401
 
 
-def test_pages_of_elsewhere(page: Page, server: Server, tmp_path: Path) -> None:
+def test_cross_origin_pages(page: Page, server: Server, tmp_path: Path) -> None:
     """Only those that `cors` lists may call, cookies and own headers included."""
     page.evaluate(ASK, ["/enter/ann", {"method": "POST"}])
     home = urlsplit(server.url)
@@ -98,7 +98,7 @@ def test_a_form_with_a_file(page: Page, tmp_path: Path) -> None:
     assert shown == about
 
 
-def test_a_recording_is_sought(page: Page, server: Server) -> None:
+def test_seeking_in_a_media_file(page: Page, server: Server) -> None:
     """The end is played without all that comes before it."""
     answers: list[Response] = []
     page.on("response", answers.append)
@@ -193,7 +193,7 @@ class Line:
             end.close()
 
 
-def test_events_arrive_once_over_a_line_that_breaks(page: Page, server: Server) -> None:
+def test_events_arrive_once_across_reconnects(page: Page, server: Server) -> None:
     line = Line(urlsplit(server.url).port or 0)
     try:
         page.goto(f"http://127.0.0.1:{line.port}/static/index.html")

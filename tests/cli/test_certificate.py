@@ -13,7 +13,7 @@ import pytest
 from servers import Server, python_module
 
 from somac.cli import run_command
-from somart.certificate import digest, mismatch, seal, sealed
+from somart.base.build_certificate import digest, mismatch, seal, seal_certificate
 
 WAY_OUT = "run `soma build` again, or start with --unverified"
 SOURCE = 'cell A { memory { kept: Map [persistent] } on f() { "fine" } }'
@@ -77,7 +77,7 @@ def test_files_to_serve_and_the_layout_of_the_certificate_may_change(package: Pa
 
 
 def test_the_seal_covers_what_json_cannot_tell_apart() -> None:
-    whole = sealed({"pair": (1, "é"), "ways": {1: None}}, {"a.py": b"x"})
+    whole = seal_certificate({"pair": (1, "é"), "ways": {1: None}}, {"a.py": b"x"})
     assert json.loads(json.dumps(whole))["files"] == {"a.py": digest(b"x")}
     assert seal(json.loads(json.dumps(whole))) == whole["seal"]
 

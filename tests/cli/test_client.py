@@ -15,7 +15,7 @@ import trio
 from servers import Server, python_module
 
 from somac.cli import run_command
-from somart.auth.keys import add_to_file, new_key
+from somart.http.auth.api_keys import add_to_file, new_key
 
 SHOP = """
 cell type Line { sku: String  count: Int }
@@ -74,7 +74,7 @@ def package(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[ModuleTy
 
 
 @pytest.mark.slow
-def test_values_go_there_and_back(package: tuple[ModuleType, Server]) -> None:
+def test_values_round_trip(package: tuple[ModuleType, Server]) -> None:
     client, server = package
     with client.Client(server.url) as shop:
         assert shop.place(ORDER) == shop.find("ä/7") == ORDER
@@ -90,7 +90,7 @@ def test_values_go_there_and_back(package: tuple[ModuleType, Server]) -> None:
 
 
 @pytest.mark.slow
-def test_refusals_say_what_is_wrong(package: tuple[ModuleType, Server]) -> None:
+def test_rejections_say_what_is_wrong(package: tuple[ModuleType, Server]) -> None:
     client, server = package
     with client.Client(server.url) as shop:
         with pytest.raises(client.ServiceError, match="404: no order x") as missing:

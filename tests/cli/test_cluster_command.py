@@ -12,30 +12,30 @@ from typing import Any
 
 import pytest
 
-from somac.cli import dialling, run_command
-from somac.cli.clustering import verdict
-from somac.cli.process import BROKEN_PIPE
-from somart.wire.handshake import Hello
-from somart.wire.messages import Traffic
+from somac.cli import bus_client, run_command
+from somac.cli.cluster import health_summary
+from somac.cli.process_setup import BROKEN_PIPE
+from somart.protocols.wire.handshake import Hello
+from somart.protocols.wire.messages import Traffic
 
 PROGRAM = "cell Hello { on greet() { 1 } }"
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("words", [("status", "nowhere"), ("leave", "h:99999")])
-def test_misuse(words: tuple[str, ...], capsys: pytest.CaptureFixture[str]) -> None:
+def test_usage_errors(words: tuple[str, ...], capsys: pytest.CaptureFixture[str]) -> None:
     assert run_command(["cluster", *words]) == 2
     assert "is no address: HOST:PORT" in capsys.readouterr().err
 
 
 @pytest.mark.slow
-def test_half_of_the_tls_files_is_misuse(capsys: pytest.CaptureFixture[str]) -> None:
+def test_half_of_the_tls_files_is_a_usage_error(capsys: pytest.CaptureFixture[str]) -> None:
     assert run_command(["cluster", "status", "localhost:9", "--tls-cert", "x.pem"]) == 2
     assert "TLS needs all of" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("words", [("bus", "tail", "h:1"), ("cluster", "status", "h:1")])
-def test_a_secret_that_cannot_be_read_is_misuse(
+def test_a_secret_that_cannot_be_read_is_a_usage_error(
     words: tuple[str, ...], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "no-such"
@@ -67,13 +67,13 @@ def test_a_tail_ends_silently_when_nobody_reads_it(
     async def dial(*_: object) -> Any:
         return Chatty()
 
-    monkeypatch.setattr(dialling, "_dial", dial)
+    monkeypatch.setattr(bus_client, "_dial", dial)
     assert run_command(["bus", "tail", "localhost:1"]) == BROKEN_PIPE
     assert capsys.readouterr().err == "watching n1\n"
 
 
 @pytest.mark.slow
-def test_nobody_is_there(capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_unreachable_node(capsys: pytest.CaptureFixture[str]) -> None:
     assert run_command(["cluster", "remove", "127.0.0.1:9", "n1"]) == 1
     assert "cannot command 127.0.0.1:9: Connection refused" in capsys.readouterr().err
 
@@ -121,4 +121,4 @@ def seen(alive: int, voters: int, leader: str | None = "n1") -> dict[str, Any]:
     ],
 )
 def test_the_verdict_comes_first(status: dict[str, Any], said: str) -> None:
-    assert verdict(status) == said
+    assert health_summary(status) == said

@@ -43,7 +43,7 @@ def test_run_wants_a_double_dash_before_negative_arguments(soma, cell) -> None:
     assert soma("run", cell(HELLO), "-4").code == 2
 
 
-def test_run_reports_an_error_with_its_place(soma, cell) -> None:
+def test_run_reports_an_error_with_its_location(soma, cell) -> None:
     done = soma("run", cell("cell Main {\n    on run() {\n        1 / 0\n    }\n}\n"))
     assert done.code == 1
     assert done.out == ""
@@ -154,7 +154,7 @@ def test_check_of_a_good_program(soma, cell) -> None:
     assert (done.out, done.err, done.code) == ("✓ All checks passed.\n", "", 0)
 
 
-def test_check_of_a_wrong_program(soma, cell) -> None:
+def test_check_of_an_invalid_program(soma, cell) -> None:
     done = soma("check", cell(WRONG))
     assert done.out.startswith(
         "error: contradictory memory properties on 's': ephemeral and persistent cannot coexist\n"
@@ -248,14 +248,14 @@ def test_every_command_tells_what_it_cannot_read(soma, tmp_path: Path, command: 
         assert done.err == f"error: cannot read '{name}': {reason}\n"
 
 
-def test_a_manifest_that_is_a_folder(soma, cell, tmp_path: Path) -> None:
+def test_a_manifest_that_is_a_directory(soma, cell, tmp_path: Path) -> None:
     (tmp_path / "soma.toml").mkdir()
     done = soma("check", cell(HELLO))
     assert done.out.startswith("error: cannot read 'soma.toml': Is a directory")
     assert (done.err, done.code) == ("", 1)
 
 
-def test_data_that_cannot_be_kept(soma, cell, tmp_path: Path) -> None:
+def test_unwritable_data_directory(soma, cell, tmp_path: Path) -> None:
     path = cell(
         'cell Main { memory { n: Map [persistent] } on run() { n.set("k", 1) } on two() { 2 } }'
     )
@@ -276,7 +276,7 @@ def test_data_that_cannot_be_kept(soma, cell, tmp_path: Path) -> None:
     assert done.code == 1
 
 
-def test_watching_ends_its_server(tmp_path: Path, cell) -> None:
+def test_watch_mode_stops_its_server(tmp_path: Path, cell) -> None:
     path = cell(HELLO)
     process = subprocess.Popen(
         [sys.executable, "-m", "somac", "serve", path, "-p", "0", "--watch"],
@@ -293,7 +293,7 @@ def test_watching_ends_its_server(tmp_path: Path, cell) -> None:
     assert rest.endswith("stopping\n")
 
 
-def test_watching_serves_on_while_the_new_version_has_a_fault(tmp_path: Path, cell) -> None:
+def test_watch_mode_keeps_serving_while_the_new_version_has_errors(tmp_path: Path, cell) -> None:
     """A file that is imported counts, and one that cannot be read ends nothing."""
     path = cell("use lib::words\ncell Main { on word() { told() } }")
     (tmp_path / "lib").mkdir()
@@ -350,7 +350,7 @@ def test_parse_says_one_line_per_file(soma, cell) -> None:
     assert soma("parse", good).code == 0
 
 
-def test_check_remembers_by_content(soma, cell) -> None:
+def test_check_caches_by_content(soma, cell) -> None:
     path = cell(HELLO)
     first = soma("check", path)
     assert soma("check", path) == first
@@ -372,7 +372,7 @@ def test_check_notices_a_changed_import_and_manifest(soma, cell) -> None:
     assert soma("check", path).code == 1
 
 
-def test_a_cache_that_cannot_be_written_is_no_error(tmp_path: Path, cell) -> None:
+def test_a_cache_that_cannot_be_written_is_not_an_error(tmp_path: Path, cell) -> None:
     path = cell(HELLO)
     environment = {k: v for k, v in os.environ.items() if k not in ("HOME", "XDG_CACHE_HOME")}
     for folder in (os.devnull, str(tmp_path / "app.cell" / "below-a-file")):
@@ -424,7 +424,7 @@ def test_describe_is_json(soma, cell) -> None:
     assert [h["name"] for h in found["cells"][0]["handlers"]] == ["run", "twice"]
 
 
-def test_props_lists_the_catalogue(soma) -> None:
+def test_props_lists_the_catalog(soma) -> None:
     done = soma("props")
     assert done.out.startswith("Registered properties (18 total):\n")
     assert done.code == 0
@@ -459,7 +459,7 @@ def test_init_makes_a_project_that_passes_its_tests(soma, tmp_path: Path) -> Non
     assert (tmp_path / "shop/.soma_env/packages").is_dir()
 
 
-def test_init_refuses_what_exists(soma, cell) -> None:
+def test_init_rejects_what_exists(soma, cell) -> None:
     assert soma("init", "shop").code == 0
     done = soma("init", "shop")
     assert (done.err, done.code) == ("error: directory 'shop' already exists\n", 1)
@@ -468,7 +468,7 @@ def test_init_refuses_what_exists(soma, cell) -> None:
     assert soma("init").err == "error: soma.toml already exists\n"
 
 
-def test_repl_keeps_what_was_said(soma) -> None:
+def test_repl_keeps_earlier_definitions(soma) -> None:
     lines = ["let x = 20", "x * 2 + 2", "1 / 0", "x = x + 1", "x"]
     lines += ["cell A { on dbl(n: Int) { n * 2 } }", "dbl(x)", "let", ":quit", "99"]
     done = soma("repl", stdin="\n".join(lines) + "\n")
@@ -515,7 +515,7 @@ def test_repl_shows_errors_in_the_line_itself(soma) -> None:
     )
 
 
-def test_repl_tells_habits_of_other_languages(soma) -> None:
+def test_repl_reports_foreign_syntax(soma) -> None:
     lines = [
         "let xs = [7]",
         "xs[0]",
@@ -532,7 +532,7 @@ def test_repl_tells_habits_of_other_languages(soma) -> None:
     assert "_result" not in done.err
 
 
-def test_a_run_that_fails_over_a_habit_tells_it(soma, cell) -> None:
+def test_a_run_that_fails_on_foreign_syntax_reports_it(soma, cell) -> None:
     done = soma("run", cell("cell A {\n    on run() {\n        return True\n    }\n}\n"))
     assert done.code == 1
     assert done.err.startswith("error: undefined variable: True\n")
@@ -553,7 +553,7 @@ def test_a_run_that_fails_over_a_habit_tells_it(soma, cell) -> None:
         ("new shop -t q", "queue"),
     ],
 )
-def test_the_shell_is_told_how_a_line_goes_on(
+def test_the_shell_is_told_how_a_line_continues(
     typed: str, proposed: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys
 ) -> None:
     from somac.cli.commands import invoke
@@ -568,7 +568,7 @@ def test_the_shell_is_told_how_a_line_goes_on(
     assert capsys.readouterr().out.split() == [proposed]
 
 
-def test_a_file_name_that_is_no_text(soma, tmp_path: Path) -> None:
+def test_a_file_name_that_is_not_text(soma, tmp_path: Path) -> None:
     odd = os.fsdecode(b"b\xffd.cell")
     (tmp_path / odd).write_text(HELLO, "utf-8")
     assert soma("run", odd).out == "hello\n42\n"
@@ -586,7 +586,7 @@ def test_a_file_name_that_is_no_text(soma, tmp_path: Path) -> None:
     [["run"], ["check"], ["nonsense"], ["check", "a.cell", "--nope"], ["explain"], ["parse"],
      ["check", "a", "b"], ["build", "a.cell", "--runtime", "stolen"], ["verify"], []],
 )  # fmt: skip
-def test_misuse_of_the_command_line(soma, args: list[str]) -> None:
+def test_usage_errors_of_the_command_line(soma, args: list[str]) -> None:
     done = soma(*args)
     assert done.code == 2
     assert done.err or args == []

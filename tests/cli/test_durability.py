@@ -23,7 +23,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.slow
-def test_a_second_process_on_the_data_is_refused(folder: Path, tmp_path: Path) -> None:
+def test_a_second_process_on_the_data_is_rejected(folder: Path, tmp_path: Path) -> None:
     server = Server([sys.executable, "-m", "dist.app"], folder, tmp_path / "data")
     try:
         with pytest.raises(AssertionError, match="is in use by another process"):

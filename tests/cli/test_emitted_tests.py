@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli.walking import built, journey, walk
+from somac.cli.trace_replay import built, journey, walk
 from somart.errors import SomaError
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
@@ -62,9 +62,7 @@ def test_the_papers_bug_happens_in_the_running_program(soma, tmp_path: Path) -> 
 
 
 @pytest.mark.slow
-def test_lassos_and_formulas_are_walked_too_and_fail_once_mended(
-    soma, cell, tmp_path: Path
-) -> None:
+def test_lassos_and_formulas_are_walked_too_and_fail_once_fixed(soma, cell, tmp_path: Path) -> None:
     path = cell(QUEUE)
     formulas = 'ctl = { safe = "AG !done", "sa fe" = "AG !failed" }\n'
     cell(f'{PACKAGE}eventually = ["done"]\nnever = ["done"]\n{formulas}', "soma.toml")
@@ -206,7 +204,7 @@ def test_the_package_is_built_and_what_cannot_be_built_is_told(tmp_path: Path) -
         built(wrong)
 
 
-def test_what_no_path_shows_has_no_test_and_that_is_said(soma, cell) -> None:
+def test_a_failure_without_a_trace_emits_no_test_and_reports_it(soma, cell) -> None:
     path = cell(QUEUE)
     cell(f'{PACKAGE}ctl = {{ back = "EF(done & EF new)" }}\n', "soma.toml")
     done = soma("verify", path, "--emit-tests", "found")
@@ -217,7 +215,7 @@ def test_what_no_path_shows_has_no_test_and_that_is_said(soma, cell) -> None:
 
 
 @pytest.mark.slow
-def test_a_folder_that_is_none_is_an_error(soma, cell, tmp_path: Path) -> None:
+def test_a_directory_that_is_none_is_an_error(soma, cell, tmp_path: Path) -> None:
     path = cell(QUEUE)
     cell(f'{PACKAGE}never = ["done"]\n', "soma.toml")
     (tmp_path / "taken").write_text("x")
@@ -227,7 +225,7 @@ def test_a_folder_that_is_none_is_an_error(soma, cell, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_files_of_others_are_left_alone(soma, cell, tmp_path: Path) -> None:
+def test_files_of_others_are_untouched(soma, cell, tmp_path: Path) -> None:
     path = cell(QUEUE)
     cell(f'{PACKAGE}never = ["done"]\n', "soma.toml")
     mine = tmp_path / "test_job_never_state_done.py"
@@ -238,7 +236,7 @@ def test_files_of_others_are_left_alone(soma, cell, tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_several_files_are_refused(soma, cell) -> None:
+def test_several_files_are_rejected(soma, cell) -> None:
     done = soma("verify", cell(QUEUE), cell(QUEUE, "b.cell"), "--emit-tests", "found")
     assert (done.out, done.code) == ("", 1)
     assert "error: --emit-tests takes one file at a time" in done.err

@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 
 from somac.codegen.package import (
     WRITTEN,
-    ForeignFiles,
     PackageOptions,
+    UnmanagedFilesError,
     package_files,
     package_name,
     project_name,
@@ -47,9 +47,9 @@ def test_files_of_an_earlier_build_go_and_foreign_ones_stay(tmp_path: Path) -> N
     assert (tmp_path / "app/mine.txt").read_text() == "keep"
 
 
-def test_a_foreign_folder_is_refused_whole(tmp_path: Path) -> None:
+def test_a_foreign_directory_is_rejected_whole(tmp_path: Path) -> None:
     (tmp_path / "thesis.tex").write_text("years")
-    with pytest.raises(ForeignFiles, match="holds files that somac did not write"):
+    with pytest.raises(UnmanagedFilesError, match="holds files that somac did not write"):
         write_package({"a.py": "1"}, tmp_path)
     assert [p.name for p in tmp_path.iterdir()] == ["thesis.tex"]
 
@@ -60,23 +60,23 @@ def test_force_writes_beside_foreign_files(tmp_path: Path) -> None:
     assert (tmp_path / "thesis.tex").read_text() == "years"
 
 
-def test_a_foreign_file_in_the_way_is_refused(tmp_path: Path) -> None:
+def test_a_foreign_file_in_the_way_is_rejected(tmp_path: Path) -> None:
     write_package({"a.py": "1"}, tmp_path)
     (tmp_path / "b.py").write_text("mine")
-    with pytest.raises(ForeignFiles, match=r"b\.py was not written by somac"):
+    with pytest.raises(UnmanagedFilesError, match=r"b\.py was not written by somac"):
         write_package({"a.py": "2", "b.py": "2"}, tmp_path)
     assert (tmp_path / "a.py").read_text() == "1"
 
 
-def test_a_file_as_target_is_refused(tmp_path: Path) -> None:
+def test_a_file_as_target_is_rejected(tmp_path: Path) -> None:
     target = tmp_path / "dist"
     target.write_text("x")
-    with pytest.raises(ForeignFiles, match="is a file"):
+    with pytest.raises(UnmanagedFilesError, match="is a file"):
         write_package({"a.py": "1"}, target)
 
 
 @pytest.mark.parametrize("path", ["../evil.py", "/etc/evil", "a/../../evil", "a\\..\\b", ""])
-def test_no_path_leaves_the_folder(path: str, tmp_path: Path) -> None:
+def test_no_path_leaves_the_directory(path: str, tmp_path: Path) -> None:
     out = tmp_path / "dist"
     with pytest.raises(ValueError, match="inside it"):
         write_package({path: "1"}, out)
@@ -131,7 +131,7 @@ def test_names_of_projects() -> None:
 
 @settings(max_examples=60, deadline=None)
 @given(st.text(max_size=40), st.text(max_size=40), st.text(max_size=40))
-def test_texts_cannot_leave_their_place(description: str, version: str, source: str) -> None:
+def test_strings_cannot_escape_their_quoting(description: str, version: str, source: str) -> None:
     """Descriptions, versions and file names reach TOML strings and docstrings, nothing else."""
     options = PackageOptions(
         "app", "shop", version=version, description=description, source=source, shared_runtime=True

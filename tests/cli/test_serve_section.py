@@ -10,11 +10,11 @@ import pytest
 from servers import Server, python_module
 
 from somac.cli import run_command
-from somac.cli.pipeline import compile_in_memory, read_runnable
+from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somac.manifest import INTERVALS, parse_manifest
-from somart.cluster.assembly import raft_config
-from somart.options import make_parser, options_of
-from somart.program.spec import ManifestSpec, ServeSpec
+from somart.cluster.node_assembly import raft_config
+from somart.model.program_spec import ManifestSpec, ServeSpec
+from somart.node.options import make_parser, options_of
 
 CELL = "cell S { on echo(v: Map) { v } }\n"
 MANIFEST = """[package]
@@ -61,7 +61,7 @@ def test_the_command_line_goes_before_the_manifest(project: Path) -> None:
     assert (options.host, options.port) == ("localhost", 0)
 
 
-def test_without_a_manifest_all_is_as_ever(project: Path) -> None:
+def test_without_a_manifest_all_is_as_usual(project: Path) -> None:
     (project / "soma.toml").unlink()
     parser = make_parser()
     options = options_of(parser, parser.parse_args([]), manifest=manifest_spec(project))
@@ -125,7 +125,7 @@ def test_the_intervals_of_a_cluster_are_fields_of_its_configuration(project: Pat
     assert [getattr(config.config, key) for key in INTERVALS] == [1, 2, 3, 4, 5, 6]
 
 
-def test_an_option_says_after_how_long_a_dead_member_gives_up_its_place(project: Path) -> None:
+def test_an_option_sets_when_a_dead_member_is_removed(project: Path) -> None:
     (project / "soma.toml").write_text('[package]\nname = "srv"\n[cluster]\nforget_ms = 9000\n')
     parser = make_parser()
     for words, wanted in (([], 9_000), (["--dead-after", "1.5"], 1_500)):

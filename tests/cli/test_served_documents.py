@@ -15,7 +15,7 @@ from click.testing import CliRunner
 from schemathesis.cli import schemathesis
 from servers import Server
 
-from somart.auth.keys import new_key
+from somart.http.auth.api_keys import new_key
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = sorted(path.parent.name for path in (ROOT / "examples").glob("*/app.cell"))

@@ -10,8 +10,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from somac.cli import running
-from somac.cli.running import Selection
+from somac.cli import run
+from somac.cli.run import CellTestOptions
 
 PROGRAM = """cell Main {
     on twice(n: Int) { n * 2 }
@@ -39,8 +39,8 @@ def path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     return "app.cell"
 
 
-def test_a_failure_says_where_it_stands(path: str, capfd: pytest.CaptureFixture[str]) -> None:
-    assert running.test_program(Selection(path, only="numb")) == 1
+def test_a_failure_reports_where_it_stands(path: str, capfd: pytest.CaptureFixture[str]) -> None:
+    assert run.test_program(CellTestOptions(path, only="numb")) == 1
     out, err = capfd.readouterr()
     assert out.endswith("3 tests: 1 passed, 2 failed\n")
     assert err.splitlines() == [
@@ -52,13 +52,13 @@ def test_a_failure_says_where_it_stands(path: str, capfd: pytest.CaptureFixture[
 
 
 def test_no_cell_of_that_name(path: str, capfd: pytest.CaptureFixture[str]) -> None:
-    assert running.test_program(Selection(path, only="orders")) == 1
+    assert run.test_program(CellTestOptions(path, only="orders")) == 1
     assert "there are Numbers, Others" in capfd.readouterr().err
 
 
 def test_results_for_a_ci_system(path: str, tmp_path: Path) -> None:
     """Characters that XML cannot hold must not make the file unreadable."""
-    assert running.test_program(Selection(path, junit=tmp_path / "out" / "results.xml")) == 1
+    assert run.test_program(CellTestOptions(path, junit=tmp_path / "out" / "results.xml")) == 1
     root = ElementTree.parse(tmp_path / "out" / "results.xml").getroot()
     assert (root.attrib["tests"], root.attrib["failures"]) == ("4", "3")
     assert [suite.attrib["name"] for suite in root] == ["Numbers", "Others"]
@@ -75,7 +75,7 @@ def test_results_for_a_ci_system(path: str, tmp_path: Path) -> None:
     assert root[1][0].attrib["name"] == 'assert "\ufffd<&>" == ""'
 
 
-def test_watching_runs_again_after_a_change(path: str, tmp_path: Path) -> None:
+def test_watching_is_retried_after_a_change(path: str, tmp_path: Path) -> None:
     process = subprocess.Popen(
         [sys.executable, "-m", "somac", "test", path, "--watch", "--filter", "Numbers"],
         cwd=tmp_path,

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from somac.cli import cache, verifying
-from somac.cli.verifying import Wanted, verify_files
+from somac.cli import result_cache, verify
+from somac.cli.verify import Wanted, verify_files
 
 PROGRAM = 'cell A { state m { a -> b } on f(id: String) { transition(id, "b") } }'
 
@@ -25,17 +25,17 @@ def program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def runs(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """The files that are verified, and not looked up."""
     found: list[str] = []
-    report = verifying._Run.report
+    report = verify._VerifyRun.report
 
-    def counted(run: verifying._Run, wanted: Wanted) -> object:
+    def counted(run: verify._VerifyRun, wanted: Wanted) -> object:
         found.extend(run.paths)
         return report(run, wanted)
 
-    monkeypatch.setattr(verifying._Run, "report", counted)
+    monkeypatch.setattr(verify._VerifyRun, "report", counted)
     return found
 
 
-def test_what_was_shown_is_kept_until_something_changes(program, runs, capsys) -> None:
+def test_results_are_cached_until_an_input_changes(program, runs, capsys) -> None:
     assert verify_files(["app.cell"], Wanted()) == 0
     first = capsys.readouterr()
     assert verify_files(["app.cell"], Wanted()) == 0
@@ -60,18 +60,18 @@ def test_one_run_serves_the_whole_page(program, runs, capsys) -> None:
     assert "--explain 9: no problem has that number" in capsys.readouterr().err
 
 
-def test_another_runtime_forgets_it(program, runs, monkeypatch) -> None:
+def test_another_runtime_invalidates_the_cache(program, runs, monkeypatch) -> None:
     verify_files(["app.cell"], Wanted())
-    monkeypatch.setattr(cache, "_everything", lambda: "changed")
+    monkeypatch.setattr(result_cache, "_full_fingerprint", lambda: "changed")
     verify_files(["app.cell"], Wanted())
     assert len(runs) == 2
 
 
-def test_errors_of_check_are_named_in_one_line(program, capsys) -> None:
+def test_errors_of_check_are_reported_in_one_line(program, capsys) -> None:
     program.write_text(PROGRAM.replace("transition", "transitoin"), "utf-8")
     verify_files(["app.cell"], Wanted())
     assert "`soma check` finds 1 error in app.cell\n" in capsys.readouterr().err
-    run = verifying._Run(["app.cell"], quiet=True)
+    run = verify._VerifyRun(["app.cell"], quiet=True)
     run.report(Wanted())
     assert len(run.mistakes) == 1
     assert "`soma check` finds 1 error in app.cell: " in run.mistakes[0]

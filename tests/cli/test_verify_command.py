@@ -41,7 +41,7 @@ def test_a_failed_property_is_exit_code_1(soma, cell) -> None:
 
 
 @pytest.mark.slow
-def test_strict_refuses_warnings(soma, cell) -> None:
+def test_strict_rejects_warnings(soma, cell) -> None:
     assert soma("verify", cell(MACHINE), "--strict").code == 0  # no guard: true of many programs
     assert soma("verify", cell(MACHINE.replace("a -> b", "a -> b -> c")), "--strict").code == 1
     path = cell(CLEAN)
@@ -73,7 +73,7 @@ def test_json_is_all_of_stdout(soma, cell) -> None:
         (f'{PACKAGE}[verify]\nctl = {{ x = "AG(a" }}\n', "soma.toml:4:18", "expected ')'"),
     ],
 )
-def test_a_manifest_with_a_mistake_is_an_error_with_its_place(
+def test_a_manifest_with_an_error_is_an_error_with_its_location(
     soma, cell, manifest: str, place: str, message: str
 ) -> None:
     path = cell(MACHINE)
@@ -121,7 +121,7 @@ def test_a_machine_of_ten_thousand_states(soma, cell) -> None:
 
 
 @pytest.mark.slow
-def test_colours_only_on_a_terminal(tmp_path: Path) -> None:
+def test_colors_only_on_a_terminal(tmp_path: Path) -> None:
     path = tmp_path / "app.cell"
     path.write_text(MACHINE, "utf-8")
     ours, theirs = pty.openpty()

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.explore import Budget, Pace, explore
+from somac.explore import ExplorationMonitor, SearchBudget, explore
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 
@@ -25,7 +25,7 @@ COUNTER = """cell Counter {
 
 
 @pytest.mark.slow
-def test_it_says_how_far_it_is_and_ctrl_c_gives_what_was_found(tmp_path: Path) -> None:
+def test_it_reports_progress_and_ctrl_c_prints_partial_results(tmp_path: Path) -> None:
     path = tmp_path / "app.cell"
     path.write_text(COUNTER % (1_000_000, 1_000_000), "utf-8")
     ours, theirs = pty.openpty()
@@ -51,32 +51,32 @@ def test_it_says_how_far_it_is_and_ctrl_c_gives_what_was_found(tmp_path: Path) -
     assert not list(tmp_path.glob("check-*.json"))  # it would be shown as the whole answer
 
 
-def broken(most: int, pace: Pace) -> list[int]:
+def broken(most: int, pace: ExplorationMonitor) -> list[int]:
     """The numbers of the steps that break the rule."""
     program = load_text(COUNTER % (most, most)).program
     assert program is not None
-    found = explore(program, Manifest(), Budget(5, pace=pace)).findings
+    found = explore(program, Manifest(), SearchBudget(5, pace=pace)).findings
     return [len(one.calls) for one in found if one.status == "fail"]
 
 
-def test_where_memory_ends_it_goes_on_at_random() -> None:
+def test_at_the_memory_limit_it_switches_to_random_search() -> None:
     """States that are kept end in the first quarter of the way."""
-    assert broken(30, Pace(memory=10**12)) == [31]
-    [steps] = broken(30, Pace(memory=1))
+    assert broken(30, ExplorationMonitor(memory=10**12)) == [31]
+    [steps] = broken(30, ExplorationMonitor(memory=1))
     assert steps >= 31
 
 
 def test_a_stopped_exploration_ends_with_what_it_has() -> None:
-    pace = Pace(stopped=True)
+    pace = ExplorationMonitor(stopped=True)
     assert broken(0, pace) == [1]
     assert broken(30, pace) == []
     assert pace.states < 10
 
 
-def test_a_night_is_over_when_every_demand_is_broken() -> None:
+def test_a_deep_run_ends_when_every_property_is_violated() -> None:
     program = load_text(COUNTER % (1, 1)).program
     assert program is not None
-    pace = Pace()
-    night = Budget(8 * 3600, states=100_000, depth=100_000, pace=pace, thorough=True)
+    pace = ExplorationMonitor()
+    night = SearchBudget(8 * 3600, states=100_000, depth=100_000, pace=pace, thorough=True)
     assert [one.status for one in explore(program, Manifest(), night).findings] == ["fail"]
     assert pace.states < 1_000

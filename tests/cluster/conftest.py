@@ -11,7 +11,7 @@ import pytest
 from machines import Network, small_disk
 from processes import Cluster, build
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cluster_parts"))  # the authority
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cluster_unit"))  # the authority
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "cli"))  # the payment provider
 
 PROGRAM = """

@@ -21,7 +21,7 @@ from typing import Any
 from history_operations import EPOCH, Asked, Operations, Told, keep, wrong_with
 from processes import Node, until
 
-from somart.simulate.histories import FAIL, OK, UNKNOWN
+from somart.sim.history_file import FAIL, OK, UNKNOWN
 
 CLIENTS = 6
 PATIENCE = (1.5, 6.0)
@@ -171,7 +171,7 @@ class Load:
             f"{count} calls {what}",
         )
 
-    def trouble(self, node: Node) -> None:
+    def health_problem(self, node: Node) -> None:
         """Waits until a client has felt that something is wrong with that node."""
         since = self.now()
         until(
@@ -190,7 +190,7 @@ class Load:
     def read_all(self) -> None:
         """Reads everything on every node, until it answers."""
         epochs = next(self.numbers) // EPOCH + 1
-        wanted = list(self.operations.everything(epochs))
+        wanted = list(self.operations.refetch_all(epochs))
         with ThreadPoolExecutor(len(self.nodes)) as pool:
             list(pool.map(lambda item: self._read_on(*item, wanted), enumerate(self.nodes)))
 

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from somart.simulate.histories import OK, UNKNOWN, Call, History, freeze, write_history
-from somart.simulate.judging import judge
+from somart.sim.history_checker import find_history_violations
+from somart.sim.history_file import OK, UNKNOWN, CallHistory, HistoryCall, freeze, write_history
 
 REGISTERS, BANK, LISTS, LIVES = "registers", "bank", "lists", "lifecycles"
 KINDS = (REGISTERS, BANK, LISTS, LIVES)
@@ -127,7 +127,7 @@ class Operations:
             case "move" if told.result:
                 self.seen[given["id"]] = given["target"]
 
-    def everything(self, epochs: int) -> Iterator[Asked]:
+    def refetch_all(self, epochs: int) -> Iterator[Asked]:
         """Reads of all that there is after so many epochs."""
         for epoch in range(epochs):
             for key in self._keys("xy", epoch):
@@ -142,29 +142,29 @@ class Operations:
 # --- histories -----------------------------------------------------------------------------------
 
 
-def histories_of(told: Iterable[Told]) -> dict[str, History]:
+def histories_of(told: Iterable[Told]) -> dict[str, CallHistory]:
     """All that clients were told, as histories, by names for their files."""
     calls: dict[str, list[Told]] = {kind: [] for kind in KINDS}
     for one in sorted(told, key=lambda one: one.began):
         calls[one.asked.kind].append(one)
     found = {
-        "registers": History("registers", tuple(map(_plain, calls[REGISTERS])), 0),
-        "lifecycles": History("lifecycles", tuple(map(_plain, calls[LIVES])), "new"),
-        "lists": History("list transactions", tuple(map(_plain, calls[LISTS]))),
+        "registers": CallHistory("registers", tuple(map(_plain, calls[REGISTERS])), 0),
+        "lifecycles": CallHistory("lifecycles", tuple(map(_plain, calls[LIVES])), "new"),
+        "lists": CallHistory("list transactions", tuple(map(_plain, calls[LISTS]))),
         "transfers": _transfers(calls[BANK]),
     }
-    banks: dict[int, list[Call]] = {}
+    banks: dict[int, list[HistoryCall]] = {}
     for one in calls[BANK]:
         banks.setdefault(one.asked.epoch, []).append(_balances(one))
-    found |= {f"bank-{n}": History("store", tuple(bank), ()) for n, bank in banks.items()}
+    found |= {f"bank-{n}": CallHistory("store", tuple(bank), ()) for n, bank in banks.items()}
     return found
 
 
-def _call(told: Told, operation: tuple[Any, ...], result: Any) -> Call:
-    return Call(told.process, operation, told.began, told.ended, told.outcome, result)
+def _call(told: Told, operation: tuple[Any, ...], result: Any) -> HistoryCall:
+    return HistoryCall(told.process, operation, told.began, told.ended, told.outcome, result)
 
 
-def _plain(told: Told) -> Call:
+def _plain(told: Told) -> HistoryCall:
     """The handler and its arguments are the operation."""
     operation = freeze([told.asked.handler, *told.asked.arguments.values()])
     return _call(told, operation, told.result)
@@ -180,7 +180,7 @@ def _balance(account: dict[str, Any]) -> int:
     return found
 
 
-def _balances(told: Told) -> Call:
+def _balances(told: Told) -> HistoryCall:
     """The bank as one object with all its balances."""
     given, steps = told.asked.arguments, ()
     if told.asked.handler == "transfer":
@@ -192,7 +192,7 @@ def _balances(told: Told) -> Call:
     return _call(told, ("transact", steps), result or None)
 
 
-def _transfers(calls: Sequence[Told]) -> History:
+def _transfers(calls: Sequence[Told]) -> CallHistory:
     """Accounts as registers that hold the number of the transfer that wrote them last. Accounts
     tell what that transfer had read, also when its client was never told."""
     saw = {
@@ -201,10 +201,10 @@ def _transfers(calls: Sequence[Told]) -> History:
         for account in _accounts(one)
         if account["number"]
     }
-    return History("register transactions", tuple(_transfer(one, saw) for one in calls), 0)
+    return CallHistory("register transactions", tuple(_transfer(one, saw) for one in calls), 0)
 
 
-def _transfer(told: Told, saw: dict[int, tuple[int, ...]]) -> Call:
+def _transfer(told: Told, saw: dict[int, tuple[int, ...]]) -> HistoryCall:
     given = told.asked.arguments
     read = tuple(account["number"] for account in _accounts(told))
     if told.asked.handler == "balances":
@@ -224,7 +224,9 @@ def _transfer(told: Told, saw: dict[int, tuple[int, ...]]) -> Call:
 def wrong_with(told: Sequence[Told]) -> list[str]:
     """What nothing explains, in words; empty: all is well."""
     found = [
-        f"{name}: {text}" for name, history in histories_of(told).items() for text in judge(history)
+        f"{name}: {text}"
+        for name, history in histories_of(told).items()
+        for text in find_history_violations(history)
     ]
     found += [
         f"money came from nowhere, or went there: {one}"

@@ -174,7 +174,7 @@ class Node:
         found: dict[str, Any] = self.get("/__soma/cluster")
         return found
 
-    def sees(self) -> dict[str, str]:
+    def observe_change(self) -> dict[str, str]:
         """The members and their states, as this node sees them."""
         return {one["id"]: one["status"] for one in self.status()["members"]}
 
@@ -246,7 +246,7 @@ class Cluster:
         """Waits until all nodes see each other alive."""
         names = {node.name: "alive" for node in self.nodes}
         for node in self.nodes:
-            until(lambda node=node: node.sees() == names, f"{node.name} sees all alive")
+            until(lambda node=node: node.observe_change() == names, f"{node.name} sees all alive")
 
     def all_vote(self) -> None:
         """Waits until each node counts for a majority of strong memory: then any one may die."""

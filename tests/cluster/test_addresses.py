@@ -1,5 +1,5 @@
 """Real nodes on the networks that platforms have: behind NAT, on IPv6, and with a secret and
-certificates that are replaced. Addresses that change behind a name are in `tests/deploying`."""
+certificates that are replaced. Addresses that change behind a name are in `tests/deploy`."""
 
 from __future__ import annotations
 

@@ -16,8 +16,8 @@ from processes import Cluster, Node, build, until
 
 from somac.cli import run_command
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, SlotDecl, Value, handler
-from somart.cluster.backup import BackupError, Copy, restore, verify
-from somart.engines.standalone import StandaloneEngine
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.cluster.backup import BackupError, BackupSnapshot, restore, verify
 from somart.errors import SomaError
 
 ACCOUNTS = 20
@@ -92,7 +92,7 @@ def opened(folder: Path) -> App:
 
 def write(app: App, file: Path) -> None:
     assert isinstance(app.engine, StandaloneEngine)
-    file.write_bytes(b"".join(Copy(SHELF, app.engine).chunks()))
+    file.write_bytes(b"".join(BackupSnapshot(SHELF, app.engine).chunks()))
 
 
 def shelf(app: App) -> tuple[Value, ...]:
@@ -124,7 +124,7 @@ _VALUES = st.recursive(
 @pytest.mark.slow
 @settings(max_examples=10, deadline=None)
 @given(st.dictionaries(st.text("abcä\u2028", min_size=1, max_size=5), _VALUES, max_size=5))
-def test_what_is_restored_is_what_was_there(
+def test_restore_reproduces_the_data(
     tmp_path_factory: pytest.TempPathFactory, entries: dict[str, Value]
 ) -> None:
     folder = tmp_path_factory.mktemp("law")
@@ -142,11 +142,11 @@ def test_what_is_restored_is_what_was_there(
         assert app.call("Shelf", "put", ["new", 1]) == len(entries) + 1
 
 
-def test_a_backup_is_of_one_moment(tmp_path: Path) -> None:
+def test_a_backup_is_a_point_in_time_snapshot(tmp_path: Path) -> None:
     with opened(tmp_path / "first") as app:
         assert isinstance(app.engine, StandaloneEngine)
         app.call("Shelf", "put", ["a", 1])
-        copy = Copy(SHELF, app.engine)
+        copy = BackupSnapshot(SHELF, app.engine)
         app.call("Shelf", "put", ["a", 2])
         app.call("Shelf", "put", ["b", 3])
         (tmp_path / "backup").write_bytes(b"".join(copy.chunks()))
@@ -170,7 +170,7 @@ def test_another_key_does_not_open_a_restored_directory(written: Path, tmp_path:
 @pytest.mark.slow
 @settings(max_examples=25, deadline=None)
 @given(data=st.data())
-def test_no_cut_or_changed_file_is_restored(
+def test_a_truncated_or_modified_backup_is_not_restored(
     tmp_path_factory: pytest.TempPathFactory, data: st.DataObject
 ) -> None:
     folder = tmp_path_factory.mktemp("cut")
@@ -228,13 +228,13 @@ KILLED = """
 import os, sys
 from pathlib import Path
 from somart.cluster import backup
-backup._Writer.end = lambda writer: (writer._store(), os._exit(9))
+backup._RestoreWriter.end = lambda writer: (writer._store(), os._exit(9))
 backup.restore(Path(sys.argv[1]), Path(sys.argv[2]))
 """
 
 
 @pytest.mark.parametrize("exists", [True, False])
-def test_a_restore_that_was_killed_says_so_and_begins_anew(
+def test_a_restore_that_was_killed_reports_it_and_begins_again(
     written: Path, tmp_path: Path, exists: bool
 ) -> None:
     folder = tmp_path / "second"
@@ -250,13 +250,13 @@ def test_a_restore_that_was_killed_says_so_and_begins_anew(
         assert shelf(app)[0] == {"k0": 0, "k1": 1, "k2": 2}
 
 
-def test_a_restore_without_room_leaves_nothing(
+def test_a_restore_without_space_leaves_nothing(
     written: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(*_: object) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
-    monkeypatch.setattr("somart.cluster.backup._Writer.end", refuse)
+    monkeypatch.setattr("somart.cluster.backup._RestoreWriter.end", refuse)
     (tmp_path / "there").mkdir()
     for name in ("there", "new"):
         with pytest.raises(OSError, match="No space left"):
@@ -272,7 +272,7 @@ def test_nothing_is_restored_over_data(written: Path, tmp_path: Path) -> None:
     assert restore(written, tmp_path / "empty").program == "shelf"
 
 
-def test_nobody_to_back_up(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_backup_of_an_unreachable_node(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "backup"
     assert run_command(["backup", "127.0.0.1:1", "-o", str(file)]) == 1
     assert "cannot command 127.0.0.1:1" in capsys.readouterr().err

@@ -12,7 +12,7 @@ import pytest
 from authority import Authority
 from processes import Cluster, until
 
-from somart.wire.options import TlsFiles
+from somart.protocols.wire.cluster_options import TlsFiles
 
 pytestmark = pytest.mark.slow
 
@@ -38,8 +38,8 @@ def test_a_wrong_secret_learns_and_changes_nothing(cluster: MakeCluster, tmp_pat
     ready = stranger.request("GET", "/__soma/ready")
     assert ready.status == 503
     assert ready.body["reason"] == f"joining: {one.bus} has another cluster secret than this node"
-    assert one.sees() == {"n1": "alive"}
-    assert stranger.sees() == {"stranger": "alive"}
+    assert one.observe_change() == {"n1": "alive"}
+    assert stranger.observe_change() == {"stranger": "alive"}
     stranger.stop()
 
     without = somac("cluster", "status", one.bus)
@@ -82,9 +82,9 @@ def test_a_certificate_of_another_authority_learns_and_changes_nothing(
                 f"joining: {one.bus} hangs up, as who does not trust a certificate",
             )
         )
-        assert stranger.sees() == {stranger.name: "alive"}
+        assert stranger.observe_change() == {stranger.name: "alive"}
         stranger.stop()
-    assert one.sees() == two.sees() == {"n1": "alive", "n2": "alive"}
+    assert one.observe_change() == two.observe_change() == {"n1": "alive", "n2": "alive"}
 
     asked = ("cluster", "status", one.bus)
     for given in ((), options(foreign), options(forged)):

@@ -200,7 +200,7 @@ class Load:
 
 
 @pytest.mark.parametrize("consistency", ["eventual", "strong"])
-def test_a_rolling_restart_under_load_loses_no_answer(
+def test_a_rolling_restart_under_load_loses_no_response(
     cluster: MakeCluster, consistency: str
 ) -> None:
     nodes = cluster(consistency)

@@ -47,8 +47,8 @@ def test_an_address_passes_from_one_cluster_to_another(
     said = f"'n1' belongs to the cluster {names[0]}, 'o2' to {names[1]}"
     until(lambda: said in one.log, "the member says who is there")
     until(lambda: said in new.log, "and the stranger who has dialled")
-    assert one.sees().keys() == {"n1", "n2"}
-    assert new.sees() == other.sees() == {"o1": "alive", "o2": "alive"}
+    assert one.observe_change().keys() == {"n1", "n2"}
+    assert new.observe_change() == other.observe_change() == {"o1": "alive", "o2": "alive"}
     assert (look(new, "who"), look(other, "who")) == (2, 2)
     if consistency == "eventual":
         assert look(one, "who") == 1
@@ -57,7 +57,7 @@ def test_an_address_passes_from_one_cluster_to_another(
     assert json.loads(somac("cluster", "status", new.bus, "--json").stdout)["cluster"] == names[1]
 
 
-def test_who_was_told_to_join_and_has_not_answers_nobody(
+def test_a_node_that_has_not_joined_yet_serves_no_requests(
     cluster: MakeCluster, package: Callable[[str], Path]
 ) -> None:
     nodes = cluster("eventual")
@@ -102,7 +102,7 @@ def test_nodes_that_share_nothing_are_no_cluster(cluster: MakeCluster, tmp_path:
 
 
 @pytest.mark.parametrize("consistency", ["eventual", "strong"])
-def test_a_founder_that_lost_its_disk_finds_its_cluster(
+def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
     consistency: str, cluster: MakeCluster
 ) -> None:
     nodes = cluster(consistency)
@@ -131,7 +131,7 @@ def test_a_founder_that_lost_its_disk_finds_its_cluster(
     assert len(set(ids)) == len(ids)
 
 
-def test_a_founder_that_took_strong_memory_meanwhile_says_how_to_come_back(
+def test_a_wiped_bootstrap_node_with_strong_writes_explains_how_to_rejoin(
     cluster: MakeCluster,
 ) -> None:
     """Nobody was there to miss it when it began anew, and strong memory cannot be merged."""
@@ -179,13 +179,13 @@ def test_a_restored_cluster_keeps_nodes_of_the_old_one_out(
     assert look(new, "a") == 1
     old.start("--join", new.bus)
     until(lambda: "'new' to new-" in old.log, "it is told why")
-    assert new.sees() == {"new": "alive"}
+    assert new.observe_change() == {"new": "alive"}
     if consistency == "strong":  # alone it is no use, and tells what to do
         helps = "to join that one, start with an empty folder"
         until(lambda: helps in old.request("GET", "/__soma/ready").body["reason"], "it says so")
 
 
-def test_a_node_under_a_new_name_takes_the_place_of_the_one_before(cluster: MakeCluster) -> None:
+def test_a_node_under_a_new_name_replaces_the_one_before(cluster: MakeCluster) -> None:
     nodes = cluster("eventual")
     one, two, old = nodes.of(3)
     assert one.request("POST", "/put/a/1").status == 200
@@ -194,13 +194,16 @@ def test_a_node_under_a_new_name_takes_the_place_of_the_one_before(cluster: Make
     new = nodes.add(name="new", port=old.port)
     new.start("--join", one.bus)
     new.wait_ready()
-    until(lambda: one.sees().keys() == {"n1", "n2", "new"}, "the old one is no member any more")
+    until(
+        lambda: one.observe_change().keys() == {"n1", "n2", "new"},
+        "the old one is no member any more",
+    )
     assert "node 'new' takes the place of 'n3'" in one.log + two.log
     two.kill()
     assert one.get("/all") == ["a"]  # no owner of any key is missing
 
 
-def test_a_copy_of_a_members_data_answers_nobody(tmp_path: Path) -> None:
+def test_a_copy_of_a_members_data_serves_no_requests(tmp_path: Path) -> None:
     source = """cell Notes {
         memory { notes: Map<String, Int> [persistent] }
         scale { replicas: 3, consistency: eventual }

@@ -43,7 +43,7 @@ def three(nodes: Cluster) -> tuple[Node, Node, Node]:
     return one, two, three
 
 
-def test_one_node_goes_on_when_the_majority_is_gone(cluster: MakeCluster) -> None:
+def test_one_node_continues_when_the_majority_is_gone(cluster: MakeCluster) -> None:
     nodes = cluster("strong")
     one, two, lost = three(nodes)
     for key in range(5):
@@ -57,7 +57,7 @@ def test_one_node_goes_on_when_the_majority_is_gone(cluster: MakeCluster) -> Non
     two.kill()
     lost.kill()
     until(lambda: one.status()["consensus"]["present"] == 1, "n1 misses them")
-    until(lambda: set(one.sees().values()) == {"alive", "dead"}, "n1 takes them for dead")
+    until(lambda: set(one.observe_change().values()) == {"alive", "dead"}, "n1 takes them for dead")
     shown = somac(status, **place).stdout.splitlines()[0]
     assert shown == "1 of 3: writes are refused, a majority is missing"
     asked = somac(asking, **place)
@@ -104,7 +104,7 @@ def test_a_damaged_node_is_rebuilt_by_the_others(cluster: MakeCluster) -> None:
     assert two.get("/look/pen")["result"] == 3
 
 
-def test_what_is_missing_comes_out_of_a_backup(cluster: MakeCluster, tmp_path: Path) -> None:
+def test_missing_data_is_restored_from_a_backup(cluster: MakeCluster, tmp_path: Path) -> None:
     nodes = cluster("strong")
     one = nodes.grow()
     assert one.request("POST", "/put/lost/7").status == 200
@@ -123,5 +123,5 @@ def test_what_is_missing_comes_out_of_a_backup(cluster: MakeCluster, tmp_path: P
     assert put_back.endswith(f"/{found}")
     assert one.request("POST", put_back.partition(":8080")[2]).status == 200
     assert set(one.get("/all")) == {"lost", "after"}
-    assert beside.sees().keys() == {"monday"}
-    assert one.sees().keys() == {"n1"}
+    assert beside.observe_change().keys() == {"monday"}
+    assert one.observe_change().keys() == {"n1"}

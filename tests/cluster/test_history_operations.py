@@ -19,8 +19,8 @@ from history_operations import (
     wrong_with,
 )
 
-from somart.simulate.histories import FAIL, OK, UNKNOWN, read_history
-from somart.simulate.judging import judge
+from somart.sim.history_checker import find_history_violations
+from somart.sim.history_file import FAIL, OK, UNKNOWN, read_history
 
 CALLS = 2 * EPOCH
 
@@ -98,7 +98,7 @@ def told_by(store: Store, fault: Fault, seed: int = 1) -> list[Told]:
     for number in range(CALLS):
         asked = operations.make(rng, number + 1)
         note(asked, number, *fault(store, asked, number))
-    for number, asked in enumerate(operations.everything(CALLS // EPOCH + 1), CALLS):
+    for number, asked in enumerate(operations.refetch_all(CALLS // EPOCH + 1), CALLS):
         note(asked, number, OK, store)
     return told
 
@@ -123,7 +123,7 @@ def silence(store: Store, asked: Asked, number: int) -> tuple[str, Store]:
 
 @pytest.mark.parametrize("fault", [none, silence])
 @pytest.mark.parametrize("seed", range(5))
-def test_a_true_store_has_an_explanation(fault: Fault, seed: int, tmp_path: Path) -> None:
+def test_a_correct_store_passes(fault: Fault, seed: int, tmp_path: Path) -> None:
     told = told_by(Store(), fault, seed)
     assert wrong_with(told) == []
     keep(told, tmp_path)
@@ -131,10 +131,10 @@ def test_a_true_store_has_an_explanation(fault: Fault, seed: int, tmp_path: Path
         lines = (tmp_path / f"{name}.jsonl").read_text(encoding="utf-8").splitlines()
         again = read_history(lines)
         assert (again.model, again.calls) == (history.model, history.calls)
-        assert judge(again) == []
+        assert find_history_violations(again) == []
 
 
-def test_transfers_of_which_nobody_was_told_are_known_by_what_they_left() -> None:
+def test_unacknowledged_transfers_are_inferred_from_their_effects() -> None:
     told = told_by(Store(), silence)
     calls = histories_of(told)["transfers"].calls
     silent = [call for call in calls if call.outcome == UNKNOWN]
@@ -142,7 +142,7 @@ def test_transfers_of_which_nobody_was_told_are_known_by_what_they_left() -> Non
 
 
 @pytest.mark.parametrize("handler", ["write", "transfer", "transact", "move"])
-def test_a_write_that_is_lost_has_none(handler: str) -> None:
+def test_a_lost_write_is_a_violation(handler: str) -> None:
     def lost(store: Store, asked: Asked, number: int) -> tuple[str, Store]:
         forgotten = number > EPOCH and asked.handler == handler
         return OK, deepcopy(store) if forgotten else store
@@ -151,7 +151,7 @@ def test_a_write_that_is_lost_has_none(handler: str) -> None:
 
 
 @pytest.mark.parametrize("handler", ["write", "transfer", "transact"])
-def test_what_has_surely_failed_and_happened_has_none(handler: str) -> None:
+def test_a_definite_failure_that_took_effect_is_a_violation(handler: str) -> None:
     def lie(store: Store, asked: Asked, number: int) -> tuple[str, Store]:
         if asked.handler != handler or not writes(asked) or number % 4:
             return OK, store

@@ -12,13 +12,13 @@ import trio
 from processes import Answer, Cluster, Node, build, until
 
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, SlotDecl, Value, handler
-from somart.engines.standalone import StandaloneEngine
+from somart.backends.sqlite.engine import StandaloneEngine
 from somart.errors import CONFLICT, DEPOSED, NO_QUORUM, UNAVAILABLE, UNKNOWN, SomaError
-from somart.idempotency import KEPT_MS, LARGEST_ANSWER, NEAR, Answers
-from somart.memory.properties import SlotRules
-from somart.serve.log import ServerLog
-from somart.serve.message import Request, Response
-from somart.serve.site import Site, SiteOptions
+from somart.http.access_log import ServerLog
+from somart.http.application import Site, SiteOptions
+from somart.http.idempotency import KEPT_MS, LARGEST_ANSWER, NEAR, IdempotencyStore
+from somart.http.message import Request, Response
+from somart.txn.slot_properties import SlotRules
 
 BANK = """
 cell Bank {
@@ -70,7 +70,7 @@ class Purses:
 
     def __init__(self, folder: Path | None, clock: Clock) -> None:
         self.engine = StandaloneEngine(folder, clock=clock)
-        answers = Answers(PURSE, self.engine)
+        answers = IdempotencyStore(PURSE, self.engine)
         self.app = App(PURSE, self.engine)
         log = ServerLog(False, False)
         self.site = Site(self.app, Purse, SiteOptions(), log, answers=answers)
@@ -101,7 +101,7 @@ def purses(clock: Clock, tmp_path: Path) -> Iterator[Purses]:
 # --- one node ------------------------------------------------------------------------------------
 
 
-def test_a_repeated_request_gets_the_first_answer(purses: Purses) -> None:
+def test_a_repeated_request_gets_the_first_response(purses: Purses) -> None:
     first = purses.ask("/give/5", "one")
     again = purses.ask("/give/5", "one")
     assert (first.status, first.body) == (again.status, again.body) == (200, b'{"result": 5}')
@@ -129,14 +129,14 @@ def test_a_key_belongs_to_one_request(purses: Purses, target: str, body: bytes) 
 
 
 @pytest.mark.parametrize("key", ["", " ", "k" * 256, "a\x7fb", "schlüssel"])
-def test_what_is_no_key(purses: Purses, key: str) -> None:
+def test_invalid_keys(purses: Purses, key: str) -> None:
     answer = purses.ask("/give/5", key)
     assert answer.status == 400
     assert b"Idempotency-Key: 1 to 255 printable ASCII characters" in answer.body
     assert purses.total() is None
 
 
-def test_a_handler_that_fails_leaves_no_answer(purses: Purses) -> None:
+def test_a_handler_that_fails_leaves_no_response(purses: Purses) -> None:
     for _ in range(2):
         assert purses.ask("/give/13", "one").status == 500
     assert purses.total() is None
@@ -144,7 +144,7 @@ def test_a_handler_that_fails_leaves_no_answer(purses: Purses) -> None:
     assert purses.total() is None
 
 
-def test_answers_survive_a_restart(tmp_path: Path, clock: Clock) -> None:
+def test_responses_survive_a_restart(tmp_path: Path, clock: Clock) -> None:
     for replayed in (False, True):
         purses = Purses(tmp_path, clock)
         answer = purses.ask("/give/5", "one")
@@ -153,7 +153,7 @@ def test_answers_survive_a_restart(tmp_path: Path, clock: Clock) -> None:
         purses.app.close()
 
 
-def test_answers_are_forgotten_after_a_day(purses: Purses, clock: Clock) -> None:
+def test_responses_expire_after_a_day(purses: Purses, clock: Clock) -> None:
     purses.ask("/give/5", "one")
     clock.now += KEPT_MS - 1
     assert purses.ask("/give/5", "one").body == b'{"result": 5}'
@@ -164,7 +164,7 @@ def test_answers_are_forgotten_after_a_day(purses: Purses, clock: Clock) -> None
     assert not purses.engine.table(NEAR, SlotRules()).visible()
 
 
-def test_errors_say_whether_anything_has_happened() -> None:
+def test_errors_report_whether_anything_has_happened() -> None:
     for kind in (CONFLICT, NO_QUORUM, UNAVAILABLE, DEPOSED):
         assert SomaError("no", kind).definite is True
     assert SomaError("perhaps", UNKNOWN).definite is False
@@ -211,7 +211,7 @@ def retried(node: Node, key: str, amount: int = 5) -> Answer:
 
 
 @pytest.mark.slow
-def test_answers_outlive_the_leader_and_a_restart(package: Path, tmp_path: Path) -> None:
+def test_responses_survive_the_leader_and_a_restart(package: Path, tmp_path: Path) -> None:
     with Cluster(package, tmp_path) as cluster:
         nodes = list(cluster.of(3))
         until(lambda: len(nodes[0].status()["consensus"]["voters"]) == 3, "three voters")
@@ -240,7 +240,7 @@ def test_answers_outlive_the_leader_and_a_restart(package: Path, tmp_path: Path)
 
 
 @pytest.mark.slow
-def test_errors_of_a_minority_say_whether_anything_has_happened(
+def test_errors_of_a_minority_report_whether_anything_has_happened(
     package: Path, tmp_path: Path
 ) -> None:
     """Two of three nodes die: what was on its way may have happened, what comes later has not."""

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from processes import Cluster, Node, build, until
 
-from somart.limits import SMALLER_STEPS, STRONG_ROWS
+from somart.base.limits import SMALLER_STEPS, STRONG_ROWS
 
 pytestmark = pytest.mark.slow
 

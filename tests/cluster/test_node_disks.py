@@ -97,7 +97,9 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
     subprocess.run(["umount", folder], timeout=60, check=True)
 
 
-def test_a_member_that_finds_its_disk_full_waits_for_room(tmp_path: Path, small_disk: Path) -> None:
+def test_a_member_that_finds_its_disk_full_waits_for_space(
+    tmp_path: Path, small_disk: Path
+) -> None:
     with Cluster(build(TOGETHER, tmp_path / "built"), tmp_path) as cluster:
         node = cluster.add()
         node.folder.mkdir()

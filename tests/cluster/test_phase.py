@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.promises import phase as rules
+from somart.protocols import cluster_phase as rules
 
 LEVELS = ("strong", "causal", "eventual")
 
@@ -34,23 +34,23 @@ def test_the_state_of_a_node(
 
 @settings(max_examples=60, deadline=None)
 @given(st.integers(2, 200), st.data())
-def test_only_one_side_of_a_cut_acknowledges_under_strong(
+def test_only_one_side_of_a_partition_acknowledges_under_strong(
     members: int, data: st.DataObject
 ) -> None:
     here = data.draw(st.integers(1, members - 1))
     sides = [rules.phase(members, reach, False, "strong") for reach in (here, members - here)]
-    assert [rules.acknowledges(side, "strong") for side in sides].count(True) <= 1
-    assert all(rules.acknowledges(side, "eventual") for side in sides)
+    assert [rules.accepts_writes(side, "strong") for side in sides].count(True) <= 1
+    assert all(rules.accepts_writes(side, "eventual") for side in sides)
 
 
 @settings(max_examples=60, deadline=None)
 @given(st.integers(2, 50), st.integers(1, 50), st.booleans(), st.sampled_from(LEVELS))
-def test_whoever_was_partitioned_recovers_first(
+def test_a_partitioned_node_recovers_first(
     members: int, reachable: int, behind: bool, level: str
 ) -> None:
     reachable = min(reachable, members)
     behind = rules.still_behind(behind, members, reachable, level)
     partitioned = rules.phase(members, reachable, behind, level) == rules.PARTITIONED
-    assert partitioned == (not rules.may_cease(members, reachable, level))
+    assert partitioned == (not rules.can_finish_catch_up(members, reachable, level))
     if partitioned:
         assert rules.phase(members, members, behind, level) == rules.RECOVERING

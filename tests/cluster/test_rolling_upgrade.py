@@ -155,7 +155,7 @@ def test_under_load_node_by_node(old: Path, new: Path, tmp_path: Path) -> None:
         (("replicas: 3, consistency: even", "replicas: 5, consistency: even"), "scale of Audit"),
     ],
 )
-def test_what_does_not_fit_stays_out(
+def test_an_incompatible_version_cannot_join(
     change: tuple[str, str], said: str, old: Path, tmp_path: Path
 ) -> None:
     other = build(OLD.replace(*change), tmp_path / "other")
@@ -167,4 +167,4 @@ def test_what_does_not_fit_stays_out(
         said = f"{said} differs"
         until(lambda: said in stranger.log, "the stranger says why")
         until(lambda: said in first.log, "the member says why")
-        assert list(first.sees()) == ["n1"]
+        assert list(first.observe_change()) == ["n1"]

@@ -1,5 +1,5 @@
 """A node that is stopped for 20 s, with the intervals of operation: a heartbeat every 3 s, dead
-after 15. `test_cluster_life.py` does the same ten times faster."""
+after 15. `test_cluster_lifecycle.py` does the same ten times faster."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ SLACK = 1.0
 """A sign of life may have been under way when the node was stopped."""
 
 
-def test_a_node_stopped_for_20_s_is_dead_comes_back_and_nothing_is_lost(tmp_path: Path) -> None:
+def test_a_node_stopped_for_20_s_is_dead_returns_and_nothing_is_lost(tmp_path: Path) -> None:
     package = build(PROGRAM, tmp_path / "built", USUAL)
     with Cluster(package, tmp_path) as cluster:
         one, two, three = cluster.of(3)
@@ -42,7 +42,7 @@ def test_a_node_stopped_for_20_s_is_dead_comes_back_and_nothing_is_lost(tmp_path
         def others_see(status: str) -> bool:
             go_on(one, three)
             pause.wait(0.2)
-            return one.sees()["n2"] == three.sees()["n2"] == status
+            return one.observe_change()["n2"] == three.observe_change()["n2"] == status
 
         go_on(one, two, three)
         two.signal(signal.SIGSTOP)

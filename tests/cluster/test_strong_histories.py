@@ -69,7 +69,7 @@ def test_a_leader_that_is_killed(cluster: Cluster, tmp_path: Path) -> None:
         load.go_on(ENOUGH, "without the leader")
 
 
-def test_a_leader_that_stands_still(cluster: Cluster, tmp_path: Path) -> None:
+def test_a_leader_that_is_paused(cluster: Cluster, tmp_path: Path) -> None:
     nodes = [cluster.add() for _ in range(3)]
     start_all(nodes)
     leader = leader_of(nodes)
@@ -77,7 +77,7 @@ def test_a_leader_that_stands_still(cluster: Cluster, tmp_path: Path) -> None:
         deposed(leader, nodes, load)
 
 
-def test_a_leader_without_room_on_its_disk(
+def test_a_leader_without_space_on_its_disk(
     cluster: Cluster, disk: MakeDisk, tmp_path: Path
 ) -> None:
     nodes = [cluster.add() for _ in range(3)]
@@ -89,7 +89,7 @@ def test_a_leader_without_room_on_its_disk(
     nodes[0].kill()  # before its disk goes
 
 
-def test_leaders_that_are_cut_off(cluster: Cluster, network: Network, tmp_path: Path) -> None:
+def test_leaders_that_are_partitioned(cluster: Cluster, network: Network, tmp_path: Path) -> None:
     """The first one in both directions; nobody hears the second one, which hears all."""
     nodes = on_machines(cluster, network, 3, tmp_path)
     start_all(nodes)
@@ -103,7 +103,7 @@ def test_leaders_that_are_cut_off(cluster: Cluster, network: Network, tmp_path: 
 
 def deposed(leader: Node, nodes: Sequence[Node], load: Load) -> None:
     """Clients feel that something is wrong with the leader, and go on under another one."""
-    load.trouble(leader)
+    load.health_problem(leader)
     leader_of(others(nodes, [leader]))
     load.go_on(ENOUGH, "under the next leader")
 

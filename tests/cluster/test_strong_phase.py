@@ -8,7 +8,7 @@ from conftest import MakeCluster
 from processes import until
 
 
-def test_a_majority_goes_on_and_a_minority_says_that_it_is_partitioned(
+def test_a_majority_continues_and_a_minority_says_that_it_is_partitioned(
     cluster: MakeCluster, tmp_path: Path
 ) -> None:
     nodes = cluster("strong")
@@ -19,7 +19,10 @@ def test_a_majority_goes_on_and_a_minority_says_that_it_is_partitioned(
     until(lambda: all(n.status()["phase"] == "distributed" for n in nodes.nodes), "all are well")
     until(lambda: len(one.status()["consensus"]["voters"]) == 3, "all vote")
     three.kill()
-    until(lambda: one.sees()["n3"] == two.sees()["n3"] == "dead", "n3 is dead to the others")
+    until(
+        lambda: one.observe_change()["n3"] == two.observe_change()["n3"] == "dead",
+        "n3 is dead to the others",
+    )
     for node in (one, two):
         assert node.status()["phase"] == "distributed"
         until(lambda node=node: node.request("POST", "/hit/page").status == 200, "it takes writes")

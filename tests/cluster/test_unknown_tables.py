@@ -10,11 +10,11 @@ import pytest
 from shells import Bystander
 
 from somart import App, Cell, ManifestSpec, ProgramSpec, Prop, ScaleSpec, SlotDecl
-from somart.cluster.members.identity import difference, digests_of
-from somart.consensus.proposal import Key, Row
-from somart.consensus.service import Service
-from somart.engines.cluster import ClusterEngine
-from somart.engines.strong import StrongTables
+from somart.backends.cluster_engine import ClusterEngine
+from somart.backends.strong.tables import StrongTables
+from somart.cluster.membership.program_fingerprint import difference, digests_of
+from somart.protocols.raft.proposal import Key, Row
+from somart.protocols.raft.service import ConsensusService
 
 
 class Old(Cell):
@@ -52,7 +52,7 @@ class Node:
     def __init__(self, spec: ProgramSpec, data: Path | None) -> None:
         self.engine = ClusterEngine(spec, "n1", data, shell=Bystander())
         self.app = App(spec, self.engine)
-        self.engine.log.service = cast(Service, object())  # rows come from a group only
+        self.engine.log.service = cast(ConsensusService, object())  # rows come from a group only
 
     def write(self, rows: Sequence[tuple[str, Key, Row | None]]) -> None:
         for table, key, row in rows:
@@ -90,7 +90,7 @@ def test_unknown_rows_are_kept_and_sent_on(tmp_path: Path) -> None:
     back.close()
 
 
-def test_who_goes_back_to_the_old_version_still_has_them(tmp_path: Path) -> None:
+def test_unknown_rows_survive_a_rollback_to_the_old_version(tmp_path: Path) -> None:
     for spec in (NEW, OLD):
         node = Node(spec, tmp_path)
         if spec is NEW:
@@ -109,7 +109,7 @@ def test_a_snapshot_brings_tables_that_are_not_known(tmp_path: Path, stored: boo
     node.close()
 
 
-def test_without_somebody_to_make_tables_rows_are_passed_over() -> None:
+def test_rows_are_skipped_without_a_table_factory() -> None:
     tables = StrongTables()
     tables.replace(ROWS, 1)
     assert list(tables.dump()) == []

@@ -100,7 +100,7 @@ def test_scopes_and_updates(
     assert capsys.readouterr().out == printed
 
 
-def test_a_handler_of_declared_kinds_agrees_with_its_general_version(
+def test_a_handler_with_declared_types_agrees_with_its_generic_version(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     source = """cell Main {

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.check.native import native_errors
+from somac.check.native_handlers import native_errors
 from somac.codegen import generate
 from somac.codegen.package import format_module
 from somac.frontend.load import load
@@ -80,13 +80,13 @@ def test_python_compiles_it_without_a_warning(packages: Path) -> None:
 
 
 @pytest.mark.slow
-def test_ruff_is_content(packages: Path) -> None:
+def test_ruff_passes(packages: Path) -> None:
     settings = ["--isolated", "--no-cache", "--line-length=100", "--target-version=py311"]
     assert run(packages, "-m", "ruff", "check", *settings, f"--select={shipped_rules()}", ".") == ""
 
 
 @pytest.mark.slow
-def test_mypy_is_content(packages: Path) -> None:
+def test_mypy_passes(packages: Path) -> None:
     names = sorted(path.name for path in packages.iterdir() if path.is_dir())
     listed = [part for name in names if name.startswith("p_") for part in ("-p", name)]
     assert run(packages, "-m", "mypy", "--strict", "--cache-dir=.mypy", *listed) == ""

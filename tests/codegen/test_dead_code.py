@@ -13,7 +13,7 @@ from somac.manifest import Manifest
     "failing",
     ['let answer = think("why")', "let answer = nowhere(1)", "nowhere(2)", 'set_budget(5)'],
 )  # fmt: skip
-def test_code_behind_a_failure_is_left_out(failing: str) -> None:
+def test_code_after_a_failure_is_omitted(failing: str) -> None:
     source = f"cell A {{ on f(x: Int) {{ print(x) {failing} let answer = x  answer + 1 }} }}"
     loaded = load_text(source)
     assert loaded.program is not None

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from somac.codegen import generate, load_in_memory
 from somac.codegen.literals import docstring, format_text, string
-from somac.codegen.mangle import CELL_ATTRIBUTES, RUNTIME_NAMES, attribute_name, python_name
+from somac.codegen.name_mangling import CELL_ATTRIBUTES, RUNTIME_NAMES, attribute_name, python_name
 from somac.frontend import nodes as n
 from somac.frontend.program import Program
 from somac.frontend.source import Source

@@ -77,12 +77,12 @@ def changes(body: str, folder: Path) -> bool:
 
 
 @pytest.mark.parametrize("body", READS)
-def test_what_only_reads_is_known_to(body: str, tmp_path: Path) -> None:
+def test_read_only_handlers_are_recognized(body: str, tmp_path: Path) -> None:
     assert not changes(body, tmp_path)
 
 
 @pytest.mark.parametrize("body", CHANGES)
-def test_what_may_change_something_is_never_missed(body: str, tmp_path: Path) -> None:
+def test_mutating_handlers_are_never_missed(body: str, tmp_path: Path) -> None:
     assert changes(body, tmp_path)
 
 

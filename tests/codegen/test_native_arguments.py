@@ -55,6 +55,6 @@ def test_arguments_are_converted(app: App, handler: str, argument: Any, result: 
 
 
 @pytest.mark.parametrize("handler", ["ints", "floats", "any"])
-def test_a_list_cannot_be_made_of_other_kinds(app: App, handler: str) -> None:
+def test_a_list_cannot_be_made_of_other_types(app: App, handler: str) -> None:
     with pytest.raises(SomaError, match=r'^expected List, got String\("abc"\)$'):
         app.call("Fast", handler, ["abc"])

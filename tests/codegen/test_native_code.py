@@ -60,7 +60,7 @@ def test_chains_of_natives_compile_in_linear_time() -> None:
     assert time.perf_counter() - started < 5
 
 
-def test_mutual_recursion_has_the_kind_of_its_end() -> None:
+def test_mutual_recursion_has_the_type_of_its_base_case() -> None:
     text = module_of(
         "on even(n: Int) [native] { if n == 0 { return true } return odd(n - 1) }"
         "on odd(n: Int) [native] { return !even(n) }"

@@ -12,7 +12,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
-from somart.engines.standalone import StandaloneEngine
+from somart.backends.sqlite.engine import StandaloneEngine
 
 
 def quotient(a: int, b: int) -> int:

@@ -7,11 +7,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from somac.codegen import generate, load_in_memory, native
+from somac.codegen import generate, load_in_memory, native_handlers
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App
-from somart.native import forget_half, no_results
+from somart.std.native import forget_half, no_results
 
 SOURCE = """
 cell C {
@@ -44,7 +44,7 @@ cell C {
 @pytest.fixture(params=[2, 40, None], ids=lambda most: f"keeps-{most}")
 def app(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[App]:
     if request.param:
-        monkeypatch.setattr(native, "KNOWN_MOST", request.param)
+        monkeypatch.setattr(native_handlers, "KNOWN_MOST", request.param)
     loaded = load_text(SOURCE, "c.cell")
     assert loaded.program is not None, loaded.diagnostics
     with App(load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))) as app:
@@ -58,7 +58,7 @@ def steps(n: int) -> int:
     return count
 
 
-def test_results_are_the_same_however_few_are_kept(app: App) -> None:
+def test_results_do_not_depend_on_the_cache_size(app: App) -> None:
     assert app.call("C", "fib", [18]) == 2584
     assert app.call("C", "paths", [6, 6]) == 924
     assert app.call("C", "text", [3, "ab"]) == "ababab"
@@ -68,7 +68,7 @@ def test_results_are_the_same_however_few_are_kept(app: App) -> None:
 
 
 def test_naive_recursion_ends(app: App) -> None:
-    if native.KNOWN_MOST > 200:
+    if native_handlers.KNOWN_MOST > 200:
         assert app.call("C", "fib", [200]) == 280571172992510140037611932413038677189525
         assert len(str(app.call("C", "paths", [150, 150]))) == 89
 

@@ -75,7 +75,7 @@ def built(path: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("work", "runs"), [(checked, 3), (built, 1)])
-def test_time_per_line_stays(work: Callable[[str], None], runs: int, tmp_path: Path) -> None:
+def test_time_per_line_is_constant(work: Callable[[str], None], runs: int, tmp_path: Path) -> None:
     path = tmp_path / "long.cell"
     seconds_per_line(work, path, 20)  # imports and first uses
     short = seconds_per_line(work, path, SHORT, runs)

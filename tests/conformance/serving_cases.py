@@ -8,13 +8,13 @@ from typing import Any
 
 import trio
 
-from somac.cli.pipeline import compile_in_memory, read_runnable
-from somart.engines.standalone import StandaloneEngine
-from somart.running.app import App
-from somart.serve.hosting import collected
-from somart.serve.log import ServerLog
-from somart.serve.message import Request, Response
-from somart.serve.site import Site, SiteOptions, served_cell
+from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.executor.app import App
+from somart.http.access_log import ServerLog
+from somart.http.application import Site, SiteOptions, served_cell
+from somart.http.asgi_adapter import collect_response
+from somart.http.message import Request, Response
 
 
 def check_served(argv: list[str], requests: list[dict[str, Any]], folder: Path) -> None:
@@ -42,7 +42,7 @@ async def _converse(app: App, requests: list[dict[str, Any]], folder: Path) -> N
         request = Request(wanted["method"], wanted["path"], {}, body)
         response = await site.respond(request, local=True)
         if response.application is not None:
-            response.status, response.body = await collected(response.application, request)
+            response.status, response.body = await collect_response(response.application, request)
         _compare(wanted, response)
 
 

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from test_docs import Shell
 
-from somac.cli.showing import explain_code
+from somac.cli.inspect_commands import explain_code
 from somac.frontend.builtins import BUILTINS, NATIVE
-from somac.reference.entries import Entry, documented, entries
+from somac.reference.entries import BuiltinDoc, documented, entries
 from somac.reference.page import ROWS, SETTING, page
 
 PAGE = Path(__file__).parents[2] / "docs" / "builtins.md"
@@ -32,12 +32,12 @@ def test_each_builtin_has_an_entry_and_each_entry_a_builtin() -> None:
     assert not too_many
 
 
-def test_the_page_is_current() -> None:
+def test_the_page_is_up_to_date() -> None:
     assert PAGE.read_text("utf-8") == page(), "run python -m somac.reference"
 
 
 @pytest.mark.parametrize("entry", entries().values(), ids=lambda entry: entry.name)
-def test_a_signature_says_what_the_catalogue_does(entry: Entry) -> None:
+def test_a_signature_says_what_the_catalog_does(entry: BuiltinDoc) -> None:
     """As many parameters as are taken, and the kind of the result where that is fixed."""
     builtin = BUILTINS.get(entry.name) or NATIVE[entry.name]
     found = re.fullmatch(r"\w+\((.*)\) -> (\w+)\??", entry.signature)
@@ -59,7 +59,7 @@ def test_explain_shows_an_entry(capsys: pytest.CaptureFixture[str]) -> None:
     assert "did you mean 'split'?" in capsys.readouterr().err
 
 
-def program(examples: list[Entry]) -> str:
+def program(examples: list[BuiltinDoc]) -> str:
     """A handler for each example, and one that shows the result of each."""
     handlers, shows = [], []
     for number, entry in enumerate(examples):

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from browsers import NEEDED, opened_browser
 
-from somac.cli.documenting import document_program
-from somac.documenting.site import read_pages, write_site
+from somac.cli.doc import document_program
+from somac.docgen.static_site import read_pages, write_site
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAM = """// A shop with `prices`.

@@ -11,7 +11,7 @@ import pytest
 from somart import ProgramSpec, SomaError
 from somart.asgi import AsgiApp
 from somart.asgi.messages import is_local, messages_of, path_of, request_of
-from somart.serve.message import Refused, Response
+from somart.http.message import RequestRejected, Response
 
 
 def scope(path: str = "/", **more: Any) -> dict[str, Any]:
@@ -42,7 +42,7 @@ def test_headers_that_come_twice_are_read_as_on_a_node() -> None:
     request = request_of(scope(headers=cookies, query_string=b"q=%20"), b"")
     assert request.headers == {b"cookie": b"a=1; b=2", b"x-a": b"1, 2"}
     assert request.target == "/?q=%20"
-    with pytest.raises(Refused, match="repeated header 'host'"):
+    with pytest.raises(RequestRejected, match="repeated header 'host'"):
         request_of(scope(headers=[(b"host", b"a"), (b"host", b"b")]), b"")
 
 

@@ -16,7 +16,7 @@ from websockets.exceptions import InvalidStatus
 from websockets.sync.client import connect
 
 from somac.cli import run_command
-from somart.engines.database import Database
+from somart.backends.sqlite.database import Database
 
 pytestmark = pytest.mark.slow
 
@@ -101,7 +101,7 @@ def told(answer: Answer) -> tuple[int, dict[str, str], bytes]:
     return answer.status, {k: v for k, v in answer.headers.items() if k not in servers}, answer.body
 
 
-def test_each_request_is_answered_as_by_a_node(server: Server, node: Server) -> None:
+def test_each_request_is_served_as_by_a_node(server: Server, node: Server) -> None:
     for method, target, body, given in REQUESTS:
         headers = {name: value.replace("PORT", str(server.port)) for name, value in given.items()}
         expected = told(node.ask(method, target, body, **headers))
@@ -160,16 +160,16 @@ def test_events_arrive_as_they_happen(server: Server) -> None:
     check_events(server)
 
 
-def test_a_websocket_asks_and_hears(server: Server) -> None:
+def test_a_websocket_sends_and_receives(server: Server) -> None:
     check_websocket(server)
 
 
-def test_pages_of_elsewhere_get_no_websocket(server: Server) -> None:
+def test_cross_origin_pages_get_no_websocket(server: Server) -> None:
     with pytest.raises(InvalidStatus, match="403"):
         connect(f"ws://127.0.0.1:{server.port}/", origin="https://elsewhere.example")  # type: ignore[arg-type]
 
 
-def test_a_second_process_on_the_same_data_is_refused(dist: Path, tmp_path: Path) -> None:
+def test_a_second_process_on_the_same_data_is_rejected(dist: Path, tmp_path: Path) -> None:
     first = Database(tmp_path)
     try:
         done = subprocess.run(

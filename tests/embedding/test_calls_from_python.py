@@ -58,7 +58,7 @@ def test_what_is_wrong_is_a_soma_error(
         assert app.Orders.order("o1") is None
 
 
-def test_misspelt_names_are_attribute_errors(orders: ProgramSpec) -> None:
+def test_misspelled_names_are_attribute_errors(orders: ProgramSpec) -> None:
     with open_app(orders, None) as app:
         with pytest.raises(AttributeError, match="did you mean 'Orders'"):
             app.Order.place  # noqa: B018
@@ -83,7 +83,7 @@ def test_neither_side_can_change_what_the_other_holds(orders: ProgramSpec) -> No
 
 @pytest.mark.slow
 @pytest.mark.parametrize("handler", ["add", "add_slowly"])
-def test_fifty_threads_get_the_answers_of_some_order(
+def test_calls_from_fifty_threads_are_serializable(
     orders: ProgramSpec, tmp_path: Path, handler: str
 ) -> None:
     """Each addition sees all before it: the answers are 1, 2, 3 …, each once."""
@@ -154,7 +154,7 @@ def test_a_cancelled_task_cancels_its_call(orders: ProgramSpec) -> None:
 # --- where waiting would never end ---------------------------------------------------------------
 
 
-def test_a_call_from_the_thread_of_the_app_is_refused(orders: ProgramSpec) -> None:
+def test_a_call_from_the_thread_of_the_app_is_rejected(orders: ProgramSpec) -> None:
     """Such as that of a `print` which somebody has redirected, or of a finalizer."""
     with open_app(orders, None) as app:
         said: list[str] = []
@@ -171,7 +171,7 @@ def test_a_call_from_the_thread_of_the_app_is_refused(orders: ProgramSpec) -> No
         assert app.Orders.add("n") == 1
 
 
-def test_closing_waits_for_calls_under_way(orders: ProgramSpec) -> None:
+def test_closing_waits_for_calls_in_flight(orders: ProgramSpec) -> None:
     app = open_app(orders, None)
     with ThreadPoolExecutor(1) as threads:
         resting = threads.submit(app.Orders.rest, 50)
@@ -185,7 +185,7 @@ def test_closing_waits_for_calls_under_way(orders: ProgramSpec) -> None:
 
 
 @pytest.mark.slow
-def test_a_folder_is_open_once(orders: ProgramSpec, tmp_path: Path) -> None:
+def test_a_directory_is_open_once(orders: ProgramSpec, tmp_path: Path) -> None:
     with open_app(orders, tmp_path), pytest.raises(SomaError, match="is in use"):
         open_app(orders, tmp_path)
 
@@ -226,7 +226,7 @@ def test_a_program_that_forgets_to_close_ends(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_forked_process_is_told_and_harms_nothing(tmp_path: Path) -> None:
+def test_a_forked_process_is_reported_and_is_harmless(tmp_path: Path) -> None:
     """SQLite must not be used, nor closed, in a process that was forked: its log would go."""
     script = """
 child = os.fork()

@@ -84,7 +84,7 @@ def test_time_stands_still_until_it_is_moved(offers: TestApp) -> None:
     assert offers.Offers.time() == [seconds + 43_200, seconds * 1000 + 43_200_500, "2030-02-01"]
 
 
-def test_stored_calls_run_when_their_time_has_come(tmp_path: Path) -> None:
+def test_jobs_run_when_their_time_has_come(tmp_path: Path) -> None:
     with TestApp(compiled(CALLING), tmp_path) as app:
         app.clock.set(NOON)
         app.Invoices.write("a")
@@ -117,7 +117,7 @@ def test_entries_expire_by_the_moved_clock(offers: TestApp) -> None:
     assert offers.Offers.price("pen") is None
 
 
-def test_what_waits_goes_on_waiting_when_the_clock_is_set(offers: TestApp) -> None:
+def test_pending_waits_continue_when_the_clock_is_set(offers: TestApp) -> None:
     offers.clock.move(minutes=15)
     offers.clock.set(NOON - timedelta(days=4000))
     offers.clock.set(NOON)
@@ -141,7 +141,7 @@ def test_time_has_a_zone_and_one_direction(offers: TestApp) -> None:
         offers.clock.move(seconds=-1)
 
 
-def test_a_folder_can_be_opened_again(tmp_path: Path) -> None:
+def test_a_directory_can_be_opened_again(tmp_path: Path) -> None:
     for times in (1, 2):
         with TestApp(compiled(OFFERS), tmp_path) as app:
             app.clock.set(NOON)

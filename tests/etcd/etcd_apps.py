@@ -15,10 +15,10 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec
-from somart.engines.cluster import ClusterEngine
-from somart.engines.etcd.engine import Etcd
-from somart.engines.etcd.order import Times
-from somart.engines.etcd.settings import EtcdOptions, endpoint_of
+from somart.backends.cluster_engine import ClusterEngine
+from somart.backends.etcd.engine import EtcdBackend
+from somart.backends.etcd.settings import EtcdOptions, parse_endpoint
+from somart.backends.etcd.transaction_order import EtcdTimeouts
 
 ROOT = Path(__file__).resolve().parents[2]
 _prefixes = itertools.count(1)
@@ -107,7 +107,7 @@ async def until(condition: Callable[[], bool]) -> None:
 @dataclass
 class Node:
     app: App
-    etcd: Etcd
+    etcd: EtcdBackend
     scope: trio.CancelScope
     notes: list[str]
     killed: bool = False
@@ -129,7 +129,7 @@ async def nodes(
     endpoints: tuple[str, ...],
     number: int = 1,
     prefix: str | None = None,
-    times: Times | None = None,
+    times: EtcdTimeouts | None = None,
     folder: Path | None = None,
     rotate: bool = False,
     first: int = 0,
@@ -139,7 +139,7 @@ async def nodes(
     """Some nodes of a program, named by numbers from `first` on; with `wait`, once they have loaded
     what etcd has; with `rotate` they begin with different members, with the files and the user of
     `access`."""
-    listed = tuple(endpoint_of(one) for one in endpoints)
+    listed = tuple(parse_endpoint(one) for one in endpoints)
     place = prefix or fresh_prefix()
     found: list[Node] = []
     async with trio.open_nursery() as nursery:
@@ -149,7 +149,7 @@ async def nodes(
             turned = listed[by:] + listed[:by]
             options = replace(access or EtcdOptions(), endpoints=turned, prefix=place)
             data = None if folder is None else folder / f"data{index}"
-            etcd = Etcd(spec, f"n{index}", options, notes.append, times)
+            etcd = EtcdBackend(spec, f"n{index}", options, notes.append, times)
             engine = ClusterEngine(spec, f"n{index}", data, shell=Bystander(), coordinator=etcd)
             app = App(spec, engine)
             scope = await nursery.start(_run, etcd)
@@ -165,7 +165,7 @@ async def nodes(
                 node.app.close()
 
 
-async def _run(etcd: Etcd, task_status: trio.TaskStatus[trio.CancelScope]) -> None:
+async def _run(etcd: EtcdBackend, task_status: trio.TaskStatus[trio.CancelScope]) -> None:
     with trio.CancelScope() as scope:
         task_status.started(scope)
         await etcd.run()

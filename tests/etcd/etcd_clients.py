@@ -14,8 +14,8 @@ from etcd_apps import Node
 from somart import SomaError
 from somart.errors import CONFLICT, NO_QUORUM
 from somart.errors import UNKNOWN as NOBODY_KNOWS
-from somart.simulate.histories import FAIL, OK, UNKNOWN, Call, History, freeze
-from somart.simulate.judging import judge
+from somart.sim.history_checker import find_history_violations
+from somart.sim.history_file import FAIL, OK, UNKNOWN, CallHistory, HistoryCall, freeze
 
 REGISTERS, STORE, LISTS, LIVES = "registers", "store", "list transactions", "lifecycles"
 INITIAL: dict[str, Any] = {REGISTERS: 0, STORE: (), LISTS: None, LIVES: "new"}
@@ -69,7 +69,9 @@ class Clients:
 
     nodes: list[Node]
     rng: Random = field(default_factory=lambda: Random(1))
-    calls: dict[str, list[Call]] = field(default_factory=lambda: {name: [] for name in INITIAL})
+    calls: dict[str, list[HistoryCall]] = field(
+        default_factory=lambda: {name: [] for name in INITIAL}
+    )
     answered: int = 0
     allowed: int = 0
     _number: int = 0
@@ -140,7 +142,7 @@ class Clients:
             self._note(asked.operation, result)
         ended = None if outcome == UNKNOWN else _now()
         self.calls[asked.model].append(
-            Call(process, asked.operation, began, ended, outcome, result)
+            HistoryCall(process, asked.operation, began, ended, outcome, result)
         )
         self.answered += 1
         return outcome != UNKNOWN
@@ -174,7 +176,7 @@ class Clients:
         """Raises AssertionError when no order explains what the clients were told."""
         for model, calls in self.calls.items():
             ordered = tuple(sorted(calls, key=lambda call: call.began))
-            wrong = judge(History(model, ordered, INITIAL[model]))
+            wrong = find_history_violations(CallHistory(model, ordered, INITIAL[model]))
             assert not wrong, f"{model}: {wrong[0]}"
         for call in self.calls[STORE]:
             if call.outcome == OK and len(call.result) == len(ACCOUNTS):

@@ -13,11 +13,11 @@ from etcd_apps import nodes, run, until
 from etcd_members import Members, needs_etcd
 
 from somart import ProgramSpec, SomaError
-from somart.cluster.boot import BootError, ClusterNode
-from somart.engines.etcd.client import EtcdClient, EtcdError, to_wire
-from somart.engines.etcd.settings import EtcdOptions, endpoint_of
+from somart.backends.etcd.client import EtcdClient, EtcdError, to_wire
+from somart.backends.etcd.settings import EtcdOptions, parse_endpoint
+from somart.cluster.bootstrap import BootError, ClusterNode
 from somart.errors import NO_QUORUM
-from somart.options import ServeOptions
+from somart.node.options import ServeOptions
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 
@@ -26,7 +26,7 @@ PREFIX = "/soma/allowed/"
 
 
 def admin_of(member: Members, user: str = "") -> EtcdClient:
-    listed = tuple(endpoint_of(one) for one in member.endpoints)
+    listed = tuple(parse_endpoint(one) for one in member.endpoints)
     return EtcdClient(EtcdOptions(listed, user=user, password="geheim"))
 
 
@@ -73,11 +73,11 @@ def tls_member(folder: Path) -> tuple[Members, EtcdOptions]:
     return member, EtcdOptions((), certificate, certificate, key)
 
 
-def test_a_member_with_tls_lets_in_who_has_a_certificate(tmp_path: Path) -> None:
+def test_a_member_with_tls_admits_clients_with_a_certificate(tmp_path: Path) -> None:
     member, access = tls_member(tmp_path)
 
     async def test() -> None:
-        listed = tuple(endpoint_of(one) for one in member.endpoints)
+        listed = tuple(parse_endpoint(one) for one in member.endpoints)
         client = EtcdClient(replace(access, endpoints=listed))
         with trio.fail_after(60):
             await client.ask("kv/put", {"key": to_wire("a"), "value": to_wire("1")}, 10)
@@ -100,7 +100,7 @@ def test_with_users_a_certificate_must_not_have_a_common_name(tmp_path: Path) ->
     certificate, key = nameless_in(tmp_path)
 
     async def test() -> None:
-        listed = tuple(endpoint_of(one) for one in member.endpoints)
+        listed = tuple(parse_endpoint(one) for one in member.endpoints)
         named = replace(access, endpoints=listed, user="root", password="geheim")
         nameless = replace(named, certificate=certificate, key=key)
         admin = EtcdClient(replace(named, user=""))
@@ -124,7 +124,7 @@ def test_a_user_gets_in_by_its_password(tmp_path: Path) -> None:
     member = Members(tmp_path, 1)
 
     async def test() -> None:
-        listed = tuple(endpoint_of(one) for one in member.endpoints)
+        listed = tuple(parse_endpoint(one) for one in member.endpoints)
         admin = admin_of(member)
         await lock(admin)
         with pytest.raises(EtcdError):
@@ -157,7 +157,7 @@ def test_nodes_share_their_memory_over_tls(spec: ProgramSpec, tmp_path: Path) ->
     member, access = tls_member(tmp_path)
 
     async def test() -> None:
-        admin = EtcdClient(replace(access, endpoints=(endpoint_of(member.endpoints[0]),)))
+        admin = EtcdClient(replace(access, endpoints=(parse_endpoint(member.endpoints[0]),)))
         await admin.ask("kv/range", {"key": to_wire("a")}, 10)  # it has started
         await admin.aclose()
         async with nodes(spec, member.endpoints, 2, access=access) as (a, b):
@@ -184,7 +184,7 @@ def test_nodes_share_their_memory_over_tls(spec: ProgramSpec, tmp_path: Path) ->
 def test_files_that_cannot_be_used_are_found_when_a_node_starts(
     spec: ProgramSpec, tmp_path: Path
 ) -> None:
-    etcd = EtcdOptions((endpoint_of("https://127.0.0.1:1"),), tmp_path / "none.pem")
+    etcd = EtcdOptions((parse_endpoint("https://127.0.0.1:1"),), tmp_path / "none.pem")
     with pytest.raises(
         BootError, match=r"\[cluster\] in soma.toml: TLS files of etcd: .*No such file"
     ):

@@ -10,10 +10,10 @@ import pytest
 import trio
 import trio.testing
 
-from somart.engines.etcd.client import EtcdClient, EtcdError, from_wire, key_after, to_wire
-from somart.engines.etcd.connection import Connection, TransportError
-from somart.engines.etcd.settings import EtcdOptions, endpoint_of, etcd_options_of
-from somart.program.spec import EtcdSpec
+from somart.backends.etcd.client import EtcdClient, EtcdError, from_wire, key_after, to_wire
+from somart.backends.etcd.connection import EtcdConnection, TransportError
+from somart.backends.etcd.settings import EtcdOptions, etcd_options_of, parse_endpoint
+from somart.model.program_spec import EtcdSpec
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n"
 
@@ -71,7 +71,7 @@ def run(
             async with trio.open_nursery() as nursery:
                 for member in members:
                     await nursery.start(member.serve)
-                listed = tuple(endpoint_of(member.endpoint) for member in members)
+                listed = tuple(parse_endpoint(member.endpoint) for member in members)
                 client = EtcdClient(EtcdOptions(listed, user=user, password="p"))
                 await test(client)
                 await client.aclose()
@@ -80,7 +80,7 @@ def run(
     trio.run(bounded)
 
 
-def test_connections_are_kept() -> None:
+def test_connections_are_reused() -> None:
     member = Member([answered(b'{"n":1}'), answered(b'{"n":2}'), answered(b'{"n":3}')])
 
     async def test(client: EtcdClient) -> None:
@@ -118,7 +118,7 @@ def test_the_next_member_is_asked_when_one_says_nothing() -> None:
     ("status", "code", "sent"),
     [(b"400 Bad Request", 3, False), (b"503 Service Unavailable", 14, True)],
 )
-def test_refusals_say_whether_anything_may_have_happened(
+def test_rejections_report_whether_anything_may_have_happened(
     status: bytes, code: int, sent: bool
 ) -> None:
     body = json.dumps({"error": "why", "message": "why", "code": code}).encode()
@@ -134,7 +134,7 @@ def test_refusals_say_whether_anything_may_have_happened(
 @pytest.mark.parametrize(
     "answer", [b"nonsense\r\n\r\n", answered(b"<html>"), b"HTTP/1.1 200 OK\r\n"]
 )
-def test_what_is_not_etcd_is_an_error(answer: bytes) -> None:
+def test_a_non_etcd_server_is_an_error(answer: bytes) -> None:
     async def test(client: EtcdClient) -> None:
         with pytest.raises(EtcdError) as refused:
             await client.call("kv/txn", {}, 0.3)
@@ -143,17 +143,17 @@ def test_what_is_not_etcd_is_an_error(answer: bytes) -> None:
     run([Member([answer])], test)
 
 
-def test_nobody_there_is_definite() -> None:
+def test_a_refused_connection_is_a_definite_failure() -> None:
     async def test() -> None:
         listeners = await trio.open_tcp_listeners(0, host="127.0.0.1")
         port = listeners[0].socket.getsockname()[1]
         await listeners[0].aclose()
-        client = EtcdClient(EtcdOptions((endpoint_of(f"127.0.0.1:{port}"),)))
+        client = EtcdClient(EtcdOptions((parse_endpoint(f"127.0.0.1:{port}"),)))
         with pytest.raises(EtcdError) as refused:
             await client.call("kv/txn", {})
         assert not refused.value.sent
         with pytest.raises(TransportError):
-            await Connection.open(endpoint_of(f"127.0.0.1:{port}"), None)
+            await EtcdConnection.open(parse_endpoint(f"127.0.0.1:{port}"), None)
 
     trio.run(test)
 
@@ -204,7 +204,7 @@ def test_one_call_gets_the_new_token_for_all() -> None:
             listeners = await trio.open_tcp_listeners(0, host="127.0.0.1")
             nursery.start_soon(trio.serve_listeners, answer, listeners)
             port = listeners[0].socket.getsockname()[1]
-            listed = (endpoint_of(f"127.0.0.1:{port}"),)
+            listed = (parse_endpoint(f"127.0.0.1:{port}"),)
             client = EtcdClient(EtcdOptions(listed, user="u", password="p"))
             client._token = "outdated"
 
@@ -221,7 +221,7 @@ def test_one_call_gets_the_new_token_for_all() -> None:
     trio.run(test)
 
 
-def test_a_long_answer_is_no_silence() -> None:
+def test_a_long_response_is_no_silence() -> None:
     async def slowly(stream: trio.SocketStream) -> None:
         await stream.receive_some()
         body = b'{"n":' + b" " * 40 + b"1}"
@@ -235,7 +235,7 @@ def test_a_long_answer_is_no_silence() -> None:
             listeners = await trio.open_tcp_listeners(0, host="127.0.0.1")
             nursery.start_soon(trio.serve_listeners, slowly, listeners)
             port = listeners[0].socket.getsockname()[1]
-            client = EtcdClient(EtcdOptions((endpoint_of(f"127.0.0.1:{port}"),)))
+            client = EtcdClient(EtcdOptions((parse_endpoint(f"127.0.0.1:{port}"),)))
             assert (await client.call("kv/range", {}, 0.2))["n"] == 1  # it took 0.3 s and more
             await client.aclose()
             nursery.cancel_scope.cancel()
@@ -247,7 +247,7 @@ def test_a_long_answer_is_no_silence() -> None:
     "why",
     ["rpc not supported for learner", "not leader", "not capable"],
 )
-def test_who_cannot_help_now_is_not_asked_again(why: str) -> None:
+def test_an_unavailable_member_is_not_asked_again(why: str) -> None:
     body = json.dumps({"error": f"etcdserver: {why}", "code": 9}).encode()
     learner = Member([answered(body, b"400 Bad Request")])
 
@@ -257,7 +257,7 @@ def test_who_cannot_help_now_is_not_asked_again(why: str) -> None:
     run([learner, Member([answered(b'{"n":2}')])], test)
 
 
-def test_what_a_stranger_says_is_told() -> None:
+def test_an_unexpected_response_is_reported() -> None:
     said = b"CommonName of client sending a request against gateway will be ignored"
 
     async def test(client: EtcdClient) -> None:
@@ -308,13 +308,13 @@ def test_keys_travel_unharmed() -> None:
     ],
 )
 def test_endpoints_are_read(text: str, shown: str) -> None:
-    assert str(endpoint_of(text)) == shown
+    assert str(parse_endpoint(text)) == shown
 
 
 @pytest.mark.parametrize("text", ["ftp://a:1", "http://", "http://a:1/x", "http://u@a:1", "a:b"])
-def test_what_is_no_endpoint_is_refused(text: str) -> None:
+def test_an_invalid_endpoint_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=r"endpoint|[Pp]ort"):
-        endpoint_of(text)
+        parse_endpoint(text)
 
 
 def test_the_environment_comes_before_the_manifest() -> None:
@@ -332,6 +332,6 @@ def test_the_environment_comes_before_the_manifest() -> None:
 
 
 @pytest.mark.parametrize("spec", [EtcdSpec(prefix="/x"), EtcdSpec(certificate="a.pem")])
-def test_options_that_do_not_fit_are_refused(spec: EtcdSpec) -> None:
+def test_options_that_are_invalid_are_rejected(spec: EtcdSpec) -> None:
     with pytest.raises(ValueError, match="etcd_"):
         etcd_options_of(spec, {})

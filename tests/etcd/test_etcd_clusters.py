@@ -27,7 +27,7 @@ _PAUSE = threading.Event()  # never set
 
 
 @pytest.mark.parametrize("fault", ["kill", "stop"])
-def test_no_acknowledged_addition_is_lost_when_a_member_fails(
+def test_no_acknowledged_increment_is_lost_when_a_member_fails(
     spec: ProgramSpec, three: Members, fault: str
 ) -> None:
     async def test() -> None:
@@ -65,7 +65,7 @@ def test_no_acknowledged_addition_is_lost_when_a_member_fails(
     run(test)
 
 
-def test_a_watch_on_a_member_that_is_cut_off_moves_to_another_one(
+def test_a_watch_on_a_member_that_is_partitioned_moves_to_another_one(
     spec: ProgramSpec, three: Members
 ) -> None:
     async def test() -> None:

@@ -13,11 +13,11 @@ from etcd_apps import Node, fresh_prefix, nodes, program, run, until
 from etcd_members import Members, needs_etcd
 
 from somart import ProgramSpec, SomaError
-from somart.engines.etcd.client import EtcdClient, from_wire, to_wire
-from somart.engines.etcd.order import Times
-from somart.engines.etcd.settings import EtcdOptions, endpoint_of
+from somart.backends.etcd.client import EtcdClient, from_wire, to_wire
+from somart.backends.etcd.settings import EtcdOptions, parse_endpoint
+from somart.backends.etcd.transaction_order import EtcdTimeouts
 from somart.errors import DEPOSED, NO_QUORUM, TYPE, UNKNOWN
-from somart.running.timers import TICK, Tick
+from somart.jobs.timers import TICK, Tick
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 
@@ -27,12 +27,10 @@ async def call(node: Node, handler: str, *args: Any) -> Any:
 
 
 def client_of(member: Members) -> EtcdClient:
-    return EtcdClient(EtcdOptions(tuple(endpoint_of(one) for one in member.endpoints)))
+    return EtcdClient(EtcdOptions(tuple(parse_endpoint(one) for one in member.endpoints)))
 
 
-def test_what_one_node_has_acknowledged_every_node_reads(
-    spec: ProgramSpec, member: Members
-) -> None:
+def test_acknowledged_writes_are_visible_on_every_node(spec: ProgramSpec, member: Members) -> None:
     async def test() -> None:
         async with nodes(spec, member.endpoints, 2) as (a, b):
             for number in range(30):
@@ -179,7 +177,7 @@ def test_ids_are_never_given_twice(spec: ProgramSpec, member: Members) -> None:
     run(test)
 
 
-def test_a_transaction_beyond_etcds_limits_is_refused_with_their_names(
+def test_a_transaction_beyond_etcds_limits_is_rejected_with_their_names(
     spec: ProgramSpec, member: Members
 ) -> None:
     async def test() -> None:
@@ -198,7 +196,7 @@ def test_a_transaction_beyond_etcds_limits_is_refused_with_their_names(
     run(test)
 
 
-def test_without_etcd_reads_and_writes_are_refused_in_time(
+def test_without_etcd_reads_and_writes_are_rejected_in_time(
     spec: ProgramSpec, tmp_path: Path
 ) -> None:
     members = Members(tmp_path, 1)
@@ -232,7 +230,7 @@ def test_without_etcd_reads_and_writes_are_refused_in_time(
         members.close()
 
 
-def test_an_etcd_that_has_gone_back_is_believed(spec: ProgramSpec, tmp_path: Path) -> None:
+def test_a_restored_etcd_is_authoritative(spec: ProgramSpec, tmp_path: Path) -> None:
     members = Members(tmp_path, 1)
 
     async def test() -> None:
@@ -262,7 +260,7 @@ def test_a_member_that_hangs_leaves_the_outcome_unknown(spec: ProgramSpec, tmp_p
     members = Members(tmp_path, 1)
 
     async def test() -> None:
-        times = Times(give_up=1.5)
+        times = EtcdTimeouts(give_up=1.5)
         async with nodes(spec, members.endpoints, 1, times=times) as (a,):
             await call(a, "put", "x", 1)
             members.signal(0, signal.SIGSTOP)
@@ -285,7 +283,7 @@ def test_a_member_that_hangs_leaves_the_outcome_unknown(spec: ProgramSpec, tmp_p
         members.close()
 
 
-def test_who_waits_for_etcd_is_told_when_the_node_stops(spec: ProgramSpec, tmp_path: Path) -> None:
+def test_pending_requests_fail_when_the_node_stops(spec: ProgramSpec, tmp_path: Path) -> None:
     import signal
 
     members = Members(tmp_path, 1)
@@ -344,7 +342,7 @@ def test_what_happened_while_the_history_was_compacted_is_loaded(
     run(test)
 
 
-def test_damaged_rows_count_as_absent_and_are_told(spec: ProgramSpec, member: Members) -> None:
+def test_damaged_rows_count_as_absent_and_are_reported(spec: ProgramSpec, member: Members) -> None:
     async def test() -> None:
         prefix = fresh_prefix()
         client = client_of(member)

@@ -16,9 +16,9 @@ from etcd_apps import ROOT, nodes, program, run
 from etcd_members import Members, needs_etcd
 
 from somart import App, Cell, ProgramSpec, SomaError
-from somart.engines.standalone import StandaloneEngine
+from somart.backends.sqlite.engine import StandaloneEngine
 from somart.errors import NO_QUORUM
-from somart.tests_runner import _Runner
+from somart.node.cell_test_runner import _TestRunner
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 
@@ -140,7 +140,7 @@ def test_it_gives_them_when_a_member_of_etcd_and_then_a_node_die(
 # --- their own tests -----------------------------------------------------------------------------
 
 
-class NodesRunner(_Runner):
+class NodesRunner(_TestRunner):
     """Runs test cells on nodes that run: each check on the next one."""
 
     def __init__(self, apps: Sequence[App], out: io.StringIO) -> None:

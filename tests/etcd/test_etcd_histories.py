@@ -11,17 +11,17 @@ from etcd_apps import fresh_prefix, nodes, program, run, until
 from etcd_clients import Clients
 from etcd_members import Members, needs_etcd
 
-from somart.engines.etcd.order import Times
+from somart.backends.etcd.transaction_order import EtcdTimeouts
 
 pytestmark = [pytest.mark.slow, needs_etcd]
 
 CLIENTS, CALLS = 9, 60
-TIMES = Times(give_up=0.7)
+TIMES = EtcdTimeouts(give_up=0.7)
 """Shorter than an election may take: some never learn what became of their calls."""
 
 
 @pytest.mark.parametrize("fault", ["kill the leader", "stop the leader", "stop a follower"])
-def test_histories_are_explained_while_a_member_of_etcd_and_a_node_fail(
+def test_histories_are_linearizable_while_an_etcd_member_and_a_node_fail(
     three: Members, fault: str
 ) -> None:
     spec = program(Path(__file__).with_name("records.cell"))

@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError
-from somart.engines.etcd.ids import BLOCK, MOST, IdBlocks
+from somart.backends.etcd.id_blocks import BLOCK, MOST, IdBlocks
 
 
 @settings(max_examples=50, deadline=None)
@@ -21,8 +21,8 @@ def test_two_nodes_never_give_the_same_id(takes: list[str], used: int) -> None:
     found: list[int] = []
     for name in takes:
         blocks = nodes[name]
-        if blocks.wanting():
-            size = blocks.wants("C")
+        if blocks.counters_to_refill():
+            size = blocks.refill_size("C")
             blocks.took("C", given_away + 1, given_away + size)
             given_away += size
         number = blocks.after("C", last[name])
@@ -51,7 +51,7 @@ def test_blocks_of_a_busy_counter_grow_to_a_bound() -> None:
     blocks.watch("C", 0)
     end, sizes = 0, []
     for _ in range(10):
-        size = blocks.wants("C")
+        size = blocks.refill_size("C")
         assert size
         sizes.append(size)
         blocks.took("C", end + 1, end + size)

@@ -14,8 +14,8 @@ from etcd_apps import Node, nodes, run
 from etcd_members import Members, needs_etcd
 
 from somart import ProgramSpec, SomaError
-from somart.engines.etcd.client import EtcdClient, to_wire
-from somart.engines.etcd.settings import EtcdOptions, endpoint_of
+from somart.backends.etcd.client import EtcdClient, to_wire
+from somart.backends.etcd.settings import EtcdOptions, parse_endpoint
 from somart.errors import NO_QUORUM
 
 pytestmark = [pytest.mark.slow, needs_etcd]
@@ -27,7 +27,7 @@ def on_member(folder: Path, flag: str, value: int, spec: ProgramSpec, test: Test
 
     async def on_node() -> None:
         async with nodes(spec, member.endpoints, 1) as (node,):
-            client = EtcdClient(EtcdOptions((endpoint_of(member.endpoints[0]),)))
+            client = EtcdClient(EtcdOptions((parse_endpoint(member.endpoints[0]),)))
             await test(node, client)
             await client.aclose()
 

@@ -9,8 +9,8 @@ import pytest
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import parse_manifest
-from somart.options import make_parser, options_of
-from somart.program.spec import EtcdSpec, ManifestSpec
+from somart.model.program_spec import EtcdSpec, ManifestSpec
+from somart.node.options import make_parser, options_of
 
 WHOLE = """
 [cluster]
@@ -53,13 +53,13 @@ def test_without_it_there_is_none(engine: str) -> None:
         ('engine = "etcd"\netcd_cert = "c.pem"', "must be given together with `etcd_key`"),
     ],
 )
-def test_what_does_not_fit_is_an_error(line: str, message: str) -> None:
+def test_invalid_input_is_an_error(line: str, message: str) -> None:
     _, found = parse_manifest(f'[package]\nname = "x"\n[cluster]\n{line}', Path("soma.toml"), "x")
     assert [one.code for one in found] == ["E271"]
     assert message in found[0].message
 
 
-def test_a_node_does_not_start_with_an_endpoint_that_is_none(
+def test_a_node_does_not_start_with_an_invalid_endpoint(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SOMA_ETCD_ENDPOINTS", "ftp://a")

@@ -9,12 +9,18 @@ from fake_etcd import FakeEtcd, wire
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.consensus.proposal import APPENDED, Key, Proposal, Row, TransactionId
-from somart.consensus.state import DEPOSED
-from somart.engines.etcd.mirror import Lane, Mirror, Plan, Verdict, too_large
-from somart.engines.strong import StrongTables
-from somart.memory.table import Table
-from somart.running.timers import Tick
+from somart.backends.etcd.mirror import (
+    EtcdMirror,
+    TxnChannel,
+    TxnPlan,
+    TxnResult,
+    size_limit_violation,
+)
+from somart.backends.strong.tables import StrongTables
+from somart.jobs.timers import Tick
+from somart.protocols.raft.proposal import APPENDED, Key, Proposal, Row, TransactionId
+from somart.protocols.raft.state_machine import DEPOSED
+from somart.storage.table import Table
 
 PREFIX = "/soma/made/"
 FEW = settings(max_examples=60, deadline=None)
@@ -47,8 +53,8 @@ class Member:
         tables = StrongTables()
         for name, log in (("C.slot", False), ("C.slot#log", True)):
             tables.add(Table(name, log=log))
-        self.mirror = Mirror(PREFIX, tables, self.faults.append)
-        self.lane = Lane(f"!lane/{self.name}")
+        self.mirror = EtcdMirror(PREFIX, tables, self.faults.append)
+        self.lane = TxnChannel(f"!lane/{self.name}")
         self.number = 0
         self._waiting: list[list[dict[str, Any]]] = []
         self.etcd.watchers.append(self._hear)
@@ -68,12 +74,12 @@ class Member:
             self.mirror.apply(events)
         self._waiting = []
 
-    def request(self, wanted: Proposal) -> tuple[Plan, int, dict[str, Any]]:
+    def request(self, wanted: Proposal) -> tuple[TxnPlan, int, dict[str, Any]]:
         self.number += 1
         plan = self.mirror.plan(wanted, f"{self.name}.{self.number}")
         return plan, self.number, self.mirror.message(plan, self.lane, self.number)
 
-    def send(self, wanted: Proposal) -> Verdict:
+    def send(self, wanted: Proposal) -> TxnResult:
         plan, number, message = self.request(wanted)
         return self.mirror.verdict(plan, self.lane, number, self.etcd.transact(message))
 
@@ -81,7 +87,7 @@ class Member:
         entry = self.mirror.tables.tables["C.slot"].entry(key)
         return None if entry is None else entry.value
 
-    def add(self, key: str) -> Verdict:
+    def add(self, key: str) -> TxnResult:
         wanted = ((self.value(key) or 0) + 1,)
         return self.send(proposal((("C.slot", key, row(*wanted)),), (("C.slot", key),)))
 
@@ -99,7 +105,7 @@ STEPS = st.lists(
 
 @FEW
 @given(STEPS)
-def test_members_agree_and_no_addition_is_lost(steps: list[Step]) -> None:
+def test_members_agree_and_no_increment_is_lost(steps: list[Step]) -> None:
     etcd = FakeEtcd()
     members = {name: Member(etcd, name, late=True) for name in ("a", "b")}
     model: dict[str, int] = {}
@@ -137,11 +143,11 @@ def test_members_agree_and_no_addition_is_lost(steps: list[Step]) -> None:
 
 @FEW
 @given(st.lists(st.sampled_from(["send", "repeat", "other"]), min_size=1, max_size=8))
-def test_a_request_that_is_sent_again_and_again_is_applied_once(events: list[str]) -> None:
+def test_a_request_that_is_resent_and_again_is_applied_once(events: list[str]) -> None:
     etcd = FakeEtcd()
     member, other = Member(etcd, "a"), Member(etcd, "b")
     plan, number, message = member.request(proposal((("C.slot", "x", row(1)),)))
-    verdict = Verdict()
+    verdict = TxnResult()
     for event in events:
         if event == "other":
             other.send(proposal((("C.slot", "y", row(5)),)))
@@ -168,7 +174,7 @@ def test_a_request_of_before_moves_the_lane_under_the_next_one() -> None:
     assert (member.value("x"), member.value("y")) == (1, 2)
 
 
-def test_a_lane_that_has_vanished_says_so() -> None:
+def test_a_lane_that_has_vanished_reports_it() -> None:
     etcd = FakeEtcd()
     member = Member(etcd, "a")
     assert member.add("x").applied
@@ -189,7 +195,7 @@ def test_a_conflict_names_the_revision_to_wait_for() -> None:
     assert slow.add("x").applied
 
 
-def test_who_overwrites_what_was_deleted_meanwhile_runs_again() -> None:
+def test_overwriting_a_concurrently_deleted_key_is_retried() -> None:
     etcd = FakeEtcd()
     slow, quick = Member(etcd, "a"), Member(etcd, "b")
     quick.add("x")
@@ -198,7 +204,7 @@ def test_who_overwrites_what_was_deleted_meanwhile_runs_again() -> None:
     assert slow.send(proposal((("C.slot", "x", row(7)),))).refused == "conflict"
 
 
-def test_ticks_of_another_term_or_a_served_due_time_are_refused() -> None:
+def test_ticks_of_another_term_or_a_served_due_time_are_rejected() -> None:
     etcd = FakeEtcd()
     a, b = Member(etcd, "a"), Member(etcd, "b")
     leader = {"request_put": {"key": wire(f"{PREFIX}!leader"), "value": wire("a")}}
@@ -216,7 +222,7 @@ def test_ticks_of_another_term_or_a_served_due_time_are_refused() -> None:
     assert b.send(proposal(write, due=Tick("S", 300, term))).refused == "conflict"
 
 
-def test_damaged_rows_are_told_and_count_as_absent() -> None:
+def test_damaged_rows_are_reported_and_count_as_absent() -> None:
     etcd = FakeEtcd()
     member = Member(etcd)
     for value in ("", "{", '["x","int",0,0]', '["1","colour",0,0]'):
@@ -228,11 +234,11 @@ def test_damaged_rows_are_told_and_count_as_absent() -> None:
     assert member.value("x") == 1
 
 
-def test_plans_beyond_the_limits_say_so() -> None:
+def test_plans_beyond_the_limits_report_it() -> None:
     member = Member(FakeEtcd())
 
     def reason(*writes: tuple[str, Key, Row | None]) -> str:
-        return too_large(member.mirror.plan(proposal(writes), "r"))
+        return size_limit_violation(member.mirror.plan(proposal(writes), "r"))
 
     assert reason(*(("C.slot", f"k{n}", row(n)) for n in range(124))) == ""
     assert "etcd takes 128" in reason(*(("C.slot", f"k{n}", row(n)) for n in range(125)))

@@ -16,9 +16,9 @@ from etcd_apps import Node, fresh_prefix, nodes, run
 from etcd_members import ETCD, Members
 
 from somart import ProgramSpec, SomaError
-from somart.engines.etcd import connection
-from somart.engines.etcd.client import EtcdClient, EtcdError, to_wire
-from somart.engines.etcd.settings import EtcdOptions, endpoint_of
+from somart.backends.etcd import connection
+from somart.backends.etcd.client import EtcdClient, EtcdError, to_wire
+from somart.backends.etcd.settings import EtcdOptions, parse_endpoint
 from somart.errors import NO_QUORUM
 
 BUILT = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "soma-tests"
@@ -35,7 +35,7 @@ def program(request: pytest.FixtureRequest) -> str:
     return request.param
 
 
-def test_reading_beside_writers_is_no_restored_backup(
+def test_concurrent_writes_are_not_mistaken_for_a_restore(
     spec: ProgramSpec, tmp_path: Path, program: str
 ) -> None:
     """An answer may be older than what the watch has brought meanwhile."""
@@ -153,14 +153,14 @@ def test_rows_of_many_megabytes_are_loaded_and_followed(
         member.close()
 
 
-def test_a_learner_among_the_endpoints_holds_nobody_up(
+def test_a_learner_among_the_endpoints_does_not_block(
     spec: ProgramSpec, tmp_path: Path, program: str
 ) -> None:
     member = Members(tmp_path, 1, program=program)
     endpoint, learner = member.add_learner(tmp_path)
 
     async def test() -> None:
-        client = EtcdClient(EtcdOptions((endpoint_of(endpoint),)))
+        client = EtcdClient(EtcdOptions((parse_endpoint(endpoint),)))
         said = ""
         while "learner" not in said:  # it has joined, and refuses
             try:
@@ -181,7 +181,7 @@ def test_a_learner_among_the_endpoints_holds_nobody_up(
         member.close()
 
 
-def test_what_is_refused_for_want_of_space_is_not_there(
+def test_a_write_rejected_for_lack_of_space_is_absent(
     spec: ProgramSpec, tmp_path: Path, program: str
 ) -> None:
     """etcd carries out what was under way when its quota was reached, and says that it has not."""

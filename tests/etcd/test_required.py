@@ -25,7 +25,7 @@ ETCD = "Skipped: no `etcd` on this machine"
         ("Skipped: the port below is taken", "true", 0, False),
     ],
 )
-def test_a_skip_that_hides_something_is_told_from_others(
+def test_skips_that_hide_tests_are_distinguished(
     reason: str, ci: str, user: int, expected: bool
 ) -> None:
     assert must_run(reason, {"CI": ci}, user) == expected

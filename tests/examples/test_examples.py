@@ -70,7 +70,7 @@ def test_its_own_tests_pass(name: str, capsys: pytest.CaptureFixture[str]) -> No
 
 
 @pytest.mark.parametrize("name", ["pricing", "jobqueue", "chat"])
-def test_lifecycles_are_used_by_the_handlers(name: str) -> None:
+def test_state_machines_are_used_by_the_handlers(name: str) -> None:
     """Every state but the initial one is the target of some literal transition."""
     from somac.frontend import nodes as n
     from somac.frontend.load import load

@@ -6,9 +6,9 @@ import random
 from pathlib import Path
 
 from somac.frontend import limits
+from somac.frontend.diagnostic_renderer import render, to_json
 from somac.frontend.lexer import scan
-from somac.frontend.load import Loaded, load_text
-from somac.frontend.render import render, to_json
+from somac.frontend.load import LoadResult, load_text
 
 ROOT = Path(__file__).parents[2]
 ALPHABET = '{}()[]<>"\\/*+-=!|&.,:;%?_ \n\t\0\ufeff09azAZé漢\u2028'
@@ -90,7 +90,7 @@ def _mutate_tokens(text: str, rng: random.Random) -> str:
     return text[: a.start] + second + text[a.end : b.start] + first + text[b.end :]
 
 
-def assert_only_diagnostics(text: str) -> Loaded:
+def assert_only_diagnostics(text: str) -> LoadResult:
     """The oracle: a program or errors with places inside the text, all of which can be shown."""
     loaded = load_text(text, "fuzz.cell")
     assert (loaded.program is None) == bool(loaded.diagnostics)

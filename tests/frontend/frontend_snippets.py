@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from somac.frontend import nodes as n
 from somac.frontend.lexer import scan
-from somac.frontend.parser import Parsed, parse
+from somac.frontend.parser import ParseResult, parse
 from somac.frontend.source import Source
 
 
-def parse_text(text: str) -> Parsed:
+def parse_text(text: str) -> ParseResult:
     return parse(Source("app.cell", text))
 
 

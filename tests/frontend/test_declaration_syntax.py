@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.frontend import nodes as n
-from somac.frontend.dump import dump
+from somac.frontend.ast_dump import dump
 from somac.frontend.printer import print_module
 
 CORPUS = Path(__file__).parent / "corpus"
@@ -25,7 +25,7 @@ def test_every_production_gives_the_known_tree_and_text() -> None:
     assert print_module(module) == (CORPUS / "everything.printed").read_text(encoding="utf-8")
 
 
-def test_a_chain_is_single_arrows_and_its_block_belongs_to_the_first() -> None:
+def test_a_chain_is_single_transitions_and_its_block_belongs_to_the_first() -> None:
     machine = section_of("state m { a -> b { guard { x } } -> c -> d }")
     assert isinstance(machine, n.Machine)
     assert (machine.initial, machine.explicit_initial) == ("a", False)
@@ -49,7 +49,7 @@ BLANKS = st.sampled_from(["", " ", "\n", " // -> { \n", "/* -> */"])
     st.data(),
 )
 @settings(max_examples=60, deadline=None)
-def test_arrows_in_a_row_are_read_one_by_one(
+def test_transitions_in_a_row_are_read_one_by_one(
     lines: list[tuple[str, list[str]]], data: st.DataObject
 ) -> None:
     """Rows of plain arrows have a rule of their own; chains, blocks and comments may interrupt."""
@@ -82,7 +82,9 @@ def test_arrows_in_a_row_are_read_one_by_one(
         ("a -> b *= c", "expected name, found '*='", "*="),
     ],
 )
-def test_a_mistake_behind_arrows_is_found_where_it_is(text: str, message: str, place: str) -> None:
+def test_an_error_behind_transitions_is_found_where_it_is(
+    text: str, message: str, place: str
+) -> None:
     program = f"cell A {{ state m {{ {text} }} }}"
     found, *_ = parse_text(program).diagnostics
     assert found.message == message
@@ -90,7 +92,7 @@ def test_a_mistake_behind_arrows_is_found_where_it_is(text: str, message: str, p
     assert found.span.start == program.rindex(place)
 
 
-def test_the_anonymous_machine_is_named_after_its_cell() -> None:
+def test_the_anonymous_machine_is_reported_after_its_cell() -> None:
     machine = section_of("state { queued -> confirmed }", "Orders")
     assert isinstance(machine, n.Machine)
     assert machine.name == "Orders"
@@ -140,7 +142,7 @@ def test_a_bare_number_of_a_timer_is_seconds() -> None:
     assert section_of("every 30 { }") == n.Every(30_000, n.Block(()))
 
 
-def test_an_after_may_be_about_a_state() -> None:
+def test_an_after_timer_may_name_a_state() -> None:
     section = section_of("after 3d in unpaid { }")
     assert section == n.After(259_200_000, n.Block(()), "unpaid")
     assert "after 3d in unpaid {" in print_module(module_of("cell A { after 3d in unpaid { } }"))
@@ -156,7 +158,7 @@ def test_an_after_may_be_about_a_state() -> None:
         ("month on last at 23:59", n.Calendar(("23:59",), day=n.LAST_DAY)),
     ],
 )
-def test_an_every_may_go_by_the_calendar(rhythm: str, calendar: n.Calendar) -> None:
+def test_an_every_timer_may_use_a_calendar_schedule(rhythm: str, calendar: n.Calendar) -> None:
     section = section_of(f"every {rhythm} {{ }}")
     assert section == n.Every(0, n.Block(()), calendar)
     printed = print_module(module_of(f"cell A {{ every {rhythm} {{ }} }}"))

@@ -38,7 +38,7 @@ def test_how_operators_bind(text: str, same: str) -> None:
     assert expr_of(text) == expr_of(same)
 
 
-def test_what_is_no_call_stays_whole_on_the_right_of_a_pipe() -> None:
+def test_a_non_call_on_the_right_of_a_pipe_is_unchanged() -> None:
     assert expr_of("a |> 1 + 2") == n.Pipe(a, n.Binary("+", n.Int(1), n.Int(2)))
     assert expr_of("a |> (f() > 3)") == n.Pipe(a, n.Binary(">", n.Call("f", ()), n.Int(3)))
     assert expr_of("a |> b.c(d)") == n.Pipe(a, n.Method(b, "c", (d,)))
@@ -66,14 +66,14 @@ def test_an_operator_may_follow_a_plain_call_on_the_next_line() -> None:
     assert body_of("list(1)\n|> len()\n> 2") == (n.ExprStmt(expr_of("list(1) |> len() > 2")),)
 
 
-def test_a_parenthesis_behind_a_name_is_a_call_on_any_line() -> None:
+def test_a_parenthesis_after_a_name_is_a_call_on_any_line() -> None:
     assert expr_of("a\n(b)") == n.Call("a", (b,))
     assert expr_of("a.b\n(c)") == n.Method(a, "b", (c,))
     assert body_of("let x = (a)\n(b)") == (n.Let("x", a), n.ExprStmt(b))
     assert body_of("a [1]") == (n.ExprStmt(a), n.ExprStmt(n.ListLit((n.Int(1),))))
 
 
-def test_a_brace_behind_a_capitalised_name_is_a_record() -> None:
+def test_a_brace_after_a_capitalised_name_is_a_record() -> None:
     assert expr_of("P { a: 1 b: c, }") == n.Record("P", (("a", n.Int(1)), ("b", c)))
     assert expr_of("P\n{}") == n.Record("P", ())
     assert body_errors("if a == Done { b }")
@@ -158,7 +158,7 @@ def test_emit_begins_a_statement() -> None:
 
 
 @pytest.mark.parametrize("text", ["5s", "50%", "a.b = 1", "a %= 2", "{ a }", "x[0] = 1", "(a, b)"])
-def test_what_is_no_statement(text: str) -> None:
+def test_invalid_statements(text: str) -> None:
     assert body_errors(text)
 
 
@@ -199,7 +199,7 @@ def test_an_expression_on_one_line() -> None:
     assert expr_text(expr_of(text)) == text
 
 
-def test_spans_cover_the_construct_without_blanks() -> None:
+def test_spans_cover_the_construct_without_whitespace() -> None:
     (stmt,) = body_of("  let x = ( a + b )   // end\n")
     source = stmt.span.source.text
     assert source[stmt.span.start : stmt.span.end] == "let x = ( a + b )"

@@ -86,7 +86,7 @@ def test_nonsense_gives_diagnostics(text: str) -> None:
     ],
     ids=lambda value: value[:32],
 )
-def test_what_is_large_but_allowed(text: str) -> None:
+def test_large_inputs_within_the_limits(text: str) -> None:
     assert parse_text(text).module is not None
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from somac.frontend.load import Loaded, load, load_text
+from somac.frontend.load import LoadResult, load, load_text
 
 
 def write(folder: Path, files: dict[str, str]) -> None:
@@ -16,12 +16,12 @@ def write(folder: Path, files: dict[str, str]) -> None:
         path.write_text(text, encoding="utf-8")
 
 
-def names(loaded: Loaded) -> list[str]:
+def names(loaded: LoadResult) -> list[str]:
     assert loaded.program is not None, [d.message for d in loaded.diagnostics]
     return [cell.name for cell in loaded.program.cells]
 
 
-def messages(loaded: Loaded) -> list[str]:
+def messages(loaded: LoadResult) -> list[str]:
     assert loaded.program is None
     return [d.message for d in loaded.diagnostics]
 
@@ -43,7 +43,7 @@ def messages(loaded: Loaded) -> list[str]:
         ('"x"', "x/y.cell"),
     ],
 )
-def test_where_an_import_leads(tmp_path: Path, use: str, file: str) -> None:
+def test_import_resolution(tmp_path: Path, use: str, file: str) -> None:
     write(tmp_path, {"app.cell": f"use {use}\ncell Main {{ }}", file: "cell Other { }"})
     assert names(load(tmp_path / "app.cell")) == ["Main", "Other"]
 
@@ -71,12 +71,12 @@ def test_imported_cells_follow_in_import_order_each_file_once(tmp_path: Path) ->
         ("nope", "package 'nope' not installed (run `soma install`)"),
     ],
 )
-def test_what_is_not_there(tmp_path: Path, use: str, message: str) -> None:
+def test_missing_imports(tmp_path: Path, use: str, message: str) -> None:
     write(tmp_path, {"app.cell": f"use {use}"})
     assert messages(load(tmp_path / "app.cell")) == [message]
 
 
-def test_a_missing_file_is_named(tmp_path: Path) -> None:
+def test_a_missing_file_is_reported(tmp_path: Path) -> None:
     write(tmp_path, {"app.cell": "use lib::nope"})
     path = tmp_path / "lib/nope.cell"
     loaded = load(tmp_path / "app.cell")

@@ -7,8 +7,8 @@ from parsimonious.expressions import Regex
 from parsimonious.grammar import Grammar
 
 from somac.frontend.parser.grammar import fast_text, grammar_text
-from somac.frontend.parser.notation import read_grammar
 from somac.frontend.parser.packrat import expressions
+from somac.frontend.parser.peg_notation import read_grammar
 
 
 def shape(expression: object, below_rule: bool = True) -> object:
@@ -35,6 +35,6 @@ def test_rules_are_those_of_parsimonious(text: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["a = b", "a = (b", "a = ", "= b", "a = 'x'", 'a = "x" / )'])
-def test_other_notations_are_refused(text: str) -> None:
+def test_other_notations_are_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=r"not a grammar|another name"):
         read_grammar(text)

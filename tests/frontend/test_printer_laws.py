@@ -24,13 +24,13 @@ FILES = sorted(
 
 @settings(max_examples=150, deadline=None)
 @given(expressions)
-def test_expressions_survive_printing(expr: n.Expr) -> None:
+def test_expressions_round_trip(expr: n.Expr) -> None:
     assert expr_of(expr_text(expr)) == expr
 
 
 @settings(max_examples=100, deadline=None)
 @given(bodies)
-def test_bodies_survive_printing(body: n.Block) -> None:
+def test_bodies_round_trip(body: n.Block) -> None:
     handler = n.Handler("f", (), (), body)
     module = n.Module((), (n.Cell("cell", "A", (handler,)),))
     text = print_module(module)
@@ -39,7 +39,7 @@ def test_bodies_survive_printing(body: n.Block) -> None:
 
 
 @pytest.mark.slow
-def test_all_programs_of_the_repository_survive_printing() -> None:
+def test_all_programs_of_the_repository_round_trip() -> None:
     texts = {path.read_text(encoding="utf-8", errors="replace") for path in FILES}
     modules = [parse(Source("app.cell", text)).module for text in sorted(texts)]
     assert sum(module is not None for module in modules) > 500
@@ -47,7 +47,7 @@ def test_all_programs_of_the_repository_survive_printing() -> None:
         assert module_of(print_module(module)) == module
 
 
-def test_what_is_closed_may_continue_the_statement_before() -> None:
+def test_a_parenthesized_expression_may_continue_the_previous_statement() -> None:
     block = n.Block(
         (n.Return(n.Name("a")), n.ExprStmt(n.Bool(False)), n.ExprStmt(n.Pipe(n.Int(1), n.Unit())))
     )

@@ -6,9 +6,9 @@ import pytest
 from frontend_snippets import parse_text
 
 from somac.frontend.codes import CODES
+from somac.frontend.diagnostic_renderer import render, to_json
 from somac.frontend.diagnostics import Diagnostic, Severity
 from somac.frontend.load import load_text
-from somac.frontend.render import render, to_json
 
 
 def first(text: str) -> Diagnostic:
@@ -62,7 +62,7 @@ def test_control_characters_are_not_printed() -> None:
     assert "\x1b" not in render(first("cell A { \x1b[31m }"))
 
 
-def test_colours_change_nothing_else() -> None:
+def test_colors_change_nothing_else() -> None:
     import re
 
     found = first("cell A { memroy { } }")

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.frontend import nodes as n
-from somac.frontend.printing.expressions import quoted
+from somac.frontend.pretty.expressions import quoted
 
 
 def string(text: str) -> n.Str:
@@ -45,11 +45,11 @@ def test_the_value_of_a_literal(source: str, value: str) -> None:
 @pytest.mark.parametrize(
     "text", ["{}", "{a:b}", ".x { color: red; }", "{n", "{ go(); }", "}{", "{:}{;}"]
 )
-def test_what_is_no_hole_stays_text(text: str) -> None:
+def test_non_interpolations_stay_literal(text: str) -> None:
     assert string(quoted(text)).parts == (text,)
 
 
-def test_a_brace_with_a_colon_hides_no_later_hole() -> None:
+def test_a_brace_with_a_colon_hides_no_later_interpolation() -> None:
     assert string('"{a: {b} }"').parts == ("{a: ", n.Hole("b", n.Name("b")), " }")
 
 
@@ -69,7 +69,7 @@ def test_a_brace_with_a_colon_hides_no_later_hole() -> None:
         ("A", n.Name("A")),
     ],
 )
-def test_a_hole_is_a_full_expression(hole: str, expr: n.Expr) -> None:
+def test_an_interpolation_is_a_full_expression(hole: str, expr: n.Expr) -> None:
     assert holes(quoted("{" + hole + "}")) == [n.Hole(hole, expr)]
 
 
@@ -84,12 +84,12 @@ def test_a_hole_is_a_full_expression(hole: str, expr: n.Expr) -> None:
         ("(" * 200, "nested too deeply: more than 120 open brackets"),
     ],
 )
-def test_what_cannot_be_parsed_stays_literal_and_says_why(hole: str, error: str) -> None:
+def test_what_cannot_be_parsed_stays_literal_and_reports_why(hole: str, error: str) -> None:
     (found,) = holes(quoted("{" + hole + "}"))
     assert (found.text, found.expr, found.error) == (hole, None, error)
 
 
-def test_places_in_holes_are_places_of_the_file() -> None:
+def test_locations_in_interpolations_are_locations_of_the_file() -> None:
     text = r'cell A { on f() { "\n\"{ab + c.d}" } }'
     from frontend_snippets import module_of
 

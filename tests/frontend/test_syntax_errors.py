@@ -98,7 +98,7 @@ cell D { on ok() { 1 } }
 """
 
 
-def test_each_mistake_gets_its_own_diagnostic() -> None:
+def test_each_error_gets_its_own_diagnostic() -> None:
     parsed = parse_text(MANY)
     assert parsed.module is None
     places = [(d.span.line, d.message.split(",")[0]) for d in parsed.diagnostics if d.span]

@@ -7,10 +7,10 @@ from random import Random
 
 import pytest
 
-from somac.lsp.changing import repairs
-from somac.lsp.completing import propose
-from somac.lsp.documents import Document, study
-from somac.lsp.hovering import hover
+from somac.lsp.code_actions import quick_fixes
+from somac.lsp.completion import complete_at
+from somac.lsp.documents import Document, analyze_document
+from somac.lsp.hover import hover
 
 EXAMPLES = sorted((Path(__file__).parents[2] / "examples").glob("*/app.cell"))
 PIECES = [
@@ -52,15 +52,15 @@ def survive(path: Path, edits: int, seed: int, studied_each: int) -> None:
     rng = Random(seed)
     original = path.read_text("utf-8")
     document = Document(str(path), original)
-    document.take(study(document.path, document.text, {}))
+    document.take(analyze_document(document.path, document.text, {}))
     for number in range(edits):
         document.text, offset = edit(document.text, rng)
-        propose(document, offset)
+        complete_at(document, offset)
         hover(document, offset)
         if number % studied_each == 0:
-            document.take(study(document.path, document.text, {}))
+            document.take(analyze_document(document.path, document.text, {}))
             assert document.newest is not None
-            list(repairs(document.newest))
+            list(quick_fixes(document.newest))
         if number % 20 == 19:
             document.text = original
 

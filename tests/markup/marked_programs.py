@@ -9,9 +9,9 @@ from somac.codegen.generate import generate
 from somac.codegen.in_memory import load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.engines.standalone import StandaloneEngine
-from somart.running.app import App
-from somart.serve.replies import reply
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.executor.app import App
+from somart.http.response_builder import reply
 
 
 def codes(text: str) -> list[str]:

@@ -8,10 +8,10 @@ import pytest
 from marked_programs import app_of, codes, served
 
 from somart.errors import SomaError
-from somart.serve.replies import error_reply
+from somart.http.response_builder import error_reply
 from somart.values.from_python import to_python
-from somart.values.jsontext import json_or_text
-from somart.values.text import debug
+from somart.values.json_codec import json_or_text
+from somart.values.string_format import debug
 
 GUESTS = """
 cell Guests {
@@ -173,7 +173,7 @@ FINE = [
 
 
 @pytest.mark.parametrize("handler", ADVISED)
-def test_data_in_html_get_advice(handler: str) -> None:
+def test_data_in_html_get_a_warning(handler: str) -> None:
     assert codes(f"cell A {{ memory {{ s: Map<String, String> }} {handler} }}") == ["A320"]
 
 

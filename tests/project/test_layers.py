@@ -55,7 +55,7 @@ def test_each_file_of_the_runtime_has_a_place_in_its_order() -> None:
     """The order is a contract of import-linter, which leaves out files that it does not name."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
     contracts = project["tool"]["importlinter"]["contracts"]
-    (order,) = (c["layers"] for c in contracts if c["name"] == "the order of the runtime")
+    (order,) = (c["layers"] for c in contracts if c["name"] == "the layers of the runtime")
     named = {name.strip() for layer in order for name in layer.split(":")}
     modules = {
         path.relative_to(ROOT / "somart").with_suffix("").as_posix().replace("/", ".")
@@ -63,7 +63,9 @@ def test_each_file_of_the_runtime_has_a_place_in_its_order() -> None:
         if path.name != "__init__.py"
     }
     lost = sorted(m for m in modules if not any(f"{m}.".startswith(f"{n}.") for n in named))
-    assert not lost, f"put them into a layer of 'the order of the runtime' (pyproject.toml): {lost}"
+    assert (
+        not lost
+    ), f"put them into a layer of 'the layers of the runtime' (pyproject.toml): {lost}"
 
 
 @pytest.mark.parametrize("layer", LAYERS)
@@ -88,7 +90,7 @@ def test_a_layer_imports_only_those_below(layer: str) -> None:
         ("jinja2", "somac/codegen/templates"),
     ],
 )
-def test_a_library_has_one_home(library: str, allowed: str) -> None:
+def test_each_library_is_imported_in_one_place(library: str, allowed: str) -> None:
     users = [
         path.relative_to(ROOT).as_posix()
         for package in ("somac", "somart")
@@ -119,7 +121,12 @@ def test_check_imports_only_what_checking_needs(
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path))
     loaded = modules_after(["check", "examples/pricing/app.cell"])
     assert not loaded & {"jinja2", "black", "trio", "typer", "rich", "apsw"}
-    assert {name for name in loaded if name.startswith("somart")} == {"somart", "somart.stacks"}
+    assert {name for name in loaded if name.startswith("somart")} == {
+        "somart",
+        "somart.base",
+        "somart.base.thread_stacks",
+        "somart.compat",
+    }
 
 
 @pytest.mark.slow

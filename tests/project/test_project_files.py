@@ -43,7 +43,7 @@ def test_both_commands_are_installed() -> None:
 
 
 def test_generated_packages_need_what_the_runtime_needs() -> None:
-    from somac.codegen.vendor import RUNTIME_DEPENDENCIES
+    from somac.codegen.runtime_vendoring import RUNTIME_DEPENDENCIES
 
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
     assert set(RUNTIME_DEPENDENCIES) <= set(project["dependencies"])

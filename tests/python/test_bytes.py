@@ -9,10 +9,10 @@ import pytest
 from python_programs import opened_in
 
 from somart.errors import SomaError
-from somart.memory.codec import decode, encode, storable
+from somart.storage.value_codec import decode, encode, storable
 from somart.values import Variant, text, type_name
 from somart.values.compare import equal, order
-from somart.values.jsontext import to_json
+from somart.values.json_codec import to_json
 
 PICTURE = bytes(range(250, 256)) + b"\0"
 
@@ -108,7 +108,7 @@ def test_older_versions_can_keep_them() -> None:
     }
 
 
-def test_they_last(tmp_path: Path) -> None:
+def test_bytes_persist(tmp_path: Path) -> None:
     cell = """cell A {
         memory { kept: Map<String, Bytes> [persistent] }
         on keep(b: Bytes) { kept.set(b, b) }
@@ -120,7 +120,7 @@ def test_they_last(tmp_path: Path) -> None:
         assert opened(cell, "", tmp_path / "data").call("A", "all") == [PICTURE]
 
 
-def test_their_forms() -> None:
+def test_representations() -> None:
     assert (text(b"hi"), text([b"hi"]), to_json({"a": b"hi"})) == (
         "aGk=",
         '["aGk="]',

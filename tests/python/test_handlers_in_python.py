@@ -15,7 +15,7 @@ from python_programs import Open
 
 from somac.cli import run_command
 from somart.errors import SomaError
-from somart.program.tape import Tape
+from somart.txn.replay_recording import Recording
 
 ECHO = """
 def echo(value):
@@ -77,7 +77,7 @@ def test_values_are_converted_where_nothing_is_lost(
         ("Int?", "Int", None, "MODULE:echo has yielded null, and f() declares Int"),
     ],
 )
-def test_wrong_types_are_told_with_their_place(
+def test_wrong_types_are_reported_with_their_location(
     open_program: Open, declared: str, returns: str, given: object, message: str
 ) -> None:
     app = open_program(echoing(declared, returns), ECHO)
@@ -86,7 +86,7 @@ def test_wrong_types_are_told_with_their_place(
     assert re.sub(r"papers_\d+", "MODULE", str(caught.value)) == message
 
 
-def test_an_exception_names_its_kind_and_nothing_else(
+def test_an_exception_exposes_only_its_type(
     open_program: Open, capsys: pytest.CaptureFixture[str]
 ) -> None:
     text = 'cell A { on f(x: Int) [python("MODULE:f")] on g() { try { f(1) } } }'
@@ -99,7 +99,7 @@ def test_an_exception_names_its_kind_and_nothing_else(
     assert ".py:2: raise ValueError('key=hidden')" in told
 
 
-def test_so_does_a_module_that_cannot_be_loaded(
+def test_an_import_failure_exposes_only_its_type(
     open_program: Open, capsys: pytest.CaptureFixture[str]
 ) -> None:
     app = open_program('cell A { on f() [python("MODULE:f")] }', "import no_such_library_at_all")
@@ -109,7 +109,7 @@ def test_so_does_a_module_that_cannot_be_loaded(
 
 
 @pytest.mark.parametrize(("returned", "why"), [("{1: 2}", "keys"), ("object()", "object is no")])
-def test_what_is_no_value_is_refused(open_program: Open, returned: str, why: str) -> None:
+def test_an_unsupported_value_is_rejected(open_program: Open, returned: str, why: str) -> None:
     app = open_program(
         'cell A { on f() [python("MODULE:f")] }', f"def f():\n    return {returned}\n"
     )
@@ -141,7 +141,7 @@ def leave():
 
 
 @pytest.mark.parametrize("process", ["", ", process"])
-def test_a_limit_in_time(open_program: Open, process: str) -> None:
+def test_a_timeout(open_program: Open, process: str) -> None:
     text = f'cell A {{ on f(s: Float) [python("MODULE:nap"), timeout(200ms){process}] }}'
     app = open_program(text, SLEEPY)
     app.call("A", "f", [0.0])
@@ -165,7 +165,7 @@ def test_a_process_is_kept_for_the_next_call_and_replaced_when_it_ends(open_prog
     assert first == second != app.call("A", "f", [0.0])
 
 
-def test_others_of_the_cell_go_on_meanwhile(open_program: Open) -> None:
+def test_others_of_the_cell_continue_meanwhile(open_program: Open) -> None:
     text = """
     cell A {
         memory { n: Map<String, Int> [persistent] }
@@ -198,10 +198,10 @@ def test_a_recorded_call_is_replayed_without_the_function(open_program: Open) ->
     text = 'cell A { on f() -> Int [python("MODULE:f")] }'
     python = "times = []\ndef f():\n    times.append(1)\n    return len(times)\n"
     app = open_program(text, python)
-    tape = Tape()
+    tape = Recording()
     with tape.running():
         assert app.call("A", "f") == 1
-    again = Tape(tape.taken)
+    again = Recording(tape.taken)
     with again.running():
         assert app.call("A", "f") == 1
     assert (again.missed, again.left) == ([], [])
@@ -225,10 +225,10 @@ def test_two_programs_with_one_name_of_a_module(open_program: Open, tmp_path: Pa
     other = tmp_path / "other"
     other.mkdir()
     (other / name.name).write_text("def f():\n    return 2\n")
-    from somart.python.functions import Failure, perform
+    from somart.executor.python.function_loader import PythonFailure, call_function
 
-    found = perform(str(other), f"{name.stem}:f", [])
-    assert isinstance(found, Failure)
+    found = call_function(str(other), f"{name.stem}:f", [])
+    assert isinstance(found, PythonFailure)
     assert "loaded already" in found.text
 
 

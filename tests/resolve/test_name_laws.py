@@ -9,7 +9,7 @@ import re
 
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
-from running import errors, run
+from program_runner import errors, run
 
 NAMES = ("a", "b", "one", "two", "count", "approve", "max", "append", "Done", "slot")
 HANDLERS = """

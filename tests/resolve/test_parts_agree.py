@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from running import about_termination, advice, errors, loaded, refinement_doubts, run
+from program_runner import about_termination, advice, errors, loaded, refinement_doubts, run
 
 from somac.check import check
 from somac.describe import describe
@@ -66,7 +66,7 @@ def test_a_capitalised_variable_is_no_state() -> None:
     assert not any("not in state machine" in line for line in refinement_doubts(text))
 
 
-def test_what_stays_text_runs_nothing() -> None:
+def test_literal_text_runs_nothing() -> None:
     text = f'cell A {{ {LIFE} on f(id: String) {{ "{{f(id, zz)}} {{transition(id, zz)}}" }} }}'
     assert run(text, "f", "x") == "{f(id, zz)} {transition(id, zz)}"
     assert about_termination(text) == ["termination: all 1 handlers structurally terminate"]
@@ -133,7 +133,7 @@ def test_a_native_handler_that_writes_through_a_pipe_is_not_remembered(
     assert capfd.readouterr().out == "aaaa"
 
 
-def test_a_circle_through_a_test_cell_is_one() -> None:
+def test_a_cycle_through_a_test_cell_is_detected() -> None:
     text = "cell A { on f(x: Int) { g(x) } } cell test T { on g(x: Int) { f(x) } }"
     assert run(text, "f", 1) == "error: stack overflow (recursion depth exceeded)"
     assert about_termination(text) == [

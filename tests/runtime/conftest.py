@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from gauge_program import PROGRAM, Clock
-from lives import Machine
+from restartable_apps import Machine
 
 from somart import App, ProgramSpec, StandaloneEngine
 

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from somart.program.calendars import LAST_DAY, Calendar
-from somart.program.zones import UnknownZone, moment, zone_of
+from somart.model.calendar_schedule import LAST_DAY, Calendar
+from somart.model.time_zones import UnknownZone, local_datetime, zone_of
 
 
 def ms(text: str) -> int:
@@ -21,7 +21,7 @@ def due(calendar: Calendar, since: str, count: int) -> list[str]:
     found, at = [], ms(since)
     for _ in range(count):
         at = calendar.after(at)
-        found.append(moment(at).strftime("%m-%d %H:%M"))
+        found.append(local_datetime(at).strftime("%m-%d %H:%M"))
     return found
 
 
@@ -37,7 +37,7 @@ def test_a_time_that_exists_twice_is_its_first_moment() -> None:
     assert due(nightly, "2030-10-25T12:00Z", 3) == ["10-26 00:30", "10-27 00:30", "10-28 01:30"]
 
 
-def test_zones_may_change_at_midnight_by_half_an_hour_or_leave_out_a_day() -> None:
+def test_zones_may_change_at_midnight_by_half_an_hour_or_omit_a_day() -> None:
     midnight = Calendar(("00:00",), zone="America/Havana")  # 00:00 → 01:00 on 10 March 2024
     assert due(midnight, "2024-03-09T12:00Z", 2) == ["03-10 05:00", "03-11 04:00"]
     lord_howe = Calendar(("02:10",), zone="Australia/Lord_Howe")  # 02:00 → 02:30 on 6 October 2024
@@ -75,7 +75,7 @@ def test_each_day_has_one_due_time(zone: str, at: str, start: datetime) -> None:
     assert calendar.latest(last - 1) < last
     for _ in range(400):
         following = calendar.after(last)
-        clocks = [moment(found, zone_of(zone)) for found in (last, following)]
+        clocks = [local_datetime(found, zone_of(zone)) for found in (last, following)]
         assert clocks[1].date() - clocks[0].date() == timedelta(days=1)
         assert calendar.latest(following - 1) == last
         last = following

@@ -11,8 +11,8 @@ from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
 from somart import Lambda, SomaError, Variant
-from somart.memory.codec import decode, decode_alike, encode, storable
-from somart.values.jsontext import looks_like_json
+from somart.storage.value_codec import decode, decode_batch, encode, storable
+from somart.values.json_codec import looks_like_json
 
 texts = st.text() | st.sampled_from(["__variant__", "__map__", "{}", '"', "\0", "\ud800", "é"])
 scalars = st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | texts
@@ -47,7 +47,7 @@ def shape(value: Any) -> Any:
 @pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(values)
-def test_stored_values_come_back_equal(value: Any) -> None:
+def test_stored_values_round_trip(value: Any) -> None:
     tag, stored = encode(storable(value))
     stored.encode()  # always valid UTF-8
     assert shape(decode(tag, stored)) == shape(value)
@@ -125,7 +125,7 @@ def test_the_stored_form(value: Any, tag: str, stored: str) -> None:
 def test_a_damaged_record_is_an_error(tag: str, stored: str) -> None:
     with pytest.raises(SomaError, match="damaged record in the database"):
         decode(tag, stored)
-    assert decode_alike([tag], [stored]) is None
+    assert decode_batch([tag], [stored]) is None
 
 
 @pytest.mark.slow
@@ -133,14 +133,14 @@ def test_a_damaged_record_is_an_error(tag: str, stored: str) -> None:
 @given(st.lists(values, max_size=3), st.booleans())
 def test_records_that_are_read_together_are_the_same(some: list[Any], listed: bool) -> None:
     records = [encode(storable([value] if listed else value)) for value in some]
-    found = decode_alike([tag for tag, _ in records], [stored for _, stored in records])
+    found = decode_batch([tag for tag, _ in records], [stored for _, stored in records])
     assert found is None or shape(list(found)) == shape([decode(*record) for record in records])
 
 
 def test_usual_records_are_read_together() -> None:
-    assert decode_alike(["json", "json"], ['{"a_b":1}', "[]"]) == [{"a_b": 1}, []]
-    assert decode_alike(["string"], ["[]"]) == ["[]"]
-    assert decode_alike(["json"], [encode({"__map__": 1})[1]]) is None
+    assert decode_batch(["json", "json"], ['{"a_b":1}', "[]"]) == [{"a_b": 1}, []]
+    assert decode_batch(["string"], ["[]"]) == ["[]"]
+    assert decode_batch(["json"], [encode({"__map__": 1})[1]]) is None
 
 
 @pytest.mark.parametrize(
@@ -157,14 +157,14 @@ def test_usual_records_are_read_together() -> None:
         ("", ""),
     ],
 )
-def test_texts_that_look_like_json_are_parsed(stored: str, value: Any) -> None:
+def test_strings_that_look_like_json_are_parsed(stored: str, value: Any) -> None:
     got = looks_like_json(stored)
     assert got == value
     if isinstance(got, dict):
         assert list(got) == sorted(got)
 
 
-def test_a_value_nested_too_deeply_is_refused() -> None:
+def test_a_value_nested_too_deeply_is_rejected() -> None:
     value: Any = 1
     for _ in range(200):
         value = [value]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from lives import BEGIN, Machine, compiled
+from restartable_apps import BEGIN, Machine, compiled
 
 from somart import SomaError
 
@@ -33,7 +33,7 @@ def test_ten_restarts_within_an_hour_and_each_day_has_its_run(machine: Machine) 
         assert hours(app.Bills.all()) == [24, 48, 72]
 
 
-def test_what_was_missed_while_the_node_was_down_counts_once(machine: Machine) -> None:
+def test_runs_missed_during_downtime_are_coalesced(machine: Machine) -> None:
     spec = compiled(BILLS)
     machine.run(spec, hours=1)
     machine.now += timedelta(days=5)
@@ -44,7 +44,7 @@ def test_what_was_missed_while_the_node_was_down_counts_once(machine: Machine) -
         assert hours(app.Bills.all()) == [121, 145]
 
 
-def test_a_run_that_fails_has_had_its_time(machine: Machine) -> None:
+def test_a_failed_run_is_not_repeated(machine: Machine) -> None:
     spec = compiled(
         "cell Bills { memory { sent: Map<String, Int> [persistent] } every 1d { 1 / 0 } }"
     )
@@ -81,7 +81,7 @@ def test_a_block_that_polls_often_costs_no_write(machine: Machine, interval: str
     assert written == (0 if interval == "every 1s" else 2)
 
 
-def test_a_clock_that_is_put_back_delays_a_timer_by_one_interval(machine: Machine) -> None:
+def test_a_clock_that_is_set_back_delays_a_timer_by_one_interval(machine: Machine) -> None:
     spec = compiled(BILLS)
     machine.run(spec, hours=1)
     machine.now -= timedelta(days=300)

@@ -16,12 +16,12 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError
 from somart.errors import CONFLICT, UNKNOWN
-from somart.idempotency import Answers
-from somart.serve.log import ServerLog
-from somart.serve.message import Request, Response
-from somart.serve.replies import error_reply
-from somart.serve.site import Site, SiteOptions
-from somart.steps import Steps
+from somart.http.access_log import ServerLog
+from somart.http.application import Site, SiteOptions
+from somart.http.idempotency import IdempotencyStore
+from somart.http.message import Request, Response
+from somart.http.response_builder import error_reply
+from somart.values.each_steps import Steps
 
 Start = Callable[..., App]
 
@@ -141,7 +141,7 @@ def test_a_first_step_that_fails_has_left_nothing(app: App) -> None:
     assert (caught.value.stored, caught.value.definite) == (0, None)
 
 
-def test_a_failure_behind_the_steps_says_where(app: App) -> None:
+def test_a_failure_behind_the_steps_reports_where(app: App) -> None:
     with pytest.raises(SomaError) as caught:
         app.call("Shop", "late", [9])
     assert str(caught.value).startswith("each other: 1 of 2 items are stored, item 2 failed: ")
@@ -151,7 +151,7 @@ def test_a_failure_behind_the_steps_says_where(app: App) -> None:
     assert caught.value.stored == 2
 
 
-def test_what_follows_goes_on_with_the_variables(app: App) -> None:
+def test_what_follows_continues_with_the_variables(app: App) -> None:
     assert app.call("Shop", "sums", ["a\nb\nc"]) == ["c", 4, 7]
     assert log(app) == ["a", "b", "c", "4 first", "4 none a", "4 a b", "4 b c"]
 
@@ -187,7 +187,7 @@ def test_others_have_their_turn_between_the_steps(app: App) -> None:
     assert all(count % 10 == 0 for count in counts)
 
 
-def test_a_step_that_meets_a_conflict_runs_again_alone(
+def test_a_step_that_meets_a_conflict_is_retried_alone(
     app: App, capsys: pytest.CaptureFixture[str]
 ) -> None:
     async def main() -> Any:
@@ -207,7 +207,7 @@ def test_a_step_that_meets_a_conflict_runs_again_alone(
 
 
 def ask(app: App, target: str, body: object, key: str = "") -> Response:
-    answers = Answers(app.spec, app.engine)
+    answers = IdempotencyStore(app.spec, app.engine)
     shop = next(cell for cell in app.spec.cells if cell.soma_name == "Shop")
     site = Site(app, shop, SiteOptions(), ServerLog(False, False), answers=answers)
     site.open()
@@ -217,7 +217,7 @@ def ask(app: App, target: str, body: object, key: str = "") -> Response:
     return response
 
 
-def test_a_client_learns_where_to_go_on(start: Start) -> None:
+def test_a_client_learns_where_to_continue(start: Start) -> None:
     app = start(program(), durable=False)
     assert ask(app, "/load", {"ids": [1, 2], "size": 1}).body == b'{"result": 2}'
     answer = ask(app, "/load", {"ids": [1, 2, 3, 7], "size": 1})
@@ -226,7 +226,7 @@ def test_a_client_learns_where_to_go_on(start: Start) -> None:
     assert told["error"].startswith("each id: 3 of 4 items are stored, item 4 failed: require")
 
 
-def test_a_key_for_one_transaction_is_refused(start: Start) -> None:
+def test_a_key_for_one_transaction_is_rejected(start: Start) -> None:
     app = start(program(), durable=False)
     answer = ask(app, "/load", {"ids": [1, 2], "size": 1}, key="one")
     assert answer.status == 400
@@ -245,7 +245,7 @@ def test_a_key_for_one_transaction_is_refused(start: Start) -> None:
         (UNKNOWN, 4, False, "what follows them may be", False),
     ],
 )
-def test_what_is_certain_of_a_step(
+def test_whether_the_outcome_of_a_step_is_definite(
     kind: str, stored: int, begun: bool, said: str, definite: bool
 ) -> None:
     """`definite: true` invites to send the request again: only when nothing has happened."""

@@ -10,8 +10,8 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
-from somart.engines.standalone import StandaloneEngine
-from somart.limits import DELEGATE_PREFIXES
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.base.limits import DELEGATE_PREFIXES
 
 TEXT = """
 cell Main {

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from somart import Cell, ProgramSpec, Value, handler
-from somart.running.entry import Entry, choose_entry, parse_argument
+from somart.executor.run_entry_point import EntryCall, choose_entry, parse_argument
 
 
 @pytest.mark.parametrize(
@@ -73,23 +73,23 @@ T = cell_with("T", kind="type", run=0)
 @pytest.mark.parametrize(
     ("cells", "args", "signal", "entry"),
     [
-        ([A, Q, R], [], None, Entry("R", "run", ())),
-        ([A, Q], [], None, Entry("Q", "request", ())),
-        ([A], [], None, Entry("A", "none", ())),
-        ([T, A], [], None, Entry("A", "none", ())),
-        ([A, R], ["helper", 1], None, Entry("R", "helper", (1,))),
-        ([A, R], ["other"], None, Entry("A", "other", ())),
-        ([A, R], ["x"], None, Entry("R", "helper", ("x",))),
-        ([A, R], [1], None, Entry("R", "helper", (1,))),
-        ([A, R], [1, "x"], None, Entry("R", "two", (1, "x"))),
-        ([A, R], [1, 2, 3], None, Entry("R", "run", (1, 2, 3))),
-        ([A], [1, 2, 3], None, Entry("A", "none", (1, 2, 3))),
-        ([A, R], [1], "zap", Entry("R", "zap", (1,))),
-        ([A, R], ["first", 1], "first", Entry("A", "first", ("first", 1))),
+        ([A, Q, R], [], None, EntryCall("R", "run", ())),
+        ([A, Q], [], None, EntryCall("Q", "request", ())),
+        ([A], [], None, EntryCall("A", "none", ())),
+        ([T, A], [], None, EntryCall("A", "none", ())),
+        ([A, R], ["helper", 1], None, EntryCall("R", "helper", (1,))),
+        ([A, R], ["other"], None, EntryCall("A", "other", ())),
+        ([A, R], ["x"], None, EntryCall("R", "helper", ("x",))),
+        ([A, R], [1], None, EntryCall("R", "helper", (1,))),
+        ([A, R], [1, "x"], None, EntryCall("R", "two", (1, "x"))),
+        ([A, R], [1, 2, 3], None, EntryCall("R", "run", (1, 2, 3))),
+        ([A], [1, 2, 3], None, EntryCall("A", "none", (1, 2, 3))),
+        ([A, R], [1], "zap", EntryCall("R", "zap", (1,))),
+        ([A, R], ["first", 1], "first", EntryCall("A", "first", ("first", 1))),
         ([T], [], None, None),
     ],
 )
 def test_the_handler_that_run_calls(
-    cells: list[type[Cell]], args: list[object], signal: str | None, entry: Entry | None
+    cells: list[type[Cell]], args: list[object], signal: str | None, entry: EntryCall | None
 ) -> None:
     assert choose_entry(ProgramSpec("p", tuple(cells)), args, signal) == entry

@@ -14,7 +14,7 @@ import pytest
 from gauge_program import Clock
 
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, SomaError, StandaloneEngine
-from somart.engines.database import Database, storage_error
+from somart.backends.sqlite.database import Database, storage_error
 
 CAPACITY = 6
 RETAIN = 40
@@ -143,7 +143,7 @@ def a_transaction(rng: Random, app: App, model: Model, fails: bool) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("retain", [0, RETAIN])
 @pytest.mark.parametrize("policy", POLICIES)
-def test_as_the_plain_model(
+def test_as_the_reference_model(
     policy: str, retain: int, tmp_path: Path, clock: Clock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refuse(*_: Any) -> None:
@@ -172,7 +172,7 @@ def test_as_the_plain_model(
     assert min(outcomes.values()) > 10
 
 
-def test_lots_are_fair_and_spare_what_is_retained(clock: Clock) -> None:
+def test_random_eviction_is_fair_and_spares_retained_entries(clock: Clock) -> None:
     gone: Counter[str] = Counter()
     spec = program(Prop("capacity", 4), Prop("evict", "random"))
     engine = StandaloneEngine(clock=clock)
@@ -197,7 +197,7 @@ def test_lots_are_fair_and_spare_what_is_retained(clock: Clock) -> None:
 
 
 @pytest.mark.parametrize("policy", [*POLICIES, "random"])
-def test_a_handler_may_add_far_more_than_there_is_room_for(policy: str) -> None:
+def test_a_handler_may_add_far_more_than_there_is_space_for(policy: str) -> None:
     app = App(program(Prop("capacity", 10), Prop("evict", policy)))
     with app.transaction():
         for number in range(500):
@@ -209,7 +209,7 @@ def test_a_handler_may_add_far_more_than_there_is_room_for(policy: str) -> None:
         assert slot.has("499") or slot.list()[-1] == 499
 
 
-def test_what_a_try_gave_up_can_be_evicted_again(clock: Clock) -> None:
+def test_a_rolled_back_eviction_can_be_repeated(clock: Clock) -> None:
     app = App(program(Prop("capacity", 3), Prop("evict", "fifo")))
     slot = app.top_level[0].s  # type: ignore[attr-defined]
     with app.transaction():

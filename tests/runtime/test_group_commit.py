@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 import trio
 
-from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler, limits
+from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler
+from somart.base import limits
 
 CALLERS = 40
 
@@ -69,9 +70,9 @@ def test_callers_share_a_write(
         assert app.call("Book", "all") == list(range(CALLERS))
 
 
-def test_a_slow_disk_is_tried_again(tmp_path: Path) -> None:
+def test_a_slow_disk_is_retried(tmp_path: Path) -> None:
     engine = Watched(tmp_path)
-    quick = partial(engine.disk._quick, engine.commits)
+    quick = partial(engine.disk._is_fast, engine.commits)
     engine.disk._seconds = limits.INLINE_COMMIT_SECONDS * 5
     assert sum(quick() for _ in range(limits.INLINE_PROBE * 3)) == 3
     engine.disk._seconds = limits.INLINE_COMMIT_SECONDS * 20

@@ -13,14 +13,14 @@ import pytest
 import trio
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from lives import compiled
+from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
-from somart.program.chronicle import Step
-from somart.running.overview import state_of
-from somart.running.portrait import portrait
-from somart.running.steering import TIMER, move
-from somart.running.timers import judge, schedule_of
+from somart.executor.admin.entity_view import describe_entity
+from somart.executor.admin.node_overview import state_of
+from somart.executor.admin.operator_actions import TIMER, manual_transition
+from somart.jobs.timers import decide_timer, schedule_of
+from somart.storage.history.entity_history import HistoryRecord
 
 SOURCE = """
 cell Lamps {
@@ -67,11 +67,11 @@ def opened(tmp_path: Path) -> Callable[..., App]:
     return start
 
 
-def history(app: App, entity: str) -> list[Step]:
+def history(app: App, entity: str) -> list[HistoryRecord]:
     return app.Lamps.soma_bound[0].past.of(entity, app.engine.clock())
 
 
-def test_each_transition_is_kept_with_its_handler_and_outlives_the_process(
+def test_each_transition_is_kept_with_its_handler_and_survives_a_restart(
     opened: Callable[..., App],
 ) -> None:
     with opened() as app:
@@ -81,12 +81,12 @@ def test_each_transition_is_kept_with_its_handler_and_outlives_the_process(
         with pytest.raises(SomaError):
             app.call("Lamps", "turn", ["a", "broken"])  # what is undone is not told
         assert history(app, "a") == [
-            Step(2_000, "lit", "turn", "ann", ""),
-            Step(3_000, "dark", "turn", "Python", ""),
+            HistoryRecord(2_000, "lit", "turn", "ann", ""),
+            HistoryRecord(3_000, "dark", "turn", "Python", ""),
         ]
 
 
-def test_one_call_tells_of_all_its_steps_but_not_of_those_taken_back(
+def test_history_has_all_transitions_of_a_call_except_rolled_back_ones(
     opened: Callable[..., App],
 ) -> None:
     with opened() as app:
@@ -131,17 +131,17 @@ def test_the_numbers_are_those_of_the_entities(deeds: list[tuple[str, str]]) -> 
         assert {state: n for state, n in counted.items() if n} == Counter(there.values())
 
 
-def test_by_hand_an_entity_moves_along_its_arrows_only(opened: Callable[..., App]) -> None:
+def test_manual_moves_follow_declared_transitions_only(opened: Callable[..., App]) -> None:
     with opened() as app:
-        trio.run(move, app, app.Lamps, "lamp", "a", "lit", "ann")
+        trio.run(manual_transition, app, app.Lamps, "lamp", "a", "lit", "ann")
         with pytest.raises(SomaError, match="invalid transition: lit → lit"):
-            trio.run(move, app, app.Lamps, "lamp", "a", "lit", "ann")
-        [found] = trio.run(portrait, app, "a")
+            trio.run(manual_transition, app, app.Lamps, "lamp", "a", "lit", "ann")
+        [found] = trio.run(describe_entity, app, "a")
         assert found["may_go"] == ["dark", "broken"]
         assert found["history"][0]["by"] == "ann"
 
 
-def test_who_was_stuck_until_somebody_helped_makes_that_no_usual_time(
+def test_manually_unstuck_entities_do_not_affect_the_typical_duration(
     opened: Callable[..., App],
 ) -> None:
     with opened() as app:
@@ -152,13 +152,13 @@ def test_who_was_stuck_until_somebody_helped_makes_that_no_usual_time(
         for lamp in "abcdef":
             app.call("Lamps", "turn", [lamp, "dark"])
         clock.now += 3_600_000
-        trio.run(move, app, app.Lamps, "lamp", "g", "dark", "ann")
+        trio.run(manual_transition, app, app.Lamps, "lamp", "g", "dark", "ann")
         assert _stuck(app) == ["h"]
     with opened() as app:  # which looks up how long others have stayed
         assert _stuck(app) == ["h"]
 
 
-def test_a_few_that_went_on_at_last_hide_nobody_and_many_are_what_is_usual() -> None:
+def test_a_few_slow_entities_are_outliers_and_many_set_the_baseline() -> None:
     clock = Clock()
     with App(SPEC, StandaloneEngine(clock=clock)) as app:
         for lamp in "abcdefghijkl":
@@ -174,7 +174,7 @@ def test_a_few_that_went_on_at_last_hide_nobody_and_many_are_what_is_usual() -> 
         assert _stuck(app) == []
 
 
-def test_after_a_start_those_that_went_their_way_say_what_is_usual(
+def test_after_a_restart_past_transitions_set_the_typical_duration(
     opened: Callable[..., App],
 ) -> None:
     """Neither the oldest entities nor the youngest have anything to tell."""
@@ -192,7 +192,7 @@ def test_after_a_start_those_that_went_their_way_say_what_is_usual(
         assert (stuck["state"], stuck["count"], stuck["usual"]) == ("lit", 300, 3_000)
 
 
-def test_who_leads_is_news_in_plain_words() -> None:
+def test_a_leader_change_is_reported_readably() -> None:
     with App(SPEC) as app:
         app.news.tell("node 'n2' (3 nodes, leader: no)")
         app.news.tell("node 'n2' (1 nodes, leader: yes)")
@@ -210,7 +210,7 @@ def test_a_damaged_table_leaves_the_rest_of_the_state_to_be_seen(
     with opened() as app:
         with pytest.raises(SomaError, match="damaged"):
             app.call("Lamps", "turn", ["a", "dark"])
-        state = state_of(app, {}, app.engine.trouble())
+        state = state_of(app, {}, app.engine.health_problem())
         assert "damaged data: Lamps" in state["verdict"]["text"]
         assert state["lifecycles"] == []
         assert [one["handler"] for one in state["calls"]] == ["turn"]
@@ -224,14 +224,14 @@ def _stuck(app: App) -> list[str]:
 def test_a_paused_timer_stays_so_after_a_restart(opened: Callable[..., App]) -> None:
     with opened() as app:
         [timer] = schedule_of(app).timers
-        assert judge(app, None, timer).run
+        assert decide_timer(app, None, timer).run
         trio.run(app.steering.pause, app.Lamps, TIMER, timer.info.title, "ann", False)
     with opened() as app:
         [timer] = schedule_of(app).timers
-        assert not judge(app, None, timer).run
+        assert not decide_timer(app, None, timer).run
         state = state_of(app, {}, None)
         assert "paused by ann" in state["changes"][0]["what"]
         [paused] = state["attention"]  # though it has not run since the start
         assert (paused["kind"], paused["what"], paused["by"]) == ("paused", "every 1000ms", "ann")
         trio.run(app.steering.pause, app.Lamps, TIMER, timer.info.title, "ann", True)
-        assert judge(app, None, timer).run
+        assert decide_timer(app, None, timer).run

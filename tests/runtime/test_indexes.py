@@ -15,19 +15,20 @@ import trio
 import trio.testing
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
-from lives import compiled
+from restartable_apps import compiled
 
-from somart import App, SomaError, StandaloneEngine, limits
-from somart.engines.condition import storage_error
-from somart.engines.database import Database
-from somart.memory import indexfile
-from somart.memory.indexes import Indexes
-from somart.memory.indexlog import IndexLog
-from somart.memory.reading import Reader
-from somart.memory.spans import Span
-from somart.program.tape import Tape
-from somart.program.transaction import CURRENT, Transaction
-from somart.running.timers import sweep
+from somart import App, SomaError, StandaloneEngine
+from somart.backends.sqlite.database import Database
+from somart.backends.sqlite.disk_health import storage_error
+from somart.base import limits
+from somart.jobs.timers import sweep
+from somart.storage import index_file
+from somart.storage.index_redo_log import IndexLog
+from somart.storage.indexes import TableIndexes
+from somart.storage.range_reads import RangeRead
+from somart.txn.index_scan import IndexScanner
+from somart.txn.replay_recording import Recording
+from somart.txn.transaction import CURRENT, Transaction
 
 TEXT = """
 cell Shop {
@@ -240,7 +241,7 @@ def test_an_index_answers_as_the_plain_pipeline_does(
         assert not shop.orders._reader.indexes.broken
 
 
-def trees(indexes: Indexes) -> dict[Any, list[Any]]:
+def trees(indexes: TableIndexes) -> dict[Any, list[Any]]:
     """All that is in them."""
     while indexes.index_some():
         pass
@@ -252,10 +253,10 @@ def trees(indexes: Indexes) -> dict[Any, list[Any]]:
     }
 
 
-def anew(indexes: Indexes) -> dict[Any, list[Any]]:
+def anew(indexes: TableIndexes) -> dict[Any, list[Any]]:
     """What would be in them if they were made now."""
     table = indexes.table
-    made = Indexes(table, indexes._trees, indexes.machine, "queued")
+    made = TableIndexes(table, indexes._trees, indexes.machine, "queued")
     table.indexes = indexes
     made._on_disk = lambda: False  # type: ignore[method-assign]
     return trees(made)
@@ -306,7 +307,7 @@ def lose_a_commit(app: App, name: str = "put", args: tuple[Any, ...] = LOST) -> 
     st.sampled_from([0, 4_000, 10_000]),
     st.integers(1, 6),
 )
-def test_so_does_a_table_on_disk(
+def test_an_index_on_disk_matches_the_plain_pipeline(
     parts: list[tuple[list[tuple[str, tuple[Any, ...]]], str]], cache: int, at_once: int
 ) -> None:
     """Also while its indexes are being made, some rows at a time, and where it goes to disk later
@@ -315,7 +316,7 @@ def test_so_does_a_table_on_disk(
         folder = f"{parent}/data"
         patch.setattr(limits, "ROWS_PER_PAGE", at_once)
         patch.setattr(limits, "INDEX_CHANGES", 5)
-        patch.setattr(indexfile, "_identity", lambda _: "the copy is the same file")
+        patch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
         app = App(STORED, StandaloneEngine(folder, cache=cache))
         for todo, then in parts:
             for name, by_index, by_all in play(app, todo):
@@ -337,14 +338,14 @@ def test_so_does_a_table_on_disk(
         assert whole <= len(list(Path(folder).glob("soma.index-*"))) <= 1
 
 
-def fill(app: App, rows: int) -> Indexes:
+def fill(app: App, rows: int) -> TableIndexes:
     """Rows on disk, and what is known of them."""
     for number in range(rows):
         row = {"id": f"k{number:03}", "customer": f"c{number % 7}", "total": number, "due": -number}
         app.call("Shop", "put", (f"k{number:03}", row))
     shop: Any = app.cells["Shop"]
     indexes = shop.orders._reader.indexes
-    assert isinstance(indexes, Indexes)
+    assert isinstance(indexes, TableIndexes)
     return indexes
 
 
@@ -354,7 +355,7 @@ def fill(app: App, rows: int) -> Indexes:
 def test_the_next_process_has_the_indexes_if_nobody_else_wrote(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ends: str, then: str
 ) -> None:
-    monkeypatch.setattr(indexfile, "_identity", lambda _: "the copy is the same file")
+    monkeypatch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
     folder = str(tmp_path / "data")
     app = App(STORED, StandaloneEngine(folder, cache=0))
     fill(app, 20)
@@ -380,10 +381,10 @@ def test_the_next_process_has_the_indexes_if_nobody_else_wrote(
 
 
 @pytest.mark.usefixtures("few")
-def test_the_log_of_a_killed_process_has_places_that_json_has_not(
+def test_the_log_of_a_killed_process_has_index_keys_that_json_lacks(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(indexfile, "_identity", lambda _: "the copy is the same file")
+    monkeypatch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
     with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
         assert trees(fill(app, 5))
         for key, total in (("k001", float("inf")), ("k002", None), ("new", None), ("null", 1e30)):
@@ -411,7 +412,7 @@ def test_a_log_may_tell_of_more_than_was_stored(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stored: int
 ) -> None:
     """A process is killed between the two, or while it writes the last record."""
-    monkeypatch.setattr(indexfile, "_identity", lambda _: "the copy is the same file")
+    monkeypatch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
     calls = [("put", LOST), ("claim", ()), ("drop", ("k002",)), ("put", ("k1", {"id": "k1"}))]
     with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
         assert trees(fill(app, 5))
@@ -440,7 +441,7 @@ def test_without_their_log_indexes_serve_only_this_process(
     def full(*_: Any) -> None:
         raise OSError("no room")
 
-    monkeypatch.setattr(indexfile, "_identity", lambda _: "the copy is the same file")
+    monkeypatch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
     monkeypatch.setattr(limits, "INDEX_CHANGES", 30)
     monkeypatch.setattr(limits, "INDEX_LOG_BYTES", 0)
     with App(STORED, StandaloneEngine(tmp_path / "data", cache=0)) as app:
@@ -462,7 +463,7 @@ def test_without_their_log_indexes_serve_only_this_process(
 
 
 @pytest.mark.usefixtures("few")
-def test_a_question_is_planned_once() -> None:
+def test_a_query_is_planned_once() -> None:
     """SQLite asks its authorizer whenever it plans a statement."""
     with App(SHOP, StandaloneEngine()) as app:
         memory, plans = fill(app, 20)._memory, []
@@ -501,7 +502,7 @@ def test_indexes_stay_whole_when_rows_and_states_go_to_disk(tmp_path: Path) -> N
 def test_indexes_stay_whole_when_a_write_fails(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cache: int
 ) -> None:
-    monkeypatch.setattr(indexfile, "_identity", lambda _: "the copy is the same file")
+    monkeypatch.setattr(index_file, "_identity", lambda _: "the copy is the same file")
     folder = str(tmp_path / "data")
     app = App(STORED, StandaloneEngine(folder, cache=cache))
     indexes = fill(app, 20)
@@ -587,18 +588,18 @@ def test_a_search_of_a_table_on_disk_ends_at_the_first_row(
 
 
 @pytest.mark.usefixtures("few")
-def test_indexes_are_asked(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_indexes_are_used(monkeypatch: pytest.MonkeyPatch) -> None:
     """Else the law above would hold of nothing."""
     answered: dict[str, bool] = {}
     for method in ("among", "first", "tally"):
-        ask = getattr(Reader, method)
+        ask = getattr(IndexScanner, method)
 
         def noted(*args: Any, ask: Any = ask, **more: Any) -> Any:
             found = ask(*args, **more)
             answered[name] = found is not None
             return found
 
-        monkeypatch.setattr(Reader, method, noted)
+        monkeypatch.setattr(IndexScanner, method, noted)
     takes = {"c": "ann", "n": 2, "row": {"customer": "ann"}, "most": 2, "state": "queued"}
     with App(SHOP, StandaloneEngine()) as app:
         for number in range(9):
@@ -613,7 +614,7 @@ def test_indexes_are_asked(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     ("less", "more"), [(2**70, 2**70 + 1), ("x" * 150, "x" * 149 + "y"), ("\ud800", "\ud800b")]
 )
-def test_values_that_share_a_place_are_told_apart(less: Any, more: Any) -> None:
+def test_values_that_share_an_index_key_are_distinguished(less: Any, more: Any) -> None:
     with App(SHOP, StandaloneEngine()) as app:
         for number, total in enumerate((less, more, less)):
             app.call("Shop", "put", (f"k{number}", {"customer": "ann", "total": total}))
@@ -626,7 +627,7 @@ def test_a_recorded_call_takes_its_times_as_before() -> None:
     with App(SHOP, StandaloneEngine()) as app:
         for number in range(6):
             app.call("Shop", "put", (f"k{number}", {"due": number}))
-        with Tape().running() as tape:
+        with Recording().running() as tape:
             assert app.call("Shop", "overdue") == 6
         assert len(tape.taken) == 6
         app.call("Shop", "put", ("k6", {"due": 6}))
@@ -670,7 +671,7 @@ AMONG_OTHERS = [
 
 @pytest.mark.usefixtures("few")
 @pytest.mark.parametrize(("name", "args", "change", "valid"), AMONG_OTHERS)
-def test_only_what_was_read_is_in_the_way(
+def test_only_rows_that_were_read_conflict(
     name: str, args: tuple[Any, ...], change: tuple[Any, ...], valid: bool
 ) -> None:
     with App(SHOP, StandaloneEngine()) as app:
@@ -688,10 +689,10 @@ def test_only_what_was_read_is_in_the_way(
         assert disturbed(app, spans, key) is not valid, "other replicas judge as this node does"
 
 
-def disturbed(app: App, spans: list[Span], key: str) -> bool:
+def disturbed(app: App, spans: list[RangeRead], key: str) -> bool:
     """Whether the log would refuse what has read these spans, now that a key was written."""
 
     def entry(name: str) -> Any:
         return app.engine.known(name).entry(key) if name else None
 
-    return any(span.disturbed_by(key, entry(span.table), entry(span.machine)) for span in spans)
+    return any(span.conflicts_with(key, entry(span.table), entry(span.machine)) for span in spans)

@@ -12,8 +12,8 @@ import pytest
 from gauge_program import Clock
 
 from somart import App, Cell, ProgramSpec, Prop, Slot, SlotDecl, SomaError, StandaloneEngine
-from somart.memory.properties import PLAIN
-from somart.program.transaction import CURRENT
+from somart.txn.slot_properties import PLAIN
+from somart.txn.transaction import CURRENT
 
 SECRET = "attack at dawn"
 
@@ -178,7 +178,7 @@ def test_retain(opened: Open, clock: Clock) -> None:
 
 
 @BOTH
-def test_capacity_without_eviction_refuses(opened: Open, base: Prop) -> None:
+def test_capacity_without_eviction_rejects(opened: Open, base: Prop) -> None:
     app = opened(base, Prop("capacity", 2))
     do(app, lambda s: (s.set("a", 1), s.append("x"), s.set("a", 2)))
     for action, what in (
@@ -248,7 +248,7 @@ def test_versioned_slots_keep_what_was_replaced(opened: Open, tmp_path: Path) ->
 
 
 def test_the_oldest_versions_go_first(opened: Open, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("somart.limits.VERSIONS_PER_SLOT", 3)
+    monkeypatch.setattr("somart.base.limits.VERSIONS_PER_SLOT", 3)
     app = opened(Prop("versioned"))
     do(app, lambda s: [s.set("k", number) for number in range(10)])
     kept = do(app, lambda s: CURRENT.get().entries(s._history))
@@ -270,7 +270,7 @@ def test_encrypted_slots_survive_and_leave_no_plain_text(opened: Open, tmp_path:
     assert do(opened(*ENCRYPTED), lambda s: (s.get("k"), s.list())) == ({"plan": SECRET}, [SECRET])
 
 
-def test_a_wrong_key_is_refused_at_the_start(opened: Open, tmp_path: Path) -> None:
+def test_a_wrong_key_is_rejected_at_startup(opened: Open, tmp_path: Path) -> None:
     opened(*ENCRYPTED).close()
     (tmp_path / "data" / "soma.key").write_bytes(b"x" * 32)
     with pytest.raises(SomaError, match=r"^wrong encryption key: '.*' does not open this data$"):

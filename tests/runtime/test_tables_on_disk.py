@@ -27,14 +27,14 @@ from somart import (
     SlotDecl,
     SomaError,
     StandaloneEngine,
-    limits,
 )
-from somart.engines.database import Database
-from somart.memory.cache import Cache
-from somart.memory.ondisk import OnDisk
-from somart.memory.table import Entry
-from somart.simulate.disk import Disk
-from somart.simulate.rows import SimulatedRows
+from somart.backends.sqlite.database import Database
+from somart.base import limits
+from somart.sim.disk import SimulatedDisk
+from somart.sim.table_rows import SimulatedRows
+from somart.storage.disk_table import DiskTable
+from somart.storage.row_cache import RowCache
+from somart.storage.table import TableEntry
 
 PERSISTENT = Prop("persistent")
 KINDS = {
@@ -79,7 +79,7 @@ class Node:
     """A program on a simulated disk, with so many bytes for its tables."""
 
     def __init__(self, cache: int) -> None:
-        self.disk = Disk(Random(1))
+        self.disk = SimulatedDisk(Random(1))
         self.clock = Clock()
         self.cache = cache
         self.start()
@@ -171,12 +171,12 @@ class Written:
     def __init__(self, cache: int) -> None:
         self.stored: dict[Any, Any] = {}
         self.waiting: list[tuple[int, Any, Any]] = []
-        self.table = OnDisk(SimulatedRows(self.stored), Cache(cache), {})
+        self.table = DiskTable(SimulatedRows(self.stored), RowCache(cache), {})
         self.ticket = 0
 
     def write(self, key: Any, value: Any) -> None:
         self.ticket += 1
-        self.table.write(key, None if value is None else Entry(value, revision=self.ticket))
+        self.table.write(key, None if value is None else TableEntry(value, revision=self.ticket))
         self.table.queued(key, self.ticket)
         row = None if value is None else (key, str(value), "int", 0, 0)
         self.waiting.append((self.ticket, key, row))
@@ -264,17 +264,17 @@ def test_pages_and_copies_hold_what_is_committed(
 
 
 @pytest.mark.parametrize(("size", "most"), [(10, 800), (4_000, 64), (300_000, 8)])
-def test_who_reads_all_rows_holds_few_of_them_if_they_are_large(size, most, monkeypatch) -> None:
+def test_a_full_scan_of_large_rows_uses_bounded_memory(size, most, monkeypatch) -> None:
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 1_000)
     stored = {f"k{n:04}": (f"k{n:04}", "x" * size, "string", 0, 0) for n in range(3 * most)}
     rows, asked = SimulatedRows(stored), []
     page = rows.page
     rows.page = lambda last, number, *more: asked.append(number) or page(last, number, *more)
-    assert [key for key, _ in OnDisk(rows, Cache(), {}).moment()] == sorted(stored)
+    assert [key for key, _ in DiskTable(rows, RowCache(), {}).moment()] == sorted(stored)
     assert most * 0.8 <= max(asked) <= most
 
 
-def revision(table: OnDisk, key: str) -> int:
+def revision(table: DiskTable, key: str) -> int:
     """What `Table.revision` gives."""
     entry = table.entry(key)
     return 0 if entry is None else entry.revision
@@ -298,7 +298,7 @@ def test_a_table_that_goes_to_disk_keeps_its_rows_in_the_cache() -> None:
     assert table._disk.cached > 70_000  # type: ignore[attr-defined]
 
 
-def test_a_large_slot_gets_an_end_for_its_entries(tmp_path: Path) -> None:
+def test_a_large_slot_gains_a_ttl(tmp_path: Path) -> None:
     clock = Clock()
 
     def open_slot(*props: Prop) -> tuple[App, Slot]:
@@ -327,8 +327,8 @@ def test_a_large_slot_gets_an_end_for_its_entries(tmp_path: Path) -> None:
 
 def test_rows_that_are_used_stay_in_memory_while_others_come_and_go() -> None:
     stored = {f"k{n}": (f"k{n}", "1", "int", 0, 0) for n in range(3_000)}
-    rows, cache = SimulatedRows(stored), Cache(160_000)
-    table, used = OnDisk(rows, cache, {}), [f"k{n}" for n in range(30)]
+    rows, cache = SimulatedRows(stored), RowCache(160_000)
+    table, used = DiskTable(rows, cache, {}), [f"k{n}" for n in range(30)]
     first = table.entries(used)
     for number in range(30, 3_000, 30):
         table.entries([f"k{n}" for n in range(number, number + 29)])
@@ -338,10 +338,10 @@ def test_rows_that_are_used_stay_in_memory_while_others_come_and_go() -> None:
     assert table.cached > cache.bound * 0.9
 
 
-def with_a_full_cache() -> tuple[OnDisk, list[str]]:
+def with_a_full_cache() -> tuple[DiskTable, list[str]]:
     """A table, and the keys that are read from its disk from now on."""
     rows = SimulatedRows({f"k{n}": (f"k{n}", "1", "int", 0, 0) for n in range(3_000)})
-    table, read, one = OnDisk(rows, Cache(160_000), {}, revision=5), [], rows.read
+    table, read, one = DiskTable(rows, RowCache(160_000), {}, revision=5), [], rows.read
     for number in range(1_000):
         table.entry(f"k{number}")
     rows.read = lambda key: read.append(key) or one(key)  # type: ignore[method-assign]
@@ -383,7 +383,7 @@ def test_rows_that_were_not_kept_are_read_once_and_never_stale() -> None:
     ],
     ids=["all fit", "rows are too long", "rows are too many"],
 )
-def test_a_start_reads_little_of_much(
+def test_startup_reads_little_of_a_large_table(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rows: dict[str, int], in_memory: set[str]
 ) -> None:
     """Of a slot that does not fit it reads the first rows at most, and beside it few states."""

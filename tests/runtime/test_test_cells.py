@@ -10,7 +10,7 @@ from gauge_program import PROGRAM
 
 from somart import Cell, ProgramSpec, Value, test_property
 from somart.errors import type_error
-from somart.tests_runner import run_tests
+from somart.node.cell_test_runner import run_tests
 
 
 def test_the_report_is_as_specified() -> None:
@@ -34,7 +34,7 @@ def test_the_report_is_as_specified() -> None:
     assert err.getvalue() == "         left:  2\n         right: 1\n"
 
 
-def test_a_program_without_test_cells_says_so() -> None:
+def test_a_program_without_test_cells_reports_it() -> None:
     out, err = io.StringIO(), io.StringIO()
     assert run_tests(ProgramSpec("p", PROGRAM.cells), out, err) is None
     assert err.getvalue() == "no test cells found (use `cell test MyTests { ... }`)\n"
@@ -60,7 +60,7 @@ def try_property(
     return tried, out.getvalue().splitlines()[1], err.getvalue()
 
 
-def test_a_small_range_is_tried_whole() -> None:
+def test_a_small_range_is_tested_exhaustively() -> None:
     tried, line, err = try_property(-3, 997, 50, lambda x: True)
     assert tried == list(range(-3, 997))
     assert line == '  ✓ property "p" (forall x in -3..997, 50 samples)'
@@ -106,6 +106,6 @@ def fail(x: int) -> Value:
     raise type_error("no")
 
 
-def test_a_seed_means_the_same_samples_for_ever() -> None:
+def test_a_seed_means_the_same_samples_forever() -> None:
     tried, _, _ = try_property(0, 10**6, 4, lambda x: True, seed=7)
     assert tried == [988823, 807289, 557819, 644179]

@@ -9,8 +9,8 @@ import trio.testing
 from gauge_program import Gauge
 
 from somart import App, TimerInfo
-from somart.engines.standalone import StandaloneEngine
-from somart.running.timers import Schedule, Timer, run_timers
+from somart.backends.sqlite.engine import StandaloneEngine
+from somart.jobs.timers import Timer, TimerSchedule, run_timers
 
 Start = Callable[..., App]
 
@@ -19,7 +19,7 @@ def test_an_every_block_has_a_fixed_delay_and_an_after_block_runs_once(start: St
     cell = start(durable=False).top_level[0]
     every = Timer(cell, TimerInfo("every", 2_000, "a"))
     after = Timer(cell, TimerInfo("after", 3_000, "b"))
-    schedule = Schedule([every, after])
+    schedule = TimerSchedule([every, after])
     schedule.start(10.0)
     assert schedule.take_due(11.9) == []
     assert schedule.next_due() == 12.0
@@ -55,7 +55,7 @@ def test_timers_are_declared_in_source_order() -> None:
     assert [timer.milliseconds for timer in Gauge.soma_timers] == [1_000, 700, 1_500]
 
 
-def test_a_failed_tick_is_told_with_its_place() -> None:
+def test_a_failed_tick_is_reported_with_its_location() -> None:
     from somac.codegen import generate, load_in_memory
     from somac.frontend.load import load_text
     from somac.manifest import Manifest

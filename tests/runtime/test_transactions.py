@@ -27,9 +27,9 @@ from somart import (
     Value,
     handler,
 )
-from somart.engines.database import Database, storage_error
+from somart.backends.sqlite.database import Database, storage_error
 from somart.errors import require_failed
-from somart.memory.properties import PLAIN
+from somart.txn.slot_properties import PLAIN
 
 PERSISTENT = (Prop("persistent"),)
 
@@ -275,7 +275,7 @@ def test_concurrent_commits_share_a_write(start: Start, monkeypatch: pytest.Monk
     assert start(BANK).call("Bank", "total") == sum(range(100))
 
 
-def test_what_is_read_is_durable_before_the_answer(
+def test_data_that_was_read_is_durable_before_the_response(
     start: Start, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     app = start(BANK)
@@ -303,7 +303,7 @@ def test_what_is_read_is_durable_before_the_answer(
     assert written == ["written", "read 7"]
 
 
-def test_what_an_error_has_read_is_durable_before_the_answer(
+def test_what_an_error_has_read_is_durable_before_the_response(
     start: Start, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     app = start(BANK)

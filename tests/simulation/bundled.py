@@ -8,13 +8,13 @@ from random import Random
 
 from programs import program
 
-from somart.consensus.service import ServiceConfig
-from somart.simulate.cluster_checks import ClusterClients
-from somart.simulate.history import OK, Operation
-from somart.simulate.machine import Birth
-from somart.simulate.member import Member
+from somart.protocols.raft.service import ServiceConfig
+from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.sim.client_operations import OK, ClientOperation
+from somart.sim.cluster_clients import ClusterWorkload
+from somart.sim.cluster_node import SimulatedMember
+from somart.sim.machine import ProcessContext
 from somart.values import Value
-from somart.wire.config import ClusterConfig
 
 Figures = Counter[str]
 """How often what has happened, in a run or in a campaign."""
@@ -24,7 +24,7 @@ PER_KEY = 8
 """A key is used by so many consecutive calls and then left alone."""
 
 
-class Bundled(ClusterClients):
+class Bundled(ClusterWorkload):
     """Clients of a program of the folder `cells`, and how its nodes are set up."""
 
     name = ""
@@ -38,11 +38,11 @@ class Bundled(ClusterClients):
         super().__init__(spec, entries)
         self.figures: Figures = Counter()
 
-    def member(self, birth: Birth) -> Member:
+    def member(self, birth: ProcessContext) -> SimulatedMember:
         """A life of a node."""
-        return Member(birth, self.spec, service=self.service)
+        return SimulatedMember(birth, self.spec, service=self.service)
 
-    def results(self, handler: str, *, status: str = OK) -> list[Operation]:
+    def results(self, handler: str, *, status: str = OK) -> list[ClientOperation]:
         """The calls of a handler that ended so."""
         return [o for o in self.operations if o.handler == handler and o.status == status]
 
@@ -53,7 +53,7 @@ class Bundled(ClusterClients):
 class Asking(Bundled):
     """Adds last questions, asked of every node once all is well, until each has answered."""
 
-    def questions(self) -> Iterable[tuple[str, tuple[Value, ...]]]:
+    def read_actions(self) -> Iterable[tuple[str, tuple[Value, ...]]]:
         """Handlers and arguments."""
         return ()
 
@@ -69,8 +69,8 @@ class Asking(Bundled):
             return []
         now, cell = self.simulation.world.now, self.spec.live[0].soma_name
         for machine in self.simulation.present():
-            for handler, args in self.questions():
-                operation = Operation(-1, machine.name, cell, handler, args, now)
+            for handler, args in self.read_actions():
+                operation = ClientOperation(-1, machine.name, cell, handler, args, now)
                 self.operations.append(operation)
                 self.send(machine, operation)
         return ["the last answers are not there yet"]

@@ -15,15 +15,15 @@ from typing import Any
 from programs import compiled
 from scripted import Stage
 
-from somart.simulate.history import ERROR, OK, UNKNOWN, Operation
-from somart.simulate.machine import Machine
+from somart.sim.client_operations import ERROR, OK, UNKNOWN, ClientOperation
+from somart.sim.machine import Machine
 
 PRICING = Path(__file__).parents[2] / "examples" / "pricing" / "app.cell"
 NODES = 50
 REFUSED = "refused"
 
 
-def what(operation: Operation) -> str:
+def what(operation: ClientOperation) -> str:
     """How a call ended: ok, unknown (504), or refused for certain for want of a quorum (503)."""
     refused = operation.status == ERROR and str(operation.result).startswith("no quorum")
     return REFUSED if refused else operation.status
@@ -35,16 +35,16 @@ class Desk:
     def __init__(self, stage: Stage) -> None:
         self.stage = stage
         self.rng: Random = stage.world.stream("desk")
-        self.bookings: dict[str, Operation] = {}
-        self.confirmations: dict[str, Operation] = {}
+        self.bookings: dict[str, ClientOperation] = {}
+        self.confirmations: dict[str, ClientOperation] = {}
 
-    def book(self) -> Operation:
+    def book(self) -> ClientOperation:
         name = f"T{len(self.bookings)}"
         data = {"id": name, "symbol": self.rng.choice("AB"), "quantity": 10, "price": 2.5}
         self.bookings[name] = call = self.stage.call(self._somewhere(), "book_trade", data)
         return call
 
-    def confirm(self, trade: str) -> Operation:
+    def confirm(self, trade: str) -> ClientOperation:
         self.confirmations[trade] = call = self.stage.call(self._somewhere(), "confirm", trade)
         return call
 

@@ -9,8 +9,8 @@ from random import Random
 from bundled import Bundled, Choice
 from strong_clients import SHORT_LOG
 
-from somart.simulate.history import UNKNOWN
-from somart.simulate.member import Member
+from somart.sim.client_operations import UNKNOWN
+from somart.sim.cluster_node import SimulatedMember
 
 
 class Payments(Bundled):
@@ -59,7 +59,7 @@ class Payments(Bundled):
         return [entry.value for _, entry in told.scan()]
 
 
-def _stored(member: Member) -> list[str]:
+def _stored(member: SimulatedMember) -> list[str]:
     """The calls that wait still."""
     tables = member.app.outboxes.values()
     return [str(entry.value) for table in tables for _, entry in table.scan()]

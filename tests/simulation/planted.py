@@ -7,37 +7,37 @@ from __future__ import annotations
 
 from typing import Any
 
-import planted_calls  # noqa: F401 — its bugs are counted with these
+import planted_jobs  # noqa: F401 — its bugs are counted with these
+from bug_injection import MUTANTS, RING, Patch, mutant
 from msgspec.structs import replace
 from planted_causal import counts_as_seen_what_anybody_has_seen
-from planted_older import OLDER
-from planting import MUTANTS, RING, Patch, mutant
+from planted_stale_restore import OLDER
 from workloads import CAMPAIGNS
 
-from somart.cluster import leadership
-from somart.cluster.members.membership import Membership
-from somart.cluster.replication import antientropy, collecting, departing
-from somart.cluster.replication.context import Context
+from somart.backends.eventual import replicated_memory as engine
+from somart.backends.eventual.replicated_memory import ReplicatedStore
+from somart.cluster import timer_leadership
+from somart.cluster.membership.swim import Membership
+from somart.cluster.replication import anti_entropy, decommission_drain, tombstone_gc
+from somart.cluster.replication.batch_inbox import BatchInbox
+from somart.cluster.replication.batch_log import BatchJournal
+from somart.cluster.replication.batch_streams import BatchOutbox
+from somart.cluster.replication.context import ReplicationContext
 from somart.cluster.replication.core import ClusterCore
-from somart.cluster.replication.departing import Departure
-from somart.cluster.replication.fetching import Fetching
-from somart.cluster.replication.handover import Handover
-from somart.cluster.replication.inbox import Inbox
-from somart.cluster.replication.journal import Journal
-from somart.cluster.replication.reads import Reads
-from somart.cluster.replication.streams import Outbox
-from somart.consensus.proposal import TransactionId
-from somart.consensus.service import Service
-from somart.consensus.state import Outcome, State
-from somart.engines import shared as engine
-from somart.engines.shared import Shared
-from somart.promises.merge import BEGINNING, Stamp
-from somart.replica import replica, storedversions, versions, versiontable
-from somart.replica.ids import Ids
-from somart.replica.versiontable import Held, Step
-from somart.wire.messages import Batch, GetReply, IdBlock
-from somart.wire.outputs import Send
-from somart.wire.schedules import Schedules
+from somart.cluster.replication.decommission_drain import DepartureDrain
+from somart.cluster.replication.remote_reads import ReadCoordinator
+from somart.cluster.replication.segment_fetch import SegmentFetcher
+from somart.cluster.replication.segment_handoff import SegmentHandoff
+from somart.protocols.conflict_resolution import BEGINNING, HlcTimestamp
+from somart.protocols.raft.proposal import TransactionId
+from somart.protocols.raft.service import ConsensusService
+from somart.protocols.raft.state_machine import CommandOutcome, ReplicatedState
+from somart.protocols.replica import disk_versions, key_versions, replica_state, version_table
+from somart.protocols.replica.id_allocator import IdAllocator
+from somart.protocols.replica.version_table import VersionChange, VersionInfo
+from somart.protocols.wire.io_actions import Send
+from somart.protocols.wire.messages import Batch, GetReply, IdBlock
+from somart.protocols.wire.timer_owner import TimerOwnership
 
 CUT_OFF = ("join", "depart", "partition", "crash", "oneway", "partial")
 """What keeps nodes from hearing of those that leave."""
@@ -56,15 +56,15 @@ def _no_anti_entropy(patch: Patch) -> None:
 def acknowledges_before_durable(patch: Patch) -> None:
     """The acknowledgement does not wait for the disk."""
 
-    def apply(self: Inbox, batch: Batch) -> bool:
+    def apply(self: BatchInbox, batch: Batch) -> bool:
         done = plain(self, batch)
         if done:
             self._durable[batch.origin] = max(batch.number, self._durable.get(batch.origin, 0))
-            self._owe(batch.origin)
+            self._schedule_ack(batch.origin)
         return done
 
-    plain = Inbox._apply
-    patch.setattr(Inbox, "_apply", apply)
+    plain = BatchInbox._apply
+    patch.setattr(BatchInbox, "_apply", apply)
     _no_anti_entropy(patch)
 
 
@@ -72,7 +72,7 @@ def acknowledges_before_durable(patch: Patch) -> None:
 def sends_before_durable(patch: Patch) -> None:
     """Batches leave when they are committed in memory."""
 
-    def append(self: Journal, *args: Any) -> Any:
+    def append(self: BatchJournal, *args: Any) -> Any:
         rows = plain(self, *args)
         self.durable = self.last
         return rows
@@ -82,35 +82,35 @@ def sends_before_durable(patch: Patch) -> None:
         self.outbox.stored(self.journal.last)
         return rows
 
-    plain, commit = Journal.append, ClusterCore.on_batch
-    patch.setattr(Journal, "append", append)
+    plain, commit = BatchJournal.append, ClusterCore.on_batch
+    patch.setattr(BatchJournal, "append", append)
     patch.setattr(ClusterCore, "on_batch", on_batch)
 
 
 @mutant("registers logs")
 def skips_gaps(patch: Patch) -> None:
     """A batch is applied whatever was sent before it, and so acknowledged with all before it."""
-    patch.setattr(Inbox, "_applicable", lambda self, batch, have: True)
+    patch.setattr(BatchInbox, "_is_deliverable", lambda self, batch, have: True)
     _no_anti_entropy(patch)
 
 
 @mutant("registers logs")
 def never_sends_again(patch: Patch) -> None:
     """What was lost on the way is not repeated, and there is no anti-entropy."""
-    patch.setattr(Outbox, "_arm", lambda self, stream: None)
+    patch.setattr(BatchOutbox, "_arm", lambda self, stream: None)
     _no_anti_entropy(patch)
-    patch.setattr(Inbox, "ask", lambda self, origin: None)
+    patch.setattr(BatchInbox, "ask", lambda self, origin: None)
 
 
 @mutant("registers counters")
 def drops_batches_of_the_absent(patch: Patch) -> None:
     """Only members with a link are sent a batch; no anti-entropy."""
-    plain = Outbox._targets
+    plain = BatchOutbox._targets
 
-    def targets(self: Outbox, batch: Batch) -> list[str]:
+    def targets(self: BatchOutbox, batch: Batch) -> list[str]:
         return [peer for peer in plain(self, batch) if peer in self._context.linked]
 
-    patch.setattr(Outbox, "_targets", targets)
+    patch.setattr(BatchOutbox, "_targets", targets)
     _no_anti_entropy(patch)
 
 
@@ -118,12 +118,12 @@ def drops_batches_of_the_absent(patch: Patch) -> None:
 def forgets_its_journal(patch: Patch) -> None:
     """A restarted node has nothing left to send; no anti-entropy."""
 
-    def init(self: Journal, *args: Any) -> None:
+    def init(self: BatchJournal, *args: Any) -> None:
         plain(self, *args)
         self.batches.clear()
 
-    plain = Journal.__init__
-    patch.setattr(Journal, "__init__", init)
+    plain = BatchJournal.__init__
+    patch.setattr(BatchJournal, "__init__", init)
     _no_anti_entropy(patch)
 
 
@@ -131,26 +131,26 @@ def forgets_its_journal(patch: Patch) -> None:
 def numbers_from_one_after_a_restart(patch: Patch) -> None:
     """A restarted node gives its batches used numbers: others take them for repetitions."""
 
-    def init(self: Journal, *args: Any) -> None:
+    def init(self: BatchJournal, *args: Any) -> None:
         plain(self, *args)
         self.batches.clear()
         self.last = self.durable = 0
 
-    plain = Journal.__init__
-    patch.setattr(Journal, "__init__", init)
+    plain = BatchJournal.__init__
+    patch.setattr(BatchJournal, "__init__", init)
     _no_anti_entropy(patch)
 
 
 @mutant("registers")
 def no_streams_at_all(patch: Patch) -> None:
     """Batches never leave: only anti-entropy brings anything, and half of its tables."""
-    patch.setattr(Outbox, "flush", lambda self: None)
-    plain = antientropy.Comparison.compare
+    patch.setattr(BatchOutbox, "flush", lambda self: None)
+    plain = anti_entropy.SyncSession.compare
 
     def compare(self: Any, tables: list[str], *more: Any) -> None:
         plain(self, [table for table in tables if not table.endswith("registers")], *more)
 
-    patch.setattr(antientropy.Comparison, "compare", compare)
+    patch.setattr(anti_entropy.SyncSession, "compare", compare)
 
 
 # --- versions and merging ------------------------------------------------------------------------
@@ -159,9 +159,9 @@ def no_streams_at_all(patch: Patch) -> None:
 @mutant("registers lifecycle")
 def last_arrival_wins(patch: Patch) -> None:
     """The prototype's rule: what comes replaces what is there."""
-    patch.setattr(versions, "merge", lambda mine, other: other)
-    patch.setattr(replica, "merge", lambda mine, other: other)
-    patch.setattr(replica, "covers", lambda mine, other: mine == other)
+    patch.setattr(key_versions, "merge", lambda mine, other: other)
+    patch.setattr(replica_state, "merge", lambda mine, other: other)
+    patch.setattr(replica_state, "covers", lambda mine, other: mine == other)
     _no_anti_entropy(patch)
 
 
@@ -174,14 +174,14 @@ def compares_without_the_node(patch: Patch) -> None:
             return bool(mine.stamp[:2] > other.stamp[:2])
         return bool(mine.stamp != other.stamp or plain(mine, other))
 
-    plain = replica.covers
-    patch.setattr(replica, "covers", covers)
+    plain = replica_state.covers
+    patch.setattr(replica_state, "covers", covers)
 
 
 @mutant("counters")
 def additions_overwrite(patch: Patch) -> None:
     """The additions of other nodes are lost in a merge under one stamp."""
-    patch.setattr(versions, "joined_additions", lambda mine, other: other or mine)
+    patch.setattr(key_versions, "merge_increments", lambda mine, other: other or mine)
 
 
 @mutant("counters")
@@ -193,61 +193,65 @@ def additions_count_twice(patch: Patch) -> None:
         again = mine.version.added and mine.version.added == other.version.added
         return found._replace(value=found.value + other.version.total) if again else found
 
-    plain = versions.merge
-    patch.setattr(replica, "merge", merge)
-    patch.setattr(replica, "covers", lambda mine, other: mine.stamp > other.stamp)
+    plain = key_versions.merge
+    patch.setattr(replica_state, "merge", merge)
+    patch.setattr(replica_state, "covers", lambda mine, other: mine.stamp > other.stamp)
 
 
 @mutant("counters")
 def plain_sets_instead_of_additions(patch: Patch) -> None:
     """`+=` writes the sum as a value: concurrent ones are lost."""
-    patch.setattr(Shared, "_sum", lambda s, t, k, held, a, plain: (engine.Entry(a.value), plain))
+    patch.setattr(
+        ReplicatedStore,
+        "_apply_increment",
+        lambda s, t, k, held, a, plain: (engine.TableEntry(a.value), plain),
+    )
 
 
 @mutant("registers sharded")
 def deletes_without_a_tombstone(patch: Patch) -> None:
     """A deletion leaves no version: the value comes back from others."""
 
-    def step(key: str, before: Held | None, after: Held | None) -> Step:
+    def step(key: str, before: VersionInfo | None, after: VersionInfo | None) -> VersionChange:
         kept = after is not None and (after.present or after.expires)
-        return Step(key, before, after if kept else None)
+        return VersionChange(key, before, after if kept else None)
 
-    patch.setattr("somart.engines.shared.Step", step)
+    patch.setattr("somart.backends.eventual.replicated_memory.VersionChange", step)
 
 
 @mutant("registers sharded", quick=False)
 def collects_tombstones_at_once(patch: Patch) -> None:
     """Deletions are forgotten without asking who may still have the value."""
 
-    def step(self: collecting.Collecting) -> None:
+    def step(self: tombstone_gc.TombstoneCollector) -> None:
         self._context.replica.collect(self._context.replica.tick())
 
-    patch.setattr(collecting.Collecting, "step", step)
+    patch.setattr(tombstone_gc.TombstoneCollector, "step", step)
 
 
 @mutant("registers counters logs")
 def wall_clock_stamps(patch: Patch) -> None:
     """Stamps come from the clock alone, and go back when it does."""
 
-    def tick(self: Any, after: Stamp = BEGINNING) -> Stamp:
+    def tick(self: Any, after: HlcTimestamp = BEGINNING) -> HlcTimestamp:
         last = self.__dict__.setdefault("_count", [0])
         last[0] += 1
-        self.last = Stamp(self.clock.wall(), last[0], self.origin)
+        self.last = HlcTimestamp(self.clock.wall(), last[0], self.origin)
         return self.last
 
-    patch.setattr(replica.Replica, "tick", tick)
+    patch.setattr(replica_state.Replica, "tick", tick)
 
 
 @mutant("registers", quick=False)
 def forgets_the_clock(patch: Patch) -> None:
     """What the node has seen of others' clocks does not count for its own writes."""
-    patch.setattr(replica.Replica, "observe", lambda self, stamp: True)
+    patch.setattr(replica_state.Replica, "observe", lambda self, stamp: True)
 
-    def tick(self: Any, after: Stamp = BEGINNING) -> Stamp:
+    def tick(self: Any, after: HlcTimestamp = BEGINNING) -> HlcTimestamp:
         return plain(self, BEGINNING)
 
-    plain = replica.Replica.tick
-    patch.setattr(replica.Replica, "tick", tick)
+    plain = replica_state.Replica.tick
+    patch.setattr(replica_state.Replica, "tick", tick)
 
 
 # --- anti-entropy, hand-over, reads --------------------------------------------------------------
@@ -256,29 +260,29 @@ def forgets_the_clock(patch: Patch) -> None:
 @mutant("registers logs sharded")
 def digests_ignore_versions(patch: Patch) -> None:
     """Two replicas look equal when they have the same keys; batches are lost now and then."""
-    for module in (versiontable, storedversions):
+    for module in (version_table, disk_versions):
         patch.setattr(module, "fingerprint", lambda table, key, version: hash_of(key))
-    patch.setattr(versiontable, "_fingerprint", lambda table, key, text: hash_of(key))
+    patch.setattr(version_table, "_fingerprint", lambda table, key, text: hash_of(key))
     _lose_batches(patch)
 
 
 def hash_of(key: str) -> int:
     """64 bits that do not depend on the process."""
-    from somart.wire.hashing import fnv1a
+    from somart.protocols.wire.ring_hash import fnv1a
 
     return fnv1a(key.encode())
 
 
 def _lose_batches(patch: Patch) -> None:
     """Every fifth batch is acknowledged and thrown away: anti-entropy has work to do."""
-    plain = Inbox._apply
+    plain = BatchInbox._apply
 
-    def apply(self: Inbox, batch: Batch) -> bool:
+    def apply(self: BatchInbox, batch: Batch) -> bool:
         if batch.number % 5 == 0:
             batch = Batch(batch.origin, batch.number, batch.before, batch.depends, [])
         return plain(self, batch)
 
-    patch.setattr(Inbox, "_apply", apply)
+    patch.setattr(BatchInbox, "_apply", apply)
 
 
 @mutant("registers logs")
@@ -292,18 +296,18 @@ def drops_one_acknowledged_batch(patch: Patch) -> None:
 def newcomers_fetch_nothing(patch: Patch) -> None:
     """Who joins says at once that it has all; no anti-entropy."""
 
-    def everything(self: Fetching) -> None:
+    def everything(self: SegmentFetcher) -> None:
         self._under_way = True  # the next step finds nothing to be done
 
-    patch.setattr(Fetching, "everything", everything)
-    patch.setattr(Fetching, "ring_changed", lambda self: self.assume_all())
+    patch.setattr(SegmentFetcher, "refetch_all", everything)
+    patch.setattr(SegmentFetcher, "ring_changed", lambda self: self.assume_all())
     _no_anti_entropy(patch)
 
 
 @mutant("sharded")
 def keeps_what_is_not_its_own(patch: Patch) -> None:
     """Nothing is ever handed over."""
-    patch.setattr(Handover, "_later", lambda self: None)
+    patch.setattr(SegmentHandoff, "_later", lambda self: None)
 
 
 @mutant("sharded")
@@ -315,15 +319,15 @@ def drops_before_others_have_it(patch: Patch) -> None:
         del self.foreign[table, segment]
         return []
 
-    patch.setattr(Handover, "_unconfirmed", unconfirmed)
-    patch.setattr(Outbox, "flush", lambda self: None)
+    patch.setattr(SegmentHandoff, "_unconfirmed_owners", unconfirmed)
+    patch.setattr(BatchOutbox, "flush", lambda self: None)
 
 
 @mutant("sharded")
 def reads_trust_anybody(patch: Patch) -> None:
     """Whoever is asked answers for any segment: absent keys and short lists."""
-    patch.setattr(Reads, "serves", lambda self, table, segment: True)
-    patch.setattr(Reads, "served", lambda self, table: range(4096))
+    patch.setattr(ReadCoordinator, "serves", lambda self, table, segment: True)
+    patch.setattr(ReadCoordinator, "served_segments", lambda self, table: range(4096))
 
 
 @mutant("sharded", quick=False, nodes=3, calls=600, faults=("fulldisk", "slowdisk"))
@@ -335,12 +339,12 @@ def tells_before_durable(patch: Patch) -> None:
 @mutant("sharded")
 def sends_keys_to_their_former_owner(patch: Patch) -> None:
     """The first owner of a segment is left out when there are two."""
-    plain = Context.owned_by
+    plain = ReplicationContext.owned_by
 
-    def owned_by(self: Context, member: str, table: str, segment: int) -> bool:
+    def owned_by(self: ReplicationContext, member: str, table: str, segment: int) -> bool:
         return plain(self, member, table, segment) and member != self.owners(table, segment)[0]
 
-    patch.setattr(Context, "owned_by", owned_by)
+    patch.setattr(ReplicationContext, "owned_by", owned_by)
     _no_anti_entropy(patch)
 
 
@@ -352,26 +356,26 @@ def leaves_with_what_others_lack(patch: Patch) -> None:
     """A node leaves for good when those who are there have its own commits (found by this
     simulator)."""
 
-    def waiting_for(self: Departure) -> list[str]:
+    def waiting_for(self: DepartureDrain) -> list[str]:
         streams = self._core.outbox.streams
         live = self._core.membership.live()
         return [id for id in live if id in streams and streams[id].pending]
 
-    patch.setattr(departing, "_absent", lambda core: "")
-    patch.setattr(Departure, "waiting_for", waiting_for)
+    patch.setattr(decommission_drain, "_unreachable_member", lambda core: "")
+    patch.setattr(DepartureDrain, "waiting_for", waiting_for)
 
 
 @mutant("ring", **RING)
 def hand_over_does_not_wait(patch: Patch) -> None:
     """When somebody has joined, what is his now is shown to him and goes, whatever he says."""
 
-    def unconfirmed(self: Handover, table: str, segment: int, confirmed: Any) -> list[str]:
+    def unconfirmed(self: SegmentHandoff, table: str, segment: int, confirmed: Any) -> list[str]:
         self._context.replica.forget(table, self._context.replica.keys_of(table, segment))
         del self.foreign[table, segment]
         return list(self._context.owners(table, segment))
 
-    patch.setattr(Handover, "_unconfirmed", unconfirmed)
-    patch.setattr(Fetching, "ring_changed", lambda self: self.assume_all())
+    patch.setattr(SegmentHandoff, "_unconfirmed_owners", unconfirmed)
+    patch.setattr(SegmentFetcher, "ring_changed", lambda self: self.assume_all())
     _no_anti_entropy(patch)
 
 
@@ -399,24 +403,24 @@ def the_expelled_lose_what_they_wrote(patch: Patch) -> None:
 @mutant("counters logs lifecycle")
 def the_frontier_of_ids_goes_back(patch: Patch) -> None:
     """The keeper of the ids begins again at one when it restarts, and asks nobody."""
-    plain = Ids.restore
+    plain = IdAllocator.restore
 
-    def restore(self: Ids, *args: Any) -> None:
+    def restore(self: IdAllocator, *args: Any) -> None:
         plain(self, *args)
         for counter in self._counters.values():
             if counter.frontier:
                 counter.frontier, counter.blocks, counter.told = 1, [], 1 << 40
 
-    patch.setattr(Ids, "restore", restore)
-    patch.setattr(Ids, "doubt", lambda self: None)
+    patch.setattr(IdAllocator, "restore", restore)
+    patch.setattr(IdAllocator, "doubt", lambda self: None)
 
 
 @mutant("counters logs lifecycle")
 def blocks_of_ids_overlap(patch: Patch) -> None:
     """Two nodes are given the same block."""
-    plain = Ids.take
+    plain = IdAllocator.take
 
-    def take(self: Ids) -> Any:
+    def take(self: IdAllocator) -> Any:
         return [
             (
                 Send(o.to, IdBlock(o.message.request, o.message.counter, 1, 64))
@@ -426,32 +430,32 @@ def blocks_of_ids_overlap(patch: Patch) -> None:
             for o in plain(self)
         ]
 
-    patch.setattr(Ids, "take", take)
+    patch.setattr(IdAllocator, "take", take)
 
 
 @mutant("registers")
 def the_dead_stay_dead(patch: Patch) -> None:
     """A node does not refute its own death."""
-    patch.setattr(Membership, "_learn_of_me", lambda self, state: None)
+    patch.setattr(Membership, "_merge_own_state", lambda self, state: None)
 
 
 @mutant("ticker")
 def every_node_leads(patch: Patch) -> None:
     """All nodes run all schedules, as in the prototype."""
-    patch.setattr(Schedules, "leads", property(lambda self: True))
+    patch.setattr(TimerOwnership, "leads", property(lambda self: True))
 
 
 @mutant("registers sharded", quick=False)
 def nobody_answers_reads(patch: Patch) -> None:
     """Answers to single keys always say that nobody knows them."""
-    plain = Context.send
+    plain = ReplicationContext.send
 
-    def send(self: Context, to: str, message: Any, lost: Any = None) -> None:
+    def send(self: ReplicationContext, to: str, message: Any, lost: Any = None) -> None:
         if isinstance(message, GetReply):
             message = GetReply(message.request, None, message.refused, message.seen)
         plain(self, to, message, lost)
 
-    patch.setattr(Context, "send", send)
+    patch.setattr(ReplicationContext, "send", send)
 
 
 # --- strong cells --------------------------------------------------------------------------------
@@ -460,37 +464,37 @@ def nobody_answers_reads(patch: Patch) -> None:
 @mutant("strong")
 def strong_reads_ask_nobody(patch: Patch) -> None:
     """A node reads what it has applied, however old that is."""
-    patch.setattr(Service, "read", lambda self, ready, now: ready(None))
+    patch.setattr(ConsensusService, "read", lambda self, ready, now: ready(None))
 
 
 @mutant("strong")
 def strong_writes_are_not_validated(patch: Patch) -> None:
     """What a transaction has read may have changed."""
-    patch.setattr(State, "_conflict", lambda self, proposal: "")
+    patch.setattr(ReplicatedState, "_find_conflict", lambda self, proposal: "")
 
 
 @mutant("strong")
 def proposals_sent_again_apply_again(patch: Patch) -> None:
     """A proposal that two leaders were given is carried out twice."""
-    plain = State.apply
+    plain = ReplicatedState.apply
 
-    def apply(self: State, command: Any) -> Any:
+    def apply(self: ReplicatedState, command: Any) -> Any:
         self.sessions.clear()
         return plain(self, command)
 
-    patch.setattr(State, "apply", apply)
+    patch.setattr(ReplicatedState, "apply", apply)
 
 
 @mutant("strong")
 def strong_answers_come_before_the_quorum(patch: Patch) -> None:
     """A proposal counts as applied once it has been handed over."""
-    plain = Service.propose
+    plain = ConsensusService.propose
 
-    def propose(self: Service, make: Any, done: Any, now: int) -> None:
+    def propose(self: ConsensusService, make: Any, done: Any, now: int) -> None:
         plain(self, make, lambda answer: None, now)
-        done(Outcome(TransactionId(self.node, self.session, self.number), self.revision))
+        done(CommandOutcome(TransactionId(self.node, self.session, self.number), self.revision))
 
-    patch.setattr(Service, "propose", propose)
+    patch.setattr(ConsensusService, "propose", propose)
 
 
 # --- schedules of strong cells -------------------------------------------------------------------
@@ -501,16 +505,18 @@ _TICKS = CAMPAIGNS["ticks"].changes
 @mutant("pulse", **_TICKS)
 def ticks_are_not_fenced(patch: Patch) -> None:
     """A tick is applied whatever has been served since its node thought that it leads."""
-    plain = State._conflict
+    plain = ReplicatedState._find_conflict
     patch.setattr(
-        State, "_conflict", lambda self, proposal: plain(self, replace(proposal, due=None))
+        ReplicatedState,
+        "_find_conflict",
+        lambda self, proposal: plain(self, replace(proposal, due=None)),
     )
 
 
 @mutant("pulse", **_TICKS)
 def missed_ticks_are_lost(patch: Patch) -> None:
     """A new leader goes on with what is due now."""
-    patch.setattr(leadership, "CATCH_UP_MS", 3_000)
+    patch.setattr(timer_leadership, "CATCH_UP_MS", 3_000)
 
 
 __all__ = ["MUTANTS", "OLDER", "counts_as_seen_what_anybody_has_seen"]

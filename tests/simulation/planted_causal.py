@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from planting import RING, Patch, mutant
+from bug_injection import RING, Patch, mutant
 
-from somart.cluster.replication.causal import Causality
-from somart.cluster.replication.evidence import Evidence
-from somart.cluster.replication.keeping import Keeping
-from somart.cluster.replication.origins import Seen
-from somart.cluster.replication.strays import Strays
-from somart.wire.messages import Batch
+from somart.cluster.replication.causal_catchup import CausalCoverage
+from somart.cluster.replication.causal_delivery import Causality
+from somart.cluster.replication.causal_retention import RetainedWrites
+from somart.cluster.replication.orphan_entries import OrphanSegments
+from somart.cluster.replication.version_vector import VersionVector
+from somart.protocols.wire.messages import Batch
 
 
 @mutant("causal")
@@ -28,7 +28,7 @@ def tokens_are_empty(patch: Patch) -> None:
 def claims_what_it_has_not(patch: Patch) -> None:
     """A vector counts as covered when any of its entries is."""
     patch.setattr(
-        Seen,
+        VersionVector,
         "covers",
         lambda self, other: any(self.get(o) >= n for o, n in other.items()) or not other,
     )
@@ -37,25 +37,29 @@ def claims_what_it_has_not(patch: Patch) -> None:
 @mutant("walls", **RING)
 def counts_as_seen_what_anybody_has_seen(patch: Patch) -> None:
     """Also of segments that those do not hold who have seen it (found by this simulator)."""
-    patch.setattr(Evidence, "_vouched", lambda self, accounts, lost: self._everything(lost))
+    patch.setattr(
+        CausalCoverage, "_covered_vector", lambda self, accounts, lost: self._everything(lost)
+    )
 
 
 @mutant("walls", **RING)
 def vouches_for_what_it_has_dropped(patch: Patch) -> None:
     """A node says that it keeps all that it has seen."""
-    patch.setattr(Keeping, "_drops", lambda self, origin, number: None)
+    patch.setattr(RetainedWrites, "_mark_released", lambda self, origin, number: None)
 
 
 @mutant("walls", first=60, **RING)
 def keeps_nothing_for_others(patch: Patch) -> None:
     """What a node has seen of segments that it does not hold is dropped at once."""
 
-    def keep(self: Keeping, batch: Batch) -> None:
-        foreign = [w for w in batch.writes if not self._context.relevant(self._context.me, [w])]
+    def keep(self: RetainedWrites, batch: Batch) -> None:
+        foreign = [
+            w for w in batch.writes if not self._context.writes_for_peer(self._context.me, [w])
+        ]
         for write in foreign:
             self._handover.drop(write.table, [write.key])
 
-    patch.setattr(Keeping, "keep", keep)
+    patch.setattr(RetainedWrites, "keep", keep)
 
 
 @mutant("ring", quick=False, **RING)
@@ -63,9 +67,9 @@ def drops_what_nobody_else_has(patch: Patch) -> None:
     """Who was taken out of the ring does not ask after what others hold now (found by this
     simulator)."""
 
-    def begin(self: Strays) -> None:
+    def begin(self: OrphanSegments) -> None:
         for table in self._context.replica.tables:
             for segment in self._aside.segments(table):
                 self._aside.discard(table, segment)
 
-    patch.setattr(Strays, "begin", begin)
+    patch.setattr(OrphanSegments, "begin", begin)

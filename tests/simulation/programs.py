@@ -5,23 +5,23 @@ from __future__ import annotations
 from functools import cache
 from pathlib import Path
 
-from somac.cli.simulating import entry_points
+from somac.cli.simulate import entry_points
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load
 from somac.manifest import load_manifest
-from somart.program.spec import ProgramSpec
-from somart.simulate.clients import Entry
+from somart.model.program_spec import ProgramSpec
+from somart.sim.random_clients import EntryPoint
 
 FOLDER = Path(__file__).parent / "cells"
 
 
-def program(name: str) -> tuple[ProgramSpec, tuple[Entry, ...]]:
+def program(name: str) -> tuple[ProgramSpec, tuple[EntryPoint, ...]]:
     """A program of the folder `cells`, and its handlers with the types of their parameters."""
     return compiled(FOLDER / f"{name}.cell")
 
 
 @cache
-def compiled(path: Path) -> tuple[ProgramSpec, tuple[Entry, ...]]:
+def compiled(path: Path) -> tuple[ProgramSpec, tuple[EntryPoint, ...]]:
     """The same for any program."""
     loaded = load(str(path))
     assert loaded.program is not None, loaded.diagnostics

@@ -8,14 +8,14 @@ from typing import Any
 
 import trio
 
-from somart.program.spec import ProgramSpec
-from somart.simulate.cluster_checks import ClusterClients
-from somart.simulate.history import Operation
-from somart.simulate.machine import Machine
-from somart.simulate.member import Member
-from somart.simulate.scheduling import WorldClock, repeatable
-from somart.simulate.simulation import Settings, Simulation
-from somart.wire.config import ClusterConfig
+from somart.model.program_spec import ProgramSpec
+from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.sim.client_operations import ClientOperation
+from somart.sim.cluster_clients import ClusterWorkload
+from somart.sim.cluster_node import SimulatedMember
+from somart.sim.machine import Machine
+from somart.sim.simulation import Simulation, SimulationSettings
+from somart.sim.trio_scheduler import WorldClock, deterministic_scheduling
 
 STEP_MS = 100
 
@@ -26,9 +26,9 @@ class Stage(Simulation):
     def __init__(
         self, spec: ProgramSpec, nodes: int, seed: int, config: ClusterConfig | None = None
     ) -> None:
-        self.clients = ClusterClients(spec, ())
-        settings = Settings(nodes=nodes, seed=seed, config=config or ClusterConfig())
-        super().__init__(settings, partial(Member, spec=spec), self.clients)
+        self.clients = ClusterWorkload(spec, ())
+        settings = SimulationSettings(nodes=nodes, seed=seed, config=config or ClusterConfig())
+        super().__init__(settings, partial(SimulatedMember, spec=spec), self.clients)
         self.cell = spec.live[0].soma_name
         self.world.note = lambda *_: None  # type: ignore[method-assign]  # nobody reads it
 
@@ -45,7 +45,7 @@ class Stage(Simulation):
                 await script(self)
                 nursery.cancel_scope.cancel()
 
-        with repeatable(self.settings.seed):
+        with deterministic_scheduling(self.settings.seed):
             trio.run(run, clock=WorldClock(self.world))
 
     # --- what scripts say ------------------------------------------------------------------------
@@ -60,15 +60,15 @@ class Stage(Simulation):
             assert self.world.now < end, "it did not happen in time"
             await self.wait(STEP_MS)
 
-    def call(self, machine: Machine, handler: str, *args: Any) -> Operation:
+    def call(self, machine: Machine, handler: str, *args: Any) -> ClientOperation:
         """A client's call, on its way."""
         number = len(self.clients.operations)
-        operation = Operation(number, machine.name, self.cell, handler, args, self.world.now)
+        operation = ClientOperation(number, machine.name, self.cell, handler, args, self.world.now)
         self.clients.operations.append(operation)
         self.clients.send(machine, operation)
         return operation
 
-    async def ask(self, machine: Machine, handler: str, *args: Any) -> Operation:
+    async def ask(self, machine: Machine, handler: str, *args: Any) -> ClientOperation:
         """A client's call, answered."""
         operation = self.call(machine, handler, *args)
         await self.until(lambda: operation.ended >= 0)
@@ -92,7 +92,7 @@ class Stage(Simulation):
             return ()
         raft = service.raft
         configuration = raft.configuration
-        settled = not configuration.joint and raft.log.configured_at <= raft.commit
+        settled = not configuration.is_joint and raft.log.last_configuration_index <= raft.commit
         return tuple(sorted(configuration.voters)) if settled else ()
 
     def leader(self) -> Machine | None:

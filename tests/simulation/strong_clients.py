@@ -8,14 +8,14 @@ from typing import Any
 
 from bundled import PER_KEY, Asking, Choice
 
-from somart.consensus.service import ServiceConfig
-from somart.simulate import histories
-from somart.simulate.cluster_checks import has_majority
-from somart.simulate.histories import Call, History, freeze
-from somart.simulate.history import ERROR, OK, UNKNOWN, Operation
-from somart.simulate.judging import judge
-from somart.simulate.machine import Machine
-from somart.simulate.member import Member
+from somart.protocols.raft.service import ServiceConfig
+from somart.sim import history_file as histories
+from somart.sim.client_operations import ERROR, OK, UNKNOWN, ClientOperation
+from somart.sim.cluster_clients import has_majority
+from somart.sim.cluster_node import SimulatedMember
+from somart.sim.history_checker import find_history_violations
+from somart.sim.history_file import CallHistory, HistoryCall, freeze
+from somart.sim.machine import Machine
 from somart.values import Value
 
 SHORT_LOG = ServiceConfig(log_entries=40, kept_entries=10, chunk_bytes=500)
@@ -23,12 +23,12 @@ SHORT_LOG = ServiceConfig(log_entries=40, kept_entries=10, chunk_bytes=500)
 OUTCOMES = {OK: histories.OK, ERROR: histories.FAIL, UNKNOWN: histories.UNKNOWN}
 
 
-def call_of(operation: Operation, steps: tuple[Any, ...], result: Any) -> Call:
+def call_of(operation: ClientOperation, steps: tuple[Any, ...], result: Any) -> HistoryCall:
     """A client's call as the checkers see it."""
     ended = operation.ended if operation.ended >= 0 else None
     outcome = OUTCOMES[operation.status]
     kept = freeze(result) if operation.status == OK else None
-    return Call(operation.number, steps, operation.began, ended, outcome, kept)
+    return HistoryCall(operation.number, steps, operation.began, ended, outcome, kept)
 
 
 class StrongClients(Asking):
@@ -63,7 +63,7 @@ class StrongClients(Asking):
         victim = machine.process
         staying = [other for other in self.processes() if not other.machine.stopping]
         others = [other for other in staying if other is not victim]
-        if not isinstance(victim, Member) or victim.engine.log.service is None:
+        if not isinstance(victim, SimulatedMember) or victim.engine.log.service is None:
             return False
         voters = victim.engine.log.service.raft.configuration.members()
         return len(others) == len(self.simulation.present()) - 1 and all(
@@ -95,15 +95,17 @@ class Strong(StrongClients):
         }
         return "Strong", handler, args[handler]
 
-    def questions(self) -> Iterable[tuple[str, tuple[Value, ...]]]:
+    def read_actions(self) -> Iterable[tuple[str, tuple[Value, ...]]]:
         keys = sorted({o.args[0] for o in self.operations if o.handler in ("write", "swap")})
         return [("notes", ()), *(("read", (key,)) for key in keys)]
 
     def judgement(self) -> Iterable[str]:
-        yield from judge(History("registers", tuple(self._register_calls()), 0))
+        yield from find_history_violations(
+            CallHistory("registers", tuple(self._register_calls()), 0)
+        )
         yield from self._records()
 
-    def _register_calls(self) -> Iterable[Call]:
+    def _register_calls(self) -> Iterable[HistoryCall]:
         for o in self.operations:
             if o.handler in ("write", "read", "swap"):
                 name = "cas" if o.handler == "swap" else o.handler
@@ -151,7 +153,7 @@ class Bank(StrongClients):
         plain: tuple[Value, ...] = () if handler in ("total", "keys") else (tag,)
         return "Bank", handler, args.get(handler, plain)
 
-    def questions(self) -> Iterable[tuple[str, tuple[Value, ...]]]:
+    def read_actions(self) -> Iterable[tuple[str, tuple[Value, ...]]]:
         last = max((o.number for o in self.operations), default=0) // (3 * PER_KEY)
         yield from [("total", ()), ("keys", ())]
         for window in range(last + 1):
@@ -161,28 +163,28 @@ class Bank(StrongClients):
 
     def judgement(self) -> Iterable[str]:
         for history in self.histories():
-            for wrong in judge(history):
+            for wrong in find_history_violations(history):
                 yield f"{history.model}: {wrong}"
         for o in self.results("total"):
             if o.result != 0:
                 yield f"money made or lost: {o}"
 
-    def histories(self) -> Iterable[History]:
+    def histories(self) -> Iterable[CallHistory]:
         """One of each model; accounts that are never touched together have each their own."""
-        accounts: dict[str, list[Call]] = {}
+        accounts: dict[str, list[HistoryCall]] = {}
         for o in self.operations:
             if o.handler in ("transfer", "balances"):
                 call = call_of(o, ("transact", _transaction(o)), o.result)
                 accounts.setdefault(str(o.args[0]).partition("-")[0], []).append(call)
         for calls in accounts.values():
-            yield History("store", tuple(calls), ())
-        yield History("list transactions", tuple(self._list_calls()))
+            yield CallHistory("store", tuple(calls), ())
+        yield CallHistory("list transactions", tuple(self._list_calls()))
         lives = (o for o in self.operations if o.handler in ("move", "status"))
         moves = [call_of(o, (o.handler, *o.args), o.result) for o in lives]
-        yield History("lifecycles", tuple(moves), "new")
-        yield History("key sets", tuple(self._set_calls()), ())
+        yield CallHistory("lifecycles", tuple(moves), "new")
+        yield CallHistory("key sets", tuple(self._set_calls()), ())
 
-    def _list_calls(self) -> Iterable[Call]:
+    def _list_calls(self) -> Iterable[HistoryCall]:
         for o in self.operations:
             if o.handler not in ("weave", "peek"):
                 continue
@@ -195,14 +197,14 @@ class Bank(StrongClients):
                     given.insert(1, None)
             yield call_of(o, ("transact", tuple(steps)), given)
 
-    def _set_calls(self) -> Iterable[Call]:
+    def _set_calls(self) -> Iterable[HistoryCall]:
         for o in self.operations:
             if o.handler in ("put", "remove", "has", "keys"):
                 name = "add" if o.handler == "put" else o.handler
                 yield call_of(o, (name, "tags", *o.args), o.result)
 
 
-def _transaction(operation: Operation) -> tuple[Any, ...]:
+def _transaction(operation: ClientOperation) -> tuple[Any, ...]:
     if operation.handler == "balances":
         return tuple(("r", account) for account in operation.args)
     source, target, amount = operation.args

@@ -63,9 +63,7 @@ cell Orders {{
 
 
 @pytest.mark.parametrize("consistency", ["eventual", "causal", "strong"])
-def test_an_entity_that_stays_is_moved_on_once_whoever_leads(
-    tmp_path: Path, consistency: str
-) -> None:
+def test_a_state_timeout_fires_once_across_leader_changes(tmp_path: Path, consistency: str) -> None:
     program = tmp_path / "orders.cell"
     program.write_text(STAYS.format(consistency=consistency), encoding="utf-8")
 

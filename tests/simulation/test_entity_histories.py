@@ -8,13 +8,13 @@ import pytest
 from programs import compiled
 from scripted import Stage
 
-from somart import limits
-from somart.cluster.replication.pasts import Pasts
-from somart.consensus.settings import ServiceConfig
-from somart.engines.strong import StrongTables
-from somart.simulate.history import OK
-from somart.simulate.member import Member
-from somart.wire.config import ClusterConfig
+from somart.backends.strong.tables import StrongTables
+from somart.base import limits
+from somart.cluster.replication.history_sync import HistorySync
+from somart.protocols.raft.settings import ServiceConfig
+from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.sim.client_operations import OK
+from somart.sim.cluster_node import SimulatedMember
 
 pytestmark = pytest.mark.slow
 
@@ -33,7 +33,7 @@ LAMPS = [f"lamp {number}" for number in range(8)]
 def run(tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "BACKLOG_BYTES", 3_000)
     service = ServiceConfig(log_entries=8, kept_entries=2, chunk_bytes=500)
-    monkeypatch.setattr("scripted.Member", partial(Member, service=service))
+    monkeypatch.setattr("scripted.Member", partial(SimulatedMember, service=service))
 
     def run(consistency, seed, script):
         (path := tmp_path / "lamps.cell").write_text(SOURCE.replace("CONSISTENCY", consistency))
@@ -91,8 +91,8 @@ def test_every_node_ends_with_every_step(run, consistency):
     run(consistency, 1, outages)
 
 
-def test_steps_that_the_log_has_forgotten_come_with_the_snapshot(run, monkeypatch):
-    monkeypatch.setattr(StrongTables, "_took_histories", lambda _, row: "#shelves" in row[0])
+def test_compacted_history_arrives_with_the_snapshot(run, monkeypatch):
+    monkeypatch.setattr(StrongTables, "_merge_histories", lambda _, row: "#shelves" in row[0])
     with pytest.raises(ExceptionGroup) as raised:
         run("strong", 1, outages)
     assert "a gap" in str(raised.value.exceptions[0])
@@ -113,7 +113,7 @@ async def overtaken(stage):
 
 def test_a_step_that_no_batch_brings_is_asked_for(run, monkeypatch):
     run("eventual", 1, overtaken)
-    monkeypatch.setattr(Pasts, "step", lambda _: None)
+    monkeypatch.setattr(HistorySync, "step", lambda _: None)
     with pytest.raises(ExceptionGroup) as raised:
         run("eventual", 1, overtaken)
     assert "a gap" in str(raised.value.exceptions[0])

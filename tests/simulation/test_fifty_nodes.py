@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from fifty_nodes import REFUSED, fifty
 
-from somart.simulate.history import UNKNOWN
+from somart.sim.client_operations import UNKNOWN
 
 
 @pytest.mark.slow

@@ -8,9 +8,9 @@ import pytest
 from programs import program
 from scripted import Stage
 
-from somart.cluster.replication.origins import member_of
-from somart.simulate.history import OK
-from somart.simulate.machine import Machine
+from somart.cluster.replication.version_vector import member_of
+from somart.sim.client_operations import OK
+from somart.sim.machine import Machine
 
 pytestmark = pytest.mark.slow
 
@@ -39,7 +39,7 @@ async def goes_on(stage: Stage, staying: list[Machine]) -> None:
 
 @pytest.mark.parametrize("leads", [True, False])
 @pytest.mark.parametrize("seed", range(5))
-def test_of_two_one_goes_on(leads: bool, seed: int) -> None:
+def test_of_two_one_continues(leads: bool, seed: int) -> None:
     async def script(stage: Stage) -> None:
         await all_vote(stage)
         leaver = next(m for m in stage.machines if (m is stage.leader()) == leads)
@@ -83,7 +83,7 @@ def test_nobody_leaves_while_the_others_have_no_majority() -> None:
     play(script, 3)
 
 
-def test_who_gave_its_vote_back_and_stays_votes_again() -> None:
+def test_a_demoted_voter_that_stays_votes_again() -> None:
     async def script(stage: Stage) -> None:
         await all_vote(stage)
         first, second = stage.machines

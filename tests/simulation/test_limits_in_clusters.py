@@ -10,7 +10,7 @@ import pytest
 from programs import FOLDER, compiled
 from scripted import Stage
 
-from somart.simulate.outside import Outside
+from somart.sim.fake_http_service import FakeHttpService
 
 pytestmark = pytest.mark.slow
 
@@ -19,7 +19,7 @@ ORDERS = 24
 
 
 @contextmanager
-def counted(outside: Outside) -> Iterator[list[int]]:
+def counted(outside: FakeHttpService) -> Iterator[list[int]]:
     """How many were asked for at once, at each request. A request ends with whoever has sent it."""
     running: list[object] = []
     found: list[int] = []
@@ -34,7 +34,7 @@ def counted(outside: Outside) -> Iterator[list[int]]:
             running.remove(request)
 
     outside._ask = ask  # type: ignore[method-assign]
-    with outside.asked_instead():
+    with outside.intercept_calls():
         yield found
 
 
@@ -52,7 +52,7 @@ async def without_its_leader(stage: Stage) -> None:
 
 
 @pytest.mark.parametrize("consistency", ["eventual", "strong"])
-def test_no_more_run_at_once_than_one_node_may_begin(consistency: str, tmp_path: Path) -> None:
+def test_the_concurrency_limit_holds_across_nodes(consistency: str, tmp_path: Path) -> None:
     source = (FOLDER / "payments.cell").read_text("utf-8")
     source = source.replace("consistency: eventual", f"consistency: {consistency}")
     path = tmp_path / "app.cell"

@@ -12,30 +12,32 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from toy_store import run
 
-from somart.simulate.histories import (
+from somart.sim.history_file import (
     FAIL,
     OK,
     UNKNOWN,
-    Call,
-    History,
+    CallHistory,
+    HistoryCall,
     HistoryError,
     read_history,
     write_history,
 )
-from somart.simulate.linearizability import Undecided, check, check_history
-from somart.simulate.models import MODELS, Model, two_ways_out
+from somart.sim.linearizability import SearchInconclusive, check, check_history
+from somart.sim.sequential_models import MODELS, SequentialModel, find_double_transitions
 
 DOCS = Path(__file__).parents[2] / "docs" / "histories.md"
 REGISTERS = MODELS["registers"]
 
 
-def call(text: str, began: int, ended: int | None, result: Any = None, outcome: str = OK) -> Call:
+def call(
+    text: str, began: int, ended: int | None, result: Any = None, outcome: str = OK
+) -> HistoryCall:
     name, *args = text.split()
     values = [int(arg) if arg.isdigit() else arg for arg in args]
-    return Call(0, (name, *values), began, ended, outcome, result)
+    return HistoryCall(0, (name, *values), began, ended, outcome, result)
 
 
-GOOD: dict[str, list[Call]] = {
+GOOD: dict[str, list[HistoryCall]] = {
     "one after the other": [call("write x 1", 0, 1), call("read x", 2, 3, 1)],
     "a read during a write sees the old value": [
         call("write x 1", 0, 10),
@@ -71,7 +73,7 @@ GOOD: dict[str, list[Call]] = {
         call("read x", 200, 201, 1),
     ],
 }
-BAD: dict[str, list[Call]] = {
+BAD: dict[str, list[HistoryCall]] = {
     "a stale read": [call("write x 1", 0, 1), call("read x", 2, 3, 0)],
     "a value out of nowhere": [call("read x", 2, 3, 7)],
     "back and forth": [
@@ -105,7 +107,7 @@ def test_known_bad(name: str) -> None:
     assert str(found).startswith("not linearizable: p0 ")
 
 
-def test_objects_are_judged_one_by_one_and_a_violation_names_the_call() -> None:
+def test_objects_are_checked_one_by_one_and_a_violation_names_the_call() -> None:
     calls = [*GOOD["a read during a write sees the old value"], call("read y", 20, 21, 3)]
     found = check(REGISTERS, calls, 0)
     assert found is not None
@@ -115,14 +117,14 @@ def test_objects_are_judged_one_by_one_and_a_violation_names_the_call() -> None:
 
 def test_the_search_is_bounded() -> None:
     calls = [call(f"write x {n}", 0, 100) for n in range(1, 12)] + [call("read x", 200, 201, 99)]
-    with pytest.raises(Undecided):
+    with pytest.raises(SearchInconclusive):
         check(REGISTERS, calls, 0, most=1_000)
 
 
 # --- against a reference -------------------------------------------------------------------------
 
 
-def naive(model: Model, calls: list[Call], initial: Any) -> bool:
+def naive(model: SequentialModel, calls: list[HistoryCall], initial: Any) -> bool:
     """All orders of all choices of the unknown."""
     sure = [c for c in calls if c.outcome == OK]
     maybe = [c for c in calls if c.outcome == UNKNOWN]
@@ -133,7 +135,7 @@ def naive(model: Model, calls: list[Call], initial: Any) -> bool:
     return False
 
 
-def _fits(model: Model, order: tuple[Call, ...], initial: Any) -> bool:
+def _fits(model: SequentialModel, order: tuple[HistoryCall, ...], initial: Any) -> bool:
     state = model.initial(initial)
     for position, this in enumerate(order):
         for later in order[position + 1 :]:
@@ -154,7 +156,7 @@ operations = st.one_of(
 
 
 @st.composite
-def small_calls(draw: st.DrawFn) -> list[Call]:
+def small_calls(draw: st.DrawFn) -> list[HistoryCall]:
     found = []
     for number in range(draw(st.integers(1, 6))):
         operation = draw(operations)
@@ -163,14 +165,14 @@ def small_calls(draw: st.DrawFn) -> list[Call]:
         results = {"read": values, "write": st.none(), "cas": st.booleans()}
         result = draw(results[operation[0]]) if outcome == OK else None
         ended = began + draw(st.integers(0, 8)) if outcome == OK else None
-        found.append(Call(number, operation, began, ended, outcome, result))
+        found.append(HistoryCall(number, operation, began, ended, outcome, result))
     return found
 
 
 @settings(max_examples=300, deadline=None)
 @given(small_calls())
 @pytest.mark.slow
-def test_it_agrees_with_trying_all_orders(calls: list[Call]) -> None:
+def test_it_agrees_with_trying_all_orders(calls: list[HistoryCall]) -> None:
     assert (check(REGISTERS, calls, 0) is None) == naive(REGISTERS, calls, 0)
 
 
@@ -226,7 +228,7 @@ def test_a_store_that_works_is_linearizable(kind: str) -> None:
 
 @pytest.mark.parametrize("fault", ["stale", "lost", "twice", "failed"])
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_faulty_store_is_not(kind: str, fault: str) -> None:
+def test_a_faulty_store_is_not_linearizable(kind: str, fault: str) -> None:
     make, initial = KINDS[kind]
     caught = 0
     for seed in range(20):
@@ -236,7 +238,7 @@ def test_a_faulty_store_is_not(kind: str, fault: str) -> None:
 
 
 @pytest.mark.slow
-def test_long_histories_of_many_processes_are_judged_quickly() -> None:
+def test_long_histories_of_many_processes_are_checked_quickly() -> None:
     calls = run(REGISTERS, 0, _registers, 1, calls=3_000, processes=10, unknown=0.005)
     assert check(REGISTERS, calls, 0) is None
 
@@ -251,7 +253,7 @@ def test_an_instance_that_left_a_state_twice() -> None:
         call("move k paid new", 0, None, outcome=UNKNOWN),
         call("move k new paid", 2, 3, True),
     )
-    assert two_ways_out(moves, "new") == ["i left new 2 times, for paid and void"]
+    assert find_double_transitions(moves, "new") == ["i left new 2 times, for paid and void"]
 
 
 # --- the format ----------------------------------------------------------------------------------
@@ -280,7 +282,7 @@ def test_the_example_in_the_docs_is_a_linearizable_history() -> None:
         ),
     ],
 )
-def test_what_is_no_history(line: str, why: str) -> None:
+def test_invalid_histories(line: str, why: str) -> None:
     with pytest.raises(HistoryError, match=why):
         read_history(['{"history": 1, "model": "registers"}', line])
 
@@ -295,5 +297,5 @@ def test_operations_that_no_model_knows() -> None:
     for name, model in MODELS.items():
         with pytest.raises(HistoryError, match="no such operation: fly"):
             model.step(model.initial(None), ("fly", "x"))
-        history = History(name, ())
+        history = CallHistory(name, ())
         assert check_history(history) is None

@@ -7,19 +7,19 @@ from typing import Any
 
 import pytest
 
-from somart.simulate.graphs import shortest_cycle, strong_components
-from somart.simulate.histories import FAIL, OK, UNKNOWN, Call, History, HistoryError
-from somart.simulate.judging import judge
-from somart.simulate.serializability import check_appends, check_registers
+from somart.sim.graph_cycles import shortest_cycle, strong_components
+from somart.sim.history_checker import find_history_violations
+from somart.sim.history_file import FAIL, OK, UNKNOWN, CallHistory, HistoryCall, HistoryError
+from somart.sim.serializability import check_appends, check_registers
 
 
 def tx(
     number: int, steps: list[tuple[Any, ...]], began: int = 0, ended: int = 100, outcome: str = OK
-) -> Call:
+) -> HistoryCall:
     """A transaction whose reads are written as `("r", key, what it gave)`."""
     asked = tuple(step[:2] if step[0] == "r" else step for step in steps)
     result = tuple(step[2] if step[0] == "r" else None for step in steps)
-    return Call(number, ("transact", asked), began, ended, outcome, result)
+    return HistoryCall(number, ("transact", asked), began, ended, outcome, result)
 
 
 def a(key: str, element: int) -> tuple[Any, ...]:
@@ -31,7 +31,7 @@ def r(key: str, *elements: int) -> tuple[Any, ...]:
 
 
 # By the name of the anomaly: transactions on lists.
-LISTS: dict[str, list[Call]] = {
+LISTS: dict[str, list[HistoryCall]] = {
     "": [tx(1, [r("x"), a("x", 1)]), tx(2, [r("x", 1), a("y", 2)]), tx(3, [r("y", 2), r("x", 1)])],
     "G0": [
         tx(1, [a("x", 1), a("y", 1)]),
@@ -67,7 +67,7 @@ LISTS: dict[str, list[Call]] = {
 
 
 @pytest.mark.parametrize("name", LISTS)
-def test_each_anomaly_of_lists_is_named(name: str) -> None:
+def test_each_anomaly_of_lists_is_reported(name: str) -> None:
     found = [anomaly.name for anomaly in check_appends(LISTS[name])]
     assert name in found if name else not found
     if name.endswith("real time"):
@@ -85,7 +85,7 @@ def test_an_acknowledged_element_that_nobody_sees_was_lost() -> None:
     assert [anomaly.name for anomaly in check_appends(calls)] == ["G-single, against real time"]
 
 
-def test_what_is_unknown_counts_once_it_was_seen() -> None:
+def test_an_indeterminate_write_counts_once_observed() -> None:
     unknown = tx(1, [a("x", 1)], 0, 5, UNKNOWN)
     assert not check_appends([unknown, tx(2, [r("x")], 10, 20), tx(3, [r("x", 1)], 30, 40)])
     back = [unknown, tx(2, [r("x", 1)], 10, 20), tx(3, [r("x")], 30, 40)]
@@ -100,7 +100,7 @@ def q(key: str, value: int) -> tuple[Any, ...]:
     return ("r", key, value)
 
 
-REGISTERS: dict[str, list[Call]] = {
+REGISTERS: dict[str, list[HistoryCall]] = {
     "": [tx(1, [q("x", 0), w("x", 1)]), tx(2, [q("x", 1), w("x", 2)]), tx(3, [q("x", 1)])],
     "lost update": [tx(1, [q("x", 0), w("x", 1)]), tx(2, [q("x", 0), w("x", 2)])],
     "G1a": [tx(1, [q("x", 0), w("x", 1)], outcome=FAIL), tx(2, [q("x", 1)])],
@@ -120,12 +120,12 @@ REGISTERS: dict[str, list[Call]] = {
 
 
 @pytest.mark.parametrize("name", REGISTERS)
-def test_each_anomaly_of_registers_is_named(name: str) -> None:
+def test_each_anomaly_of_registers_is_reported(name: str) -> None:
     found = [anomaly.name for anomaly in check_registers(REGISTERS[name], 0)]
     assert name in found if name else not found
 
 
-def test_the_order_of_a_register_goes_on_over_what_is_unknown() -> None:
+def test_the_order_of_a_register_continues_over_what_is_unknown() -> None:
     calls = [
         tx(1, [q("x", 0), w("x", 1)], 0, 5, UNKNOWN),
         tx(2, [q("x", 1), w("x", 2)], 10, 20),
@@ -135,22 +135,28 @@ def test_the_order_of_a_register_goes_on_over_what_is_unknown() -> None:
     assert not check_registers(calls[:2], 0)
 
 
-def test_what_the_checkers_do_not_take() -> None:
+def test_input_that_the_checkers_reject() -> None:
     with pytest.raises(HistoryError, match="not a transaction"):
-        check_appends([Call(1, ("read", "x"), 0, 1, OK, 1)])
+        check_appends([HistoryCall(1, ("read", "x"), 0, 1, OK, 1)])
     with pytest.raises(HistoryError, match="no such step"):
         check_appends([tx(1, [w("x", 1)])])
     with pytest.raises(HistoryError, match="twice"):
         check_appends([tx(1, [a("x", 1)]), tx(2, [a("x", 1)])])
 
 
-def test_any_history_can_be_judged() -> None:
-    assert judge(History("list transactions", tuple(LISTS["G0"])))[0].startswith("G0: ww ww")
-    assert judge(History("register transactions", tuple(REGISTERS["lost update"]), 0))
-    torn = tuple(Call(n, ("move", "i", "new", to), 0, 1, OK, True) for n, to in enumerate("ab"))
-    assert len(judge(History("lifecycles", torn, "new"))) == 2
+def test_any_history_can_be_checked() -> None:
+    assert find_history_violations(CallHistory("list transactions", tuple(LISTS["G0"])))[
+        0
+    ].startswith("G0: ww ww")
+    assert find_history_violations(
+        CallHistory("register transactions", tuple(REGISTERS["lost update"]), 0)
+    )
+    torn = tuple(
+        HistoryCall(n, ("move", "i", "new", to), 0, 1, OK, True) for n, to in enumerate("ab")
+    )
+    assert len(find_history_violations(CallHistory("lifecycles", torn, "new"))) == 2
     with pytest.raises(HistoryError, match="no such model: queue"):
-        judge(History("queue", ()))
+        find_history_violations(CallHistory("queue", ()))
 
 
 # --- stores --------------------------------------------------------------------------------------
@@ -161,7 +167,7 @@ def history(seed: int, snapshot_age: int = 0, validate: bool = True, lists: bool
     validation, writers do."""
     rng = Random(seed)
     states: list[dict[str, Any]] = [dict.fromkeys("xyz", () if lists else 0)]
-    calls: list[Call] = []
+    calls: list[HistoryCall] = []
     for number in range(1, 120):
         began = number * 10
         reading = rng.random() < 0.5
@@ -198,7 +204,7 @@ def test_old_snapshots_and_missing_validation_are_found(lists: bool, validate: b
             assert not (check_appends if lists else _registers)(calls, real_time=False)
 
 
-def _registers(calls: list[Call], real_time: bool) -> Any:
+def _registers(calls: list[HistoryCall], real_time: bool) -> Any:
     return check_registers(calls, 0, real_time)
 
 

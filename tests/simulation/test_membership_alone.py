@@ -7,13 +7,13 @@ from collections.abc import Callable
 import pytest
 from msgspec import json
 
-from somart.cluster.members.membership import Membership
-from somart.cluster.members.table import Identity, first_record
-from somart.simulate.faults import KINDS
-from somart.simulate.machine import Birth, Machine
-from somart.simulate.simulation import Outcome, Settings, Simulation, simulate
-from somart.wire.messages import MemberState, Message
-from somart.wire.outputs import Output
+from somart.cluster.membership.member_table import OwnRecordChanged, first_record
+from somart.cluster.membership.swim import Membership
+from somart.protocols.wire.io_actions import Output
+from somart.protocols.wire.messages import MemberState, Message
+from somart.sim.fault_schedule import KINDS
+from somart.sim.machine import Machine, ProcessContext
+from somart.sim.simulation import Simulation, SimulationResult, SimulationSettings, simulate
 
 
 class Member:
@@ -21,7 +21,7 @@ class Member:
 
     belonging = None
 
-    def __init__(self, birth: Birth) -> None:
+    def __init__(self, birth: ProcessContext) -> None:
         self.id = birth.machine.name
         self.disk = birth.disk
         self.database = birth.disk.open()
@@ -54,16 +54,16 @@ class Member:
     def leave(self, for_good: bool = False) -> None:
         self.membership.leave(for_good)
 
-    def staying(self) -> str:
+    def decommission_blocker(self) -> str:
         return ""
 
-    def departure(self) -> Callable[[], bool]:
+    def start_decommission(self) -> Callable[[], bool]:
         return lambda: True
 
     def take(self) -> list[Output]:
         outputs, changes = self.membership.take()
         for change in changes:
-            if isinstance(change, Identity):
+            if isinstance(change, OwnRecordChanged):
                 row = ("me", json.encode(change.me), "json", 0, 0)
                 self.database.write({("member", "me"): row})
                 self.membership.ready()
@@ -108,8 +108,8 @@ class Nobody:
 FAULTS = tuple(sorted(set(KINDS) - {"fulldisk", "wipe", "join", "depart", "expel"}))
 
 
-def run(seed: int, nodes: int, faults: tuple[str, ...] = FAULTS) -> Outcome:
-    return simulate(Settings(nodes, seed, 10, faults, calls=0), Member, Nobody())
+def run(seed: int, nodes: int, faults: tuple[str, ...] = FAULTS) -> SimulationResult:
+    return simulate(SimulationSettings(nodes, seed, 10, faults, calls=0), Member, Nobody())
 
 
 @pytest.mark.slow

@@ -6,7 +6,7 @@ import pytest
 from planted import MUTANTS
 from workloads import failures, run, settings_of
 
-from somart.cluster.driver import Driver
+from somart.cluster.driver import NodeDriver
 
 SAMPLE = (
     "acknowledges_before_durable",
@@ -35,17 +35,17 @@ def test_there_are_enough_of_them() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SAMPLE)
-def test_a_planted_bug_is_found(name: str) -> None:
+def test_an_injected_bug_is_found(name: str) -> None:
     assert MUTANTS[name].found(30) is not None
 
 
 @pytest.mark.slow
-def test_a_newcomer_whose_greeting_is_lost_comes_into_the_group(
+def test_a_new_node_whose_greeting_is_lost_comes_into_the_group(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """It tells the leader again who it is (found by simulation)."""
     monkeypatch.setattr(
-        Driver, "connected", lambda self, hello, dialled: self.core.connected(hello.id, dialled)
+        NodeDriver, "connected", lambda self, hello, dialled: self.core.connected(hello.id, dialled)
     )
     outcome = run("strong", settings_of(3, nodes=3, minutes=2, faults=(), calls=40))
     assert outcome.passed, failures("strong", outcome)

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from somac.cli import run_command
-from somart.simulate.histories import HistoryError, read_history, write_operations
-from somart.simulate.history import Operation
-from somart.simulate.judging import judge
+from somart.sim.client_operations import ClientOperation
+from somart.sim.history_checker import find_history_violations
+from somart.sim.history_file import HistoryError, read_history, write_operations
 
 CELLS = Path(__file__).parent / "cells"
 
@@ -60,7 +60,7 @@ def test_nodes_have_the_times_of_the_manifest(tmp_path: Path, capsys) -> None:
     assert "dead_ms" in said
 
 
-def test_an_id_of_a_run_that_others_were_quicker_than_may_come_again(
+def test_an_id_of_a_conflicted_attempt_may_be_reused(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     program = Path(__file__).parents[2] / "examples" / "jobqueue" / "app.cell"
@@ -69,9 +69,7 @@ def test_an_id_of_a_run_that_others_were_quicker_than_may_come_again(
 
 
 @pytest.mark.slow
-def test_a_broken_promise_is_shown_small(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_violation_is_minimized(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     program = tmp_path / "doors.cell"
     program.write_text(BROKEN)
     (tmp_path / "soma.toml").write_text(
@@ -106,7 +104,7 @@ def test_a_broken_promise_is_shown_small(
         (["--history", "calls.jsonl", "--seeds", "2"], "--history takes the calls of one run"),
     ],
 )
-def test_misuse(words: list[str], message: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_usage_errors(words: list[str], message: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run_command(["simulate", str(CELLS / "counters.cell"), *words]) == 2
     printed = capsys.readouterr()
     assert message in printed.err
@@ -159,17 +157,17 @@ def test_the_calls_of_a_run_are_written_as_a_history(
     assert [call.process for call in history.calls] == list(range(6))
     assert all(call.operation[0].startswith("Counters.") for call in history.calls)
     with pytest.raises(HistoryError, match="no such model: calls"):
-        judge(history)
+        find_history_violations(history)
 
 
-def test_a_history_tells_what_failed_and_what_nobody_knows() -> None:
-    done = Operation(1, "n1", "A", "f", ("x", {"k": 1}), 10)
+def test_a_history_records_failed_and_indeterminate_calls() -> None:
+    done = ClientOperation(1, "n1", "A", "f", ("x", {"k": 1}), 10)
     done.end(12, "ok", {"a": [1, None]})
-    failed = Operation(2, "n2", "A", "f", (), 11)
+    failed = ClientOperation(2, "n2", "A", "f", (), 11)
     failed.end(13, "error", "no quorum")
     lines = [
         json.loads(line)
-        for line in write_operations([done, failed, Operation(3, "n1", "A", "f", (), 14)])
+        for line in write_operations([done, failed, ClientOperation(3, "n1", "A", "f", (), 14)])
     ]
     assert lines[1]["operation"] == ["A.f", "x", {"k": 1}]
     assert [line["outcome"] for line in lines[1:]] == ["ok", "fail", "unknown"]

@@ -10,20 +10,20 @@ from pathlib import Path
 import pytest
 from toy_replication import Registers, Toy
 
-from somart.promises.merge import Register
-from somart.simulate.faults import KINDS
-from somart.simulate.machine import Birth
-from somart.simulate.simulation import Outcome, Settings, simulate
+from somart.protocols.conflict_resolution import LwwRegister
+from somart.sim.fault_schedule import KINDS
+from somart.sim.machine import ProcessContext
+from somart.sim.simulation import SimulationResult, SimulationSettings, simulate
 
 ROOT = Path(__file__).resolve().parents[2]
 HARSH = tuple(sorted(set(KINDS) - {"wipe", "fulldisk", "join", "depart", "expel"}))
 
 
-def run(toy: type[Toy] = Toy, **settings: object) -> Outcome:
-    chosen = Settings(**{"nodes": 3, "minutes": 5, "faults": HARSH, **settings})  # type: ignore[arg-type]
+def run(toy: type[Toy] = Toy, **settings: object) -> SimulationResult:
+    chosen = SimulationSettings(**{"nodes": 3, "minutes": 5, "faults": HARSH, **settings})  # type: ignore[arg-type]
     names = tuple(f"n{number + 1}" for number in range(chosen.nodes))
 
-    def make(birth: Birth) -> Toy:
+    def make(birth: ProcessContext) -> Toy:
         return toy(birth, names)
 
     return simulate(chosen, make, Registers())
@@ -57,14 +57,14 @@ class NoResend(Toy):
 class LastArrival(Toy):
     """Takes what comes."""
 
-    def merge(self, key: str, other: Register[str]) -> None:
+    def merge(self, key: str, other: LwwRegister[str]) -> None:
         self._store(key, other, ())
 
 
 class Forgetful(Toy):
     """Keeps its outbox in memory only."""
 
-    def _store(self, key: str, register: Register[str], peers: object) -> None:
+    def _store(self, key: str, register: LwwRegister[str], peers: object) -> None:
         super()._store(key, register, ())
         for peer in self.peers if peers else ():
             self.outbox[peer][key] = register
@@ -118,7 +118,7 @@ def test_runs_are_equal_whatever_the_hash_seed() -> None:
     assert len(printed) == 1
 
 
-def test_a_fault_left_out_leaves_the_others_as_they_are() -> None:
+def test_a_fault_omitted_leaves_the_others_as_they_are() -> None:
     whole = run(seed=5)
     numbers = frozenset(fault.number for fault in whole.faults[1:])
     part = run(seed=5, only_faults=numbers)

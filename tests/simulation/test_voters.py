@@ -8,12 +8,12 @@ import pytest
 from programs import program
 from scripted import STEP_MS, Stage
 
-from somart.cluster.members.table import REMOVED
-from somart.cluster.recovering import refusal
-from somart.cluster.replication.origins import member_of
-from somart.cluster.replication.status import group_of
-from somart.simulate.history import ERROR, OK
-from somart.wire.config import ClusterConfig
+from somart.cluster.membership.member_table import REMOVED
+from somart.cluster.quorum_loss_recovery import recovery_rejection_reason
+from somart.cluster.replication.status import raft_status
+from somart.cluster.replication.version_vector import member_of
+from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.sim.client_operations import ERROR, OK
 
 pytestmark = pytest.mark.slow
 
@@ -37,7 +37,7 @@ async def three_voters(stage: Stage) -> tuple[str, ...]:
 def shown(stage: Stage, number: int) -> object:
     """The summary of the status that a node shows."""
     member = stage.member(stage.machines[number])
-    consensus = group_of(member.core, member.engine.log.service, 50)["consensus"]
+    consensus = raft_status(member.core, member.engine.log.service, 50)["consensus"]
     assert isinstance(consensus, dict)
     return consensus["summary"]
 
@@ -54,7 +54,7 @@ def test_two_that_start_together_both_take_writes() -> None:
 
 
 @pytest.mark.parametrize("lives", [1, 3])
-def test_a_founder_that_is_stopped_too_soon_founds_its_group_later(lives: int) -> None:
+def test_a_bootstrap_node_that_is_stopped_too_soon_bootstraps_its_group_later(lives: int) -> None:
     """It waits for members of an earlier cluster first, and may be stopped meanwhile."""
 
     async def script(stage: Stage) -> None:
@@ -131,7 +131,7 @@ def test_without_a_majority_nobody_is_removed() -> None:
     play(script)
 
 
-def test_a_wiped_voter_comes_back_as_another() -> None:
+def test_a_wiped_voter_returns_as_another() -> None:
     async def script(stage: Stage) -> None:
         voters = await three_voters(stage)
         wiped = stage.machines[2]
@@ -158,19 +158,19 @@ def test_of_two_voters_one_loses_its_disk() -> None:
         node = stage.member(left)
         await stage.until(lambda: node.driver.voting.without_data() == ["n2"])
         assert node.membership.is_linked("n2")
-        group = group_of(node.core, node.engine.log.service, 3, ["n2"])
+        group = raft_status(node.core, node.engine.log.service, 3, ["n2"])
         assert isinstance(group["consensus"], dict)
         assert (group["consensus"]["present"], group["consensus"]["tolerates"]) == (1, 0)
         status = {**node.core.status(), **group}
-        asked = refusal(status, [])
+        asked = recovery_rejection_reason(status, [])
         assert asked.startswith("'n2' came back without the data. If they are gone for good")
         assert asked.endswith("with --lost n2")
-        assert refusal(status, ["n2"]) == ""
+        assert recovery_rejection_reason(status, ["n2"]) == ""
 
     play(script, 2)
 
 
-def test_the_status_says_how_many_may_fail() -> None:
+def test_the_status_reports_how_many_may_fail() -> None:
     async def script(stage: Stage) -> None:
         await three_voters(stage)
         assert [shown(stage, number) for number in range(3)] == ["3 of 50, tolerates 1"] * 3

@@ -10,14 +10,14 @@ from typing import Any, NamedTuple
 from bundled import Choice
 from strong_clients import StrongClients
 
-from somart.cluster.leadership import CATCH_UP_MS
-from somart.consensus.service import ServiceConfig
-from somart.running.timers import TICK
-from somart.simulate.history import UNKNOWN
-from somart.simulate.machine import Birth
-from somart.simulate.member import Member
-from somart.simulate.world import EPOCH_MS
-from somart.std.clock import ClockTape
+from somart.cluster.timer_leadership import CATCH_UP_MS
+from somart.jobs.timers import TICK
+from somart.protocols.raft.service import ServiceConfig
+from somart.sim.client_operations import UNKNOWN
+from somart.sim.cluster_node import SimulatedMember
+from somart.sim.machine import ProcessContext
+from somart.sim.virtual_time import EPOCH_MS
+from somart.std.clock import ClockOverride
 from somart.values import Value
 
 INTERVALS_MS = {"Pulse.beats#log": 3_000, "Pulse.slow#log": 25_000}
@@ -26,7 +26,7 @@ UNDISTURBED_MS = 15_000
 """A cluster may form for so long (`faults.FIRST_MS`)."""
 
 
-class DueTape(ClockTape):
+class DueTape(ClockOverride):
     """Lets a tick tell when it was due (`now_ms`), and by which clock it ran (`now`, in ms)."""
 
     def take(self, name: str, draw: Callable[[], Any]) -> Any:
@@ -56,7 +56,7 @@ class Pulse(StrongClients):
         self.beats: dict[str, dict[int, Beat]] = {table: {} for table in INTERVALS_MS}
         """Per schedule, by the key of their record, as any node has shown them."""
 
-    def member(self, birth: Birth) -> Member:
+    def member(self, birth: ProcessContext) -> SimulatedMember:
         member = super().member(birth)
         member.tape = DueTape(birth.machine.clock.wall)
         return member
@@ -64,7 +64,7 @@ class Pulse(StrongClients):
     def choose(self, rng: Random, number: int) -> Choice:
         return "Pulse", self.pick(rng, {"add": 5, "sum": 1}), ()
 
-    def questions(self) -> Iterable[tuple[str, tuple[Value, ...]]]:
+    def read_actions(self) -> Iterable[tuple[str, tuple[Value, ...]]]:
         return [("sum", ())]
 
     # --- while things go wrong -------------------------------------------------------------------
@@ -132,7 +132,7 @@ class Pulse(StrongClients):
         return wrong
 
 
-def _records(member: Member, table: str) -> dict[int, Any]:
+def _records(member: SimulatedMember, table: str) -> dict[int, Any]:
     return dict(member.engine.log.tables.tables[table].scan())
 
 

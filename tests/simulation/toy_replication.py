@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from somart.promises.merge import BEGINNING, Register, Stamp, latest, tick
-from somart.simulate.machine import Birth, Machine
-from somart.simulate.simulation import Simulation
-from somart.wire.messages import Batch, Message, Received, VersionWire, Write
-from somart.wire.outputs import Dial, Output, Send
+from somart.protocols.conflict_resolution import BEGINNING, HlcTimestamp, LwwRegister, latest, tick
+from somart.protocols.wire.io_actions import Dial, Output, Send
+from somart.protocols.wire.messages import Batch, Message, Received, VersionWire, Write
+from somart.sim.machine import Machine, ProcessContext
+from somart.sim.simulation import Simulation
 
 RESEND_MS = 1_000
 
@@ -21,26 +21,26 @@ RESEND_MS = 1_000
 class Toy:
     """A process; its rows: the registers, the clock, and what peers have yet to acknowledge."""
 
-    def __init__(self, birth: Birth, names: tuple[str, ...]) -> None:
+    def __init__(self, birth: ProcessContext, names: tuple[str, ...]) -> None:
         self.id = birth.machine.name
         self.birth = birth
         self.database = birth.disk.open()
         self.peers = tuple(name for name in names if name != self.id)
         self.outputs: list[Output] = [Dial(f"{name}:8082") for name in self.peers]
         self.links: set[str] = set()
-        self.registers: dict[str, Register[str]] = {}
-        self.outbox: dict[str, dict[str, Register[str]]] = {peer: {} for peer in self.peers}
+        self.registers: dict[str, LwwRegister[str]] = {}
+        self.outbox: dict[str, dict[str, LwwRegister[str]]] = {peer: {} for peer in self.peers}
         self.last = BEGINNING
         self.sent_at = 0
         for table, rows in birth.disk.tables.items():
             for key, row in rows.items():
                 assert row is not None
-                register = Register(row[1], Stamp(*row[2]))
+                register = LwwRegister(row[1], HlcTimestamp(*row[2]))
                 self.last = max(self.last, register.stamp)
                 place = self.registers if table == "registers" else self.outbox[table]
                 place[key] = register
 
-    def _store(self, key: str, register: Register[str], peers: Iterable[str]) -> None:
+    def _store(self, key: str, register: LwwRegister[str], peers: Iterable[str]) -> None:
         row = (key, register.value, tuple(register.stamp), 0, 0)
         changes = {("registers", key): row} | {(peer, key): row for peer in peers}
         self.database.write(changes)
@@ -48,9 +48,9 @@ class Toy:
         for peer in peers:
             self.outbox[peer][key] = register
 
-    def set(self, key: str, value: str) -> Stamp:
+    def set(self, key: str, value: str) -> HlcTimestamp:
         self.last = tick(self.last, self.birth.clock.wall(), self.id)
-        self._store(key, Register(value, self.last), self.peers)
+        self._store(key, LwwRegister(value, self.last), self.peers)
         for peer in self.peers:
             self._send(peer, key)
         return self.last
@@ -79,14 +79,14 @@ class Toy:
     def receive(self, peer: str, message: Message) -> None:
         if isinstance(message, Batch):
             for write in message.writes:
-                self.merge(write.key, Register(write.value, Stamp(*write.version.stamp)))
+                self.merge(write.key, LwwRegister(write.value, HlcTimestamp(*write.version.stamp)))
                 stamp = write.version.stamp
                 self.outputs.append(Send(peer, Received(f"{write.key} {stamp[0]} {stamp[1]}", 1)))
         elif isinstance(message, Received):
             key, physical, logical = message.origin.split()
             self.acknowledged(peer, key, int(physical), int(logical))
 
-    def merge(self, key: str, other: Register[str]) -> None:
+    def merge(self, key: str, other: LwwRegister[str]) -> None:
         mine = self.registers.get(key)
         self.last = max(self.last, other.stamp)
         if mine is None or latest(mine, other) is other:
@@ -112,10 +112,10 @@ class Toy:
     def leave(self, for_good: bool = False) -> None:
         pass
 
-    def staying(self) -> str:
+    def decommission_blocker(self) -> str:
         return "its replicas are given"
 
-    def departure(self) -> Callable[[], bool]:
+    def start_decommission(self) -> Callable[[], bool]:
         return lambda: False
 
     def take(self) -> list[Output]:
@@ -132,7 +132,7 @@ class Registers:
 
     def __init__(self) -> None:
         self.calls = {"ok": 0, "refused": 0}
-        self.newest: dict[str, tuple[Stamp, str]] = {}
+        self.newest: dict[str, tuple[HlcTimestamp, str]] = {}
 
     def begin(self, simulation: Simulation) -> None:
         self.simulation = simulation
@@ -163,7 +163,7 @@ class Registers:
             assert isinstance(process, Toy)
             for key, (stamp, value) in self.newest.items():
                 found = process.registers.get(key)
-                if found != Register(value, stamp):
+                if found != LwwRegister(value, stamp):
                     wrong.append(f"{machine.name} has {found} for {key}, not {value} {stamp}")
         return wrong
 

@@ -8,14 +8,14 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
-from somart.simulate.histories import FAIL, OK, UNKNOWN, Call
-from somart.simulate.models import Model
+from somart.sim.history_file import FAIL, OK, UNKNOWN, HistoryCall
+from somart.sim.sequential_models import SequentialModel
 
 Operation = tuple[Any, ...]
 
 
 def run(
-    model: Model,
+    model: SequentialModel,
     initial: Any,
     make: Callable[[Random, int], Operation],
     seed: int,
@@ -23,13 +23,13 @@ def run(
     processes: int = 4,
     fault: str = "",
     unknown: float = 0.1,
-) -> tuple[Call, ...]:
+) -> tuple[HistoryCall, ...]:
     """The calls of some processes. Faults: `stale` reads what was some time ago, `lost` forgets an
     acknowledged change, `twice` carries out a change once more later, `failed` carries out what it
     says has failed."""
     rng = Random(seed)
     states: dict[Any, list[Any]] = {}
-    done: list[Call] = []
+    done: list[HistoryCall] = []
     queue: list[tuple[int, int, int]] = [(rng.randrange(20), p, p) for p in range(processes)]
     later: list[tuple[int, Operation]] = []
     effects: list[tuple[int, int, int, Operation, int, bool]] = []
@@ -49,7 +49,7 @@ def run(
             past = states[model.part(again)]
             past.append(model.step(past[-1], again)[0])
         past = states.setdefault(model.part(operation), [model.initial(initial)])
-        state, observes = past[-1], model.observes(operation, None)
+        state, observes = past[-1], model.is_read_only(operation, None)
         faulty = fault and rng.random() < 0.25
         if fault == "stale" and faulty and observes:
             state = past[max(0, len(past) - 1 - rng.randrange(1, 6))]
@@ -57,17 +57,17 @@ def run(
         if lost_sight:
             if rng.random() < 0.5:
                 past.append(after)
-            done.append(Call(process, operation, began, None, UNKNOWN))
+            done.append(HistoryCall(process, operation, began, None, UNKNOWN))
             continue
         ended = at + rng.randrange(0, 5)
         if fault == "failed" and faulty and not observes:
             past.append(after)
-            done.append(Call(process, operation, began, ended, FAIL))
+            done.append(HistoryCall(process, operation, began, ended, FAIL))
             continue
         if not (fault == "lost" and faulty) and not observes:
             past.append(after)
         if fault == "twice" and faulty and not observes:
             later.append((at + rng.randrange(5, 40), operation))
             later.sort(key=lambda item: item[0])
-        done.append(Call(process, operation, began, ended, OK, result))
+        done.append(HistoryCall(process, operation, began, ended, OK, result))
     return tuple(sorted(done, key=lambda call: call.began))

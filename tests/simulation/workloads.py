@@ -15,20 +15,20 @@ from paying_clients import CausalPayments, Payments, StrongPayments
 from strong_clients import Bank, Strong
 from tick_clients import Pulse
 
-from somart.cluster.members.table import JOINING
-from somart.cluster.replication.causal import Causality
-from somart.consensus.messages import SnapshotChunk
+from somart.cluster.membership.member_table import JOINING
+from somart.cluster.replication.causal_delivery import Causality
 from somart.errors import SomaError
-from somart.promises.merge import joined
-from somart.simulate.faults import FORGET_MS, KINDS
-from somart.simulate.history import ERROR, OK, UNKNOWN, Operation
-from somart.simulate.machine import Machine
-from somart.simulate.member import Member
-from somart.simulate.minimise import only_text
-from somart.simulate.simulation import Outcome, Settings, simulate
+from somart.protocols.conflict_resolution import join_vectors
+from somart.protocols.raft.messages import SnapshotChunk
+from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.protocols.wire.ring_hash import segment_of
+from somart.sim.client_operations import ERROR, OK, UNKNOWN, ClientOperation
+from somart.sim.cluster_node import SimulatedMember
+from somart.sim.failure_minimizer import format_only_option
+from somart.sim.fault_schedule import FORGET_MS, KINDS
+from somart.sim.machine import Machine
+from somart.sim.simulation import SimulationResult, SimulationSettings, simulate
 from somart.values import Value
-from somart.wire.config import ClusterConfig
-from somart.wire.hashing import segment_of
 
 MOVES = ("join", "depart", "expel")
 """Faults that change who holds what."""
@@ -139,7 +139,7 @@ class Sharded(Asking):
         }
         return "Sharded", handler, args.get(handler, (key,))
 
-    def questions(self) -> Iterable[tuple[str, tuple[Value, ...]]]:
+    def read_actions(self) -> Iterable[tuple[str, tuple[Value, ...]]]:
         keys = sorted({o.args[0] for o in self.operations if o.handler == "store"})
         return [("size", ()), ("every_key", ()), *(("fetch", (key,)) for key in keys[-10:])]
 
@@ -166,13 +166,13 @@ class Causal(Bundled):
     def __init__(self) -> None:
         super().__init__()
         self.tokens: dict[int, tuple[str, frozenset[str]]] = {}
-        self.lives: dict[str, Member] = {}
+        self.lives: dict[str, SimulatedMember] = {}
         """The last life of each node, over or not."""
         self.joining_at: dict[str, int] = {}
 
     def _born(self, machine: Machine) -> None:
         super()._born(machine)
-        assert isinstance(machine.process, Member)
+        assert isinstance(machine.process, SimulatedMember)
         self.lives[machine.name] = machine.process
 
     def look(self) -> Sequence[str]:
@@ -181,7 +181,7 @@ class Causal(Bundled):
                 self.joining_at[name] = self.simulation.world.now
         return super().look()
 
-    def _taken_out(self, member: Member, key: str) -> bool:
+    def _taken_out(self, member: SimulatedMember, key: str) -> bool:
         """Whether only nodes that a member knows to be out of the ring have a post, or that have
         just come back, so that it has to do without until they have handed it over."""
         place = "Wall.posts", key
@@ -191,7 +191,7 @@ class Causal(Bundled):
         aside = any(life.core.aside.has(*place) for life in self.lives.values())
         return not inside and (bool(having) or aside)
 
-    def _just_back(self, life: Member) -> bool:
+    def _just_back(self, life: SimulatedMember) -> bool:
         me, last = life.core.membership.me, self.joining_at.get(life.machine.name, -BACK_MS)
         recent = me.ring == JOINING or self.simulation.world.now - last < BACK_MS
         return me.expelled > 0 and recent
@@ -205,7 +205,7 @@ class Causal(Bundled):
             return "Wall", "orphans", ()
         return "Wall", "post", (f"p{number}",)
 
-    def ended(self, operation: Operation) -> None:
+    def ended(self, operation: ClientOperation) -> None:
         super().ended(operation)
         process = self._process(operation)
         if operation.handler == "orphans" and operation.status == OK and process is not None:
@@ -218,16 +218,16 @@ class Causal(Bundled):
             news = process.core.token()
             self.tokens[session] = (_both(token, news), before | {operation.args[0]})
 
-    def _process(self, operation: Operation) -> Member | None:
+    def _process(self, operation: ClientOperation) -> SimulatedMember | None:
         machines = self.simulation.machines
         machine = next(m for m in machines if m.name == operation.node)
-        return machine.process if isinstance(machine.process, Member) else None
+        return machine.process if isinstance(machine.process, SimulatedMember) else None
 
-    def send(self, machine: Machine, operation: Operation) -> None:
+    def send(self, machine: Machine, operation: ClientOperation) -> None:
         """The node first waits until it has seen what the client has, as the HTTP server does."""
         process = machine.process
         token, written = self.tokens.get(operation.number % self.sessions, ("", frozenset()))
-        assert isinstance(process, Member)
+        assert isinstance(process, SimulatedMember)
 
         def seen(error: SomaError | None) -> None:
             if error is not None:
@@ -237,10 +237,10 @@ class Causal(Bundled):
                 self._check_session(process, operation, written)
                 super(Causal, self).send(machine, operation)
 
-        machine.do(lambda _: process.core.wait_seen(token, seen))
+        machine.do(lambda _: process.core.wait_for_token(token, seen))
 
     def _check_session(
-        self, process: Member, operation: Operation, written: frozenset[str]
+        self, process: SimulatedMember, operation: ClientOperation, written: frozenset[str]
     ) -> None:
         found = process.replicated("Wall.posts")
         assert found is not None
@@ -259,7 +259,7 @@ def _both(token: str, other: str) -> str:
     """What a client carries that has had two answers at once: neither token has the other's."""
     if not token or not other:
         return token or other
-    both = joined(Causality.read_token(token), Causality.read_token(other))
+    both = join_vectors(Causality.read_token(token), Causality.read_token(other))
     return urlsafe_b64encode(msgpack.encode(both)).decode().rstrip("=")
 
 
@@ -269,7 +269,7 @@ class Walls(Causal):
     name = "walls"
 
     def _check_session(
-        self, process: Member, operation: Operation, written: frozenset[str]
+        self, process: SimulatedMember, operation: ClientOperation, written: frozenset[str]
     ) -> None:
         serves = process.core.fetching.serves
         here = (key for key in written if serves("Wall.posts", segment_of(key)))
@@ -310,13 +310,13 @@ class Ticker(Bundled):
         return "Ticker", self.pick(rng, {"beats": 1, "note": 2}), ()
 
     def verdict(self) -> Sequence[str]:
-        calm = self.simulation.world.now - self.simulation.settings.healing
+        calm = self.simulation.world.now - self.simulation.settings.heal_time
         if calm < self.calm_ms:
             return ["ticks: not watched for long enough"]
         return super().verdict() or self._leaders()
 
     def _leaders(self) -> list[str]:
-        since = self.simulation.settings.healing + self.calm_ms // 2
+        since = self.simulation.settings.heal_time + self.calm_ms // 2
         late = [(at, node) for at, node, timer in self.ticks if at > since and "every" in timer]
         nodes = sorted({node for _, node in late})
         if len(nodes) != 1:
@@ -373,13 +373,13 @@ CAMPAIGNS = {
 NAMES = CAMPAIGNS["mixed"].names
 
 
-def settings_of(seed: int, **changes: Any) -> Settings:
+def settings_of(seed: int, **changes: Any) -> SimulationSettings:
     """3 to 7 nodes, ten virtual minutes, all faults."""
-    chosen = Settings(nodes=3 + seed % 5, seed=seed, minutes=10, faults=ALL, calls=300)
+    chosen = SimulationSettings(nodes=3 + seed % 5, seed=seed, minutes=10, faults=ALL, calls=300)
     return replace(chosen, **changes)
 
 
-def played(name: str, settings: Settings) -> tuple[Bundled, Outcome]:
+def played(name: str, settings: SimulationSettings) -> tuple[Bundled, SimulationResult]:
     """A simulation of a bundled program, with its clients afterwards."""
     workload = WORKLOADS[name]()
     if settings.config == ClusterConfig():
@@ -389,12 +389,14 @@ def played(name: str, settings: Settings) -> tuple[Bundled, Outcome]:
     return workload, outcome
 
 
-def run(name: str, settings: Settings) -> Outcome:
+def run(name: str, settings: SimulationSettings) -> SimulationResult:
     """A simulation of a bundled program with its clients."""
     return played(name, settings)[1]
 
 
-def campaign(seed: int, kind: str = "mixed", **changes: Any) -> tuple[str, Outcome, Figures]:
+def campaign(
+    seed: int, kind: str = "mixed", **changes: Any
+) -> tuple[str, SimulationResult, Figures]:
     """The run of a seed in a campaign: each program gets its share of the seeds."""
     chosen = CAMPAIGNS[kind]
     name = chosen.names[seed // 5 % len(chosen.names)]
@@ -402,7 +404,7 @@ def campaign(seed: int, kind: str = "mixed", **changes: Any) -> tuple[str, Outco
     return name, outcome, workload.figures
 
 
-def _count(figures: Figures, outcome: Outcome) -> None:
+def _count(figures: Figures, outcome: SimulationResult) -> None:
     """What has happened, for a campaign to add up and to be measured by."""
     figures.update({f"{status} calls": count for status, count in outcome.calls.items()})
     for fault in outcome.faults:
@@ -416,18 +418,18 @@ def _count(figures: Figures, outcome: Outcome) -> None:
             figures["pieces of snapshots"] += 1
 
 
-def replay_command(name: str, settings: Settings) -> str:
+def replay_command(name: str, settings: SimulationSettings) -> str:
     """What runs exactly this again, from the root of the repository."""
     words = [
         f"python tests/soak/simulate_campaign.py replay {name} --seed {settings.seed}",
         f"--nodes {settings.nodes} --minutes {settings.minutes:g} --calls {settings.calls}",
         f"--faults {','.join(settings.faults) or 'none'}",
     ]
-    only = only_text(settings)
+    only = format_only_option(settings)
     return " ".join([*words, f"--only {only}"] if only else words)
 
 
-def failures(name: str, outcome: Outcome) -> str:
+def failures(name: str, outcome: SimulationResult) -> str:
     """What to print, with the command that repeats it."""
     settings = outcome.settings
     told = "\n".join(map(str, outcome.failures))

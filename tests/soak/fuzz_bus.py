@@ -19,15 +19,15 @@ import trio
 from msgspec import msgpack
 
 from somart import App, Cell, ProgramSpec, StandaloneEngine, Value, handler
-from somart.cluster.bus.bus import Bus
 from somart.cluster.bus.channel import Channel, LinkError, dial
-from somart.cluster.bus.links import Links
-from somart.wire.clocks import SystemClock
-from somart.wire.config import ClusterConfig
-from somart.wire.frames import HEADER, SEAL_BYTES, Received
-from somart.wire.handshake import NONCE_BYTES, VERSIONS, Hello, Introduction, Opening
-from somart.wire.messages import Handled, Heartbeat, Signal, encode
-from somart.wire.protection import Protection
+from somart.cluster.bus.program_links import Links
+from somart.cluster.bus.server import Bus
+from somart.protocols.wire.clocks import SystemClock
+from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.protocols.wire.frames import HEADER, SEAL_BYTES, Received
+from somart.protocols.wire.handshake import NONCE_BYTES, VERSIONS, Hello, Introduction, Opening
+from somart.protocols.wire.messages import Handled, Heartbeat, Signal, encode
+from somart.protocols.wire.transport_security import BusSecurity
 
 SECRET = b"the secret of the fuzzer"
 CONFIG = ClusterConfig(handshake_ms=50, frame_bytes=65_536)
@@ -163,7 +163,7 @@ async def program(fortress: Fortress, source: random.Random) -> Channel:
 async def let_in(fortress: Fortress, hello: Hello) -> Channel:
     """Dials until it is let in: on a busy machine a handshake may take longer than it may, and that
     is the only reason to try again."""
-    shield, config = Protection(SECRET), ClusterConfig()
+    shield, config = BusSecurity(SECRET), ClusterConfig()
     while True:
         began = time.monotonic()
         try:
@@ -211,7 +211,7 @@ async def attack_all(go_on: Callable[[int], bool], seed: int, tally: Tally) -> N
     log: list[str] = []
     with App(ProgramSpec("fuzz", (Target,)), StandaloneEngine(None)) as app:
         listeners = await trio.open_tcp_listeners(0, host="127.0.0.1")
-        me, shield, rng = Hello("node", "fort", "fort-1"), Protection(SECRET), random.Random(1)
+        me, shield, rng = Hello("node", "fort", "fort-1"), BusSecurity(SECRET), random.Random(1)
         links = Links(app, me, config=CONFIG, protection=shield, rng=rng, log=log.append)
         bus = Bus(
             me,

@@ -11,7 +11,7 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "formatting"))
+sys.path.insert(0, str(Path(__file__).parents[1] / "formatter"))
 
 from grammar_programs import program
 from laws import assert_formats

@@ -18,10 +18,10 @@ import trio.testing
 from trio.testing import MockClock, memory_stream_pair
 
 from somart import App, Cell, ProgramSpec, StandaloneEngine, Value, handler
-from somart.serve.http import HttpServer
-from somart.serve.limits import ServeLimits
-from somart.serve.log import ServerLog
-from somart.serve.site import Site, SiteOptions
+from somart.http.access_log import ServerLog
+from somart.http.application import Site, SiteOptions
+from somart.http.limits import ServeLimits
+from somart.http.server import HttpServer
 
 
 class Target(Cell):

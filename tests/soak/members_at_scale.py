@@ -12,17 +12,17 @@ from collections.abc import Iterable
 from pathlib import Path
 from statistics import mean, stdev
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "cluster_parts"))
+sys.path.insert(0, str(Path(__file__).parents[1] / "cluster_unit"))
 
 from cluster_cells import BOARD
 from core_network import cluster
 from msgspec.msgpack import Encoder
 from tiny_network import BREAK_MS, Place, TinyNetwork
 
-from somart.cluster.members.table import Died
-from somart.replica.ring import Ring
-from somart.wire.hashing import SEGMENTS
-from somart.wire.messages import Message
+from somart.cluster.membership.member_table import MemberDied
+from somart.protocols.replica.hash_ring import HashRing
+from somart.protocols.wire.messages import Message
+from somart.protocols.wire.ring_hash import SEGMENTS
 
 SIZES = (3, 10, 20, 50, 100, 200)
 QUIET_MS = 300_000
@@ -67,7 +67,7 @@ def measure(size: int, seed: int = 1) -> list[str]:
     victim, at = net.places["n2:1"], net.now
     net.kill(victim)
     row += _rates(net, size, 60_000)[:1]
-    deaths = [when - at for place in net.running for when, _ in place.of(Died)]
+    deaths = [when - at for place in net.running for when, _ in place.of(MemberDied)]
     assert len(deaths) == size - 1, "somebody has not heard"
     row.append(f"{max(deaths) / 1000:.1f} s")
     row.append(f"{_stopped(net):.1f} s")
@@ -90,7 +90,9 @@ def _stopped(net: Measured) -> float:
     net.pause(victim, 60_000)
     net.run(60_000)
     others = [place for place in net.running if place is not victim]
-    known = [when for p in others for when, change in p.of(Died) if change == Died("n3")]
+    known = [
+        when for p in others for when, change in p.of(MemberDied) if change == MemberDied("n3")
+    ]
     assert len(known) == len(others), "somebody has not heard"
     net.run(20_000, until=lambda: victim.statuses()["n3"] == "alive" and len(victim.links) > 0)
     return (max(known) - at) / 1000
@@ -156,7 +158,7 @@ def moves(size: int) -> list[str]:
     taken, spread = [], []
     for trial in range(20):
         ids = [f"t{trial}-n{number}:8082" for number in range(size + 1)]
-        before, after = Ring(ids[:-1]), Ring(ids)
+        before, after = HashRing(ids[:-1]), HashRing(ids)
         taken.append(len(before.moved(after, 1)) * (size + 1) / SEGMENTS)
         shares = after.shares().values()
         spread.append(stdev(shares) / mean(shares))

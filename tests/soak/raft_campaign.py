@@ -1,7 +1,7 @@
 """Many seeds of consensus under faults: `python tests/soak/raft_campaign.py SEEDS [FIRST]`.
 
 Each seed is a group of three to seven members with clients; their histories are judged as in
-`tests/consensus`. Then all nodes of a group lose power at once, half as often as there were seeds,
+`tests/raft`. Then all nodes of a group lose power at once, half as often as there were seeds,
 with real databases on a disk that forgets what was not synced. Prints the seeds that fail, whose
 histories it leaves as files, and the figures of the campaign. With 0 seeds only power is lost, 500
 times.
@@ -14,12 +14,12 @@ import time
 from collections import Counter
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parents[1] / "consensus"))
+sys.path.insert(0, str(Path(__file__).parents[1] / "raft"))
 
 from fault_plan import group, settle, shake
 from power_loss import lose_power
 
-from somart.simulate.histories import write_history
+from somart.sim.history_file import write_history
 
 STEPS = 150
 

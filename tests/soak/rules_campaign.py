@@ -14,10 +14,10 @@ import time
 from contextlib import suppress
 
 from somac.codegen import generate, load_in_memory
-from somac.explore.deeds import Deeds
-from somac.explore.exploring import Explored
-from somac.explore.search import Budget
-from somac.explore.values import Values, hints_of
+from somac.explore.actions import ActionGenerator
+from somac.explore.explorer import ProgramExplorer
+from somac.explore.input_values import ValueGenerator, hints_of
+from somac.explore.search import SearchBudget
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
@@ -133,7 +133,7 @@ class Runs:
         """The state after some calls, and whether the rule holds there."""
         app, tables = self._app, self._engine.tables
         for table in tables:
-            table.load_later(tuple)  # nothing is there
+            table.load_lazily(tuple)  # nothing is there
         for name, args in way:
             with suppress(SomaError):
                 app.call("Random", name, args)
@@ -153,14 +153,14 @@ def disagreement(seed: int) -> str | None:
     text = Writer(seed).program()
     program = load_text(text).program
     assert program is not None, text
-    place = Explored(program, Manifest())
+    place = ProgramExplorer(program, Manifest())
     every, fewer = (
-        place.walk(Budget(60, depth=DEPTH, thorough=True), edges=False, alike=alike)
+        place.walk(SearchBudget(60, depth=DEPTH, thorough=True), edges=False, alike=alike)
         for alike in (False, True)
     )
-    values = Values(hints_of(program), edges=False)
-    place.world.go_to(frozenset())
-    deeds = Deeds(place.world, program, values).all(frozenset())
+    values = ValueGenerator(hints_of(program), edges=False)
+    place.world.load_state(frozenset())
+    deeds = ActionGenerator(place.world, program, values).all(frozenset())
     calls = [(deed.happening.handler, deed.happening.args) for deed in deeds]
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
     runs = Runs(spec, calls, values.ids).all()

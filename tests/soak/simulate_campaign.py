@@ -26,9 +26,9 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "simulation"))
 from bundled import Figures
 from workloads import CAMPAIGNS, WORKLOADS, campaign, failures, replay_command, run
 
-from somart.simulate.minimise import Minimiser, with_only
-from somart.simulate.simulation import Outcome, Settings
-from somart.simulate.spacetime import render
+from somart.sim.failure_minimizer import Minimiser, with_only
+from somart.sim.simulation import SimulationResult, SimulationSettings
+from somart.sim.trace_diagram import render
 
 ENOUGH = 100
 """Seeds from which on a campaign is to have seen the rare ends of calls."""
@@ -47,13 +47,13 @@ def explain(kind: str, seed: int) -> Iterator[str]:
     name, outcome, _ = campaign(seed, kind)
     if outcome.passed:
         return
-    least: Outcome = Minimiser(lambda settings: run(name, settings), outcome).minimise()
+    least: SimulationResult = Minimiser(lambda settings: run(name, settings), outcome).minimise()
     yield f"{kind} seed {seed} ({name}), made small:"
     yield from told(least)
     yield f"replay: {replay_command(name, least.settings)}"
 
 
-def told(outcome: Outcome) -> Iterator[str]:
+def told(outcome: SimulationResult) -> Iterator[str]:
     """Faults, failures and trace of a run."""
     yield from (f"  {fault.at / 1000:.3f} s: {fault}" for fault in outcome.faults)
     yield from (f"  {failure}" for failure in outcome.failures)
@@ -97,7 +97,7 @@ def replay(words: list[str]) -> int:
     parser.add_argument("--only", default="")
     given = parser.parse_args(words)
     faults = () if given.faults == "none" else tuple(given.faults.split(","))
-    settings = Settings(given.nodes, given.seed, given.minutes, faults, given.calls)
+    settings = SimulationSettings(given.nodes, given.seed, given.minutes, faults, given.calls)
     outcome = run(given.program, with_only(settings, given.only))
     if not outcome.passed:
         print(*told(outcome), sep="\n")

@@ -200,7 +200,7 @@ def main(megabytes: int) -> None:
             told(cluster.nodes)
             with phase("one is killed and comes back", [first, second], rows):
                 third.kill()
-                until(lambda: first.sees()[third.name] != "alive", "it is missed")
+                until(lambda: first.observe_change()[third.name] != "alive", "it is missed")
                 third.start()
                 wait(third, rows)
             with phase("all three serve", cluster.nodes, rows):

@@ -7,7 +7,7 @@ import pytest
 
 
 @pytest.mark.slow
-def test_a_short_campaign_against_the_bus() -> None:
+def test_a_short_fuzz_run_against_the_bus() -> None:
     tally = fuzz_bus.campaign(lambda number: number < 120, seed=1)
     assert tally.attacks == 120
     assert 30 < tally.strangers < 90

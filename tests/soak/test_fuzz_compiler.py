@@ -9,7 +9,7 @@ import pytest
 
 
 @pytest.mark.slow
-def test_a_short_campaign(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_short_fuzz_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     tally = fuzz_compiler.campaign(lambda number: number < 80, seed=5)
     assert tally.programs == 80

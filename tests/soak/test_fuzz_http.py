@@ -7,7 +7,7 @@ import pytest
 
 
 @pytest.mark.slow
-def test_a_short_campaign() -> None:
+def test_a_short_fuzz_run() -> None:
     tally = fuzz_http.campaign(lambda number: number < 250, seed=1)
     assert tally.connections == 250
     assert tally.answers > 250

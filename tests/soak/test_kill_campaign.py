@@ -133,7 +133,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.slow
-def test_a_disk_that_gets_full_and_has_room_again(tmp_path: Path, small_disk: Path) -> None:
+def test_a_disk_that_gets_full_and_has_space_again(tmp_path: Path, small_disk: Path) -> None:
     command = build(PROGRAMS["ledger"][0], tmp_path)
     filler = small_disk / "filler"
     filler.write_bytes(b"x" * 300_000)

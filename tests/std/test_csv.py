@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError, std
-from somart.std.csvtext import decoded
+from somart.std.csv_format import decode_csv_bytes
 
 ROWS = [{"name": "Müller, A.", "zip": "01234", "n": 5}, {"name": "two\nlines", "zip": "", "n": 1.5}]
 
@@ -39,7 +39,7 @@ def test_separators_in_quotes_do_not_count() -> None:
     assert std.from_csv("") == []
 
 
-def test_what_is_no_text_is_an_error(tmp_path: Path) -> None:
+def test_what_is_not_text_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "book.xlsx").write_bytes(b"PK\x03\x04\x00\x00")
     assert std.read_csv(str(tmp_path / "book.xlsx")) == {
         "error": "stream did not contain valid UTF-8"
@@ -85,12 +85,12 @@ words = st.text("ab=+-@'; ,|\"1\n", max_size=6).map(lambda text: f"{text}x")
 
 @given(st.lists(st.tuples(words, words), min_size=1, max_size=5), st.sampled_from(",;\t|"))
 @settings(deadline=None)
-def test_what_is_written_is_read(cells: list[tuple[str, str]], separator: str) -> None:
+def test_csv_round_trips(cells: list[tuple[str, str]], separator: str) -> None:
     rows = [{"a": one.strip(), "=b;": other.strip()} for one, other in cells]
     written = std.to_csv(rows, separator)
     assert std.from_csv(written, separator) == rows
     assert std.from_csv(written) == rows
 
 
-def test_a_mark_is_no_text() -> None:
-    assert decoded("\ufeffa".encode()) == "a"
+def test_a_byte_order_mark_is_stripped() -> None:
+    assert decode_csv_bytes("\ufeffa".encode()) == "a"

@@ -13,14 +13,15 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.frontend.builtins import BUILTINS, HIGHER_ORDER, NATIVE, NATIVE_SHARED, suggest
-from somart import native, std
+from somart import std
 from somart.errors import SomaError
+from somart.std import native
 from somart.values import Lambda, Value, text
 
 words = st.text("ab,\"'\n\r;é =").map(str.strip)
 
 
-def test_print_joins_texts_by_blanks(capsys: pytest.CaptureFixture[str]) -> None:
+def test_print_joins_strings_by_whitespace(capsys: pytest.CaptureFixture[str]) -> None:
     std.print(1, "a", ["b"], None)
     std.print()
     assert capsys.readouterr().out == '1 a ["b"] null\n\n'
@@ -73,7 +74,7 @@ def test_csv_as_spreadsheets_write_it(tmp_path: Path) -> None:
 @pytest.mark.slow
 @settings(max_examples=200, deadline=None)
 @given(st.lists(st.tuples(words, words), max_size=5), st.sampled_from(["a", "x,y", 'q"']))
-def test_texts_come_back_from_csv(cells: list[tuple[str, str]], name: str) -> None:
+def test_strings_come_back_from_csv(cells: list[tuple[str, str]], name: str) -> None:
     rows: list[Value] = [{name: one, "b": other} for one, other in cells]
     with tempfile.TemporaryDirectory() as folder:
         path = str(Path(folder) / "rows.csv")
@@ -81,7 +82,7 @@ def test_texts_come_back_from_csv(cells: list[tuple[str, str]], name: str) -> No
         assert std.read_csv(path) == rows
 
 
-def test_read_files_skips_what_is_no_text(tmp_path: Path) -> None:
+def test_read_files_skips_what_is_not_text(tmp_path: Path) -> None:
     for name, content in (("b", b"2"), ("a", b"1"), ("bad", b"\xff"), ("c", b"3")):
         (tmp_path / name).write_bytes(content)
     (tmp_path / "folder").mkdir()
@@ -136,7 +137,7 @@ async def _sum(pair: Value) -> Value:
     return pair["acc"] + pair["val"]
 
 
-def test_async_twins_give_what_their_namesakes_give() -> None:
+def test_async_variants_match_the_sync_builtins() -> None:
     async def twins(xs: list[Value]) -> None:
         function = Lambda("x", _positive)
         for name in ("map", "filter", "find", "any", "all", "count"):
@@ -153,14 +154,14 @@ def test_plain_functions_serve_as_lambdas() -> None:
     assert std.map([1, 2], lambda x: x * 2) == [2, 4]
 
 
-def test_left_out_families_name_themselves() -> None:
+def test_omitted_families_name_themselves() -> None:
     with pytest.raises(SomaError, match=r"think\(\) is not supported: model calls"):
         std.think("hi")
     with pytest.raises(SomaError, match=r"svd_lowrank.*linear algebra and risk"):
         std.svd_lowrank([[1.0]], {})
 
 
-def test_the_catalogue_and_the_library_agree() -> None:
+def test_the_catalog_and_the_library_agree() -> None:
     asynchronous = {name for name, b in BUILTINS.items() if b.effect == "async"}
     of_cells = {name for name, b in BUILTINS.items() if b.effect == "context"}
     for name in BUILTINS.keys() - of_cells:

@@ -118,7 +118,7 @@ def test_any_method_with_headers_query_and_body(peer: str, method: str) -> None:
     assert seen["headers"]["content-type"] == "application/json"
 
 
-def test_forms_and_texts(peer: str) -> None:
+def test_forms_and_strings(peer: str) -> None:
     seen = ask("POST", f"{peer}/seen", {"form": {"a": "ä b", "n": 5}})["body"]
     assert seen["body"] == "a=%C3%A4+b&n=5"
     assert seen["headers"]["content-type"] == "application/x-www-form-urlencoded"
@@ -217,7 +217,7 @@ def test_a_file_has_its_name_when_it_is_whole(peer: str, tmp_path: Path) -> None
         ("{peer}/seen", {"headers": {"X A": "b"}}, "header"),
     ],
 )
-def test_what_brings_no_answer_is_a_value(
+def test_a_transport_failure_is_a_value(
     peer: str, url: str, options: dict[str, Any], why: str
 ) -> None:
     url = url.format(peer=peer)
@@ -244,13 +244,13 @@ def test_what_brings_no_answer_is_a_value(
         (("PUT", "http://x", {"files": {"a": {"base64": "?"}}}), "the `base64` of `a` is none"),
     ],
 )
-def test_what_cannot_be_meant_is_an_error(args: tuple[Any, ...], message: str) -> None:
+def test_invalid_input_is_an_error(args: tuple[Any, ...], message: str) -> None:
     with pytest.raises(SomaError) as caught:
         ask(*args)
     assert message in str(caught.value)
 
 
-def test_connections_are_kept(peer: str) -> None:
+def test_connections_are_reused(peer: str) -> None:
     async def main() -> None:
         for _ in range(20):
             assert (await std.http_request("GET", f"{peer}/seen"))["status"] == 201

@@ -12,16 +12,16 @@ from wsproto import ConnectionType, WSConnection
 from wsproto.events import AcceptConnection, CloseConnection, Ping, Request, TextMessage
 
 from somart import std
-from somart.cluster.bus.channel import shake
+from somart.cluster.bus.channel import perform_handshake
 from somart.errors import SomaError
-from somart.program.cell import Cell, handler
-from somart.program.spec import ProgramSpec
-from somart.running.app import App
+from somart.executor.app import App
+from somart.model.cell import Cell, handler
+from somart.model.program_spec import ProgramSpec
+from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.protocols.wire.handshake import Hello
+from somart.protocols.wire.messages import Message, Signal
+from somart.protocols.wire.transport_security import BusSecurity
 from somart.values import Value
-from somart.wire.config import ClusterConfig
-from somart.wire.handshake import Hello
-from somart.wire.messages import Message, Signal
-from somart.wire.protection import Protection
 
 
 class Hub(Cell):
@@ -90,7 +90,9 @@ async def _until(condition: Callable[[], bool]) -> None:
 async def _peer(stream: trio.SocketStream, received: list[Signal]) -> None:
     """The other end of a link: says what the program has handlers for, and more."""
     me, config = Hello("link", "peer", "peer-1"), ClusterConfig()
-    channel = await shake(stream, me, Protection(), config, lambda _hello: None, dials=False)
+    channel = await perform_handshake(
+        stream, me, BusSecurity(), config, lambda _hello: None, dials=False
+    )
     for number, (name, args) in enumerate(
         [
             ("nobody", "[1]"),
@@ -211,7 +213,7 @@ def test_wrong_addresses(kind: str, address: Value, message: str) -> None:
         app.call("Hub", "open", [kind, address])
 
 
-def test_refused_connections_say_so() -> None:
+def test_refused_connections_report_it() -> None:
     async def serve(stream: trio.SocketStream) -> None:
         await stream.send_all(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")
         await stream.receive_some()

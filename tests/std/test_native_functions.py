@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from somart import native
 from somart.errors import SomaError
+from somart.std import native
 
 BIG = 10**30
 

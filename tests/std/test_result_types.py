@@ -11,7 +11,7 @@ UNCERTAIN = [name for name, builtin in BUILTINS.items() if not builtin.result]
 
 
 @pytest.mark.parametrize("name", UNCERTAIN)
-def test_a_result_of_several_kinds_is_any_value(name):
+def test_a_result_of_several_types_is_any_value(name):
     function = getattr(std, name, None) or getattr(std, f"{name}_", None)
     if function is not None:
         assert function.__annotations__["return"] in ("Value", "Any", NoReturn, "NoReturn")

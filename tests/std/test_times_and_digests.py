@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError, std
-from somart.program.zones import milliseconds
+from somart.model.time_zones import milliseconds
 
 NOON = 1_903_953_600_000  # 2030-05-02T12:00:00Z
 
@@ -44,7 +44,7 @@ def test_instants_as_text(args: tuple[object, ...], text: str) -> None:
         ("2 May 2030 12h +0000", "Asia/Tokyo", "%d %b %Y %Hh %z"),
     ],
 )
-def test_texts_as_instants(args: tuple[str, ...]) -> None:
+def test_strings_as_instants(args: tuple[str, ...]) -> None:
     assert std.parse_time(*args) == NOON
 
 
@@ -54,8 +54,8 @@ def test_a_day_begins_at_midnight_of_its_zone() -> None:
 
 @given(st.datetimes(datetime(1, 1, 2), datetime(9999, 12, 30)), st.sampled_from(["UTC", "-03:30"]))
 @settings(deadline=None)
-def test_what_is_written_is_read(at: datetime, zone: str) -> None:
-    instant = milliseconds(at.replace(tzinfo=std.times.UTC))
+def test_formatted_times_round_trip(at: datetime, zone: str) -> None:
+    instant = milliseconds(at.replace(tzinfo=std.time_format.UTC))
     assert std.parse_time(std.format_time(instant, zone)) == instant
 
 
@@ -79,12 +79,12 @@ def test_what_is_written_is_read(at: datetime, zone: str) -> None:
         ("env", ("",), "name of an environment variable"),
     ],
 )
-def test_what_cannot_be_meant_is_refused(call: str, args: tuple[object, ...], message: str) -> None:
+def test_invalid_input_is_rejected(call: str, args: tuple[object, ...], message: str) -> None:
     with pytest.raises(SomaError, match=re.escape(message)):
         getattr(std, call)(*args)
 
 
-def test_digests_are_those_of_everybody() -> None:
+def test_digests_match_the_standard_vectors() -> None:
     """Vectors of FIPS 180, RFC 1321 and RFC 4231."""
     assert std.sha256("abc").startswith("ba7816bf8f01cfea414140de5dae2223")
     assert std.sha512("abc").startswith("ddaf35a193617abacc417349ae204131")

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from somart import ops, std
 from somart.values import Lambda, Variant, equal, parse_float, text
-from somart.values.jsontext import from_json, json_bytes, to_json
+from somart.values.json_codec import from_json, json_bytes, to_json
 from somart.values.numbers import as_int, float_to_int, int_to_float, saturate, wrap
 
 LAWS = settings(max_examples=60, deadline=None)
@@ -128,7 +128,7 @@ JSON_VALUES = st.recursive(
 
 @LAWS
 @given(JSON_VALUES)
-def test_json_round_trips_with_kinds_and_order(v: Any) -> None:
+def test_json_round_trips_with_types_and_order(v: Any) -> None:
     back = from_json(to_json(v))
     assert text(back) == text(v)
     assert equal(back, v)
@@ -141,7 +141,7 @@ STRANGE = [
 ]
 
 
-def test_answers_have_the_same_json_for_strange_values() -> None:
+def test_responses_have_the_same_json_for_strange_values() -> None:
     for one in STRANGE:
         for v in (one, [one], [one, 1], {"a": one, "é\n": {"b": one}}):
             assert json_bytes(v) == to_json(v).encode("utf-8", "replace")
@@ -149,7 +149,7 @@ def test_answers_have_the_same_json_for_strange_values() -> None:
 
 @LAWS
 @given(JSON_VALUES)
-def test_answers_have_the_same_json(v: Any) -> None:
+def test_responses_have_the_same_json(v: Any) -> None:
     assert json_bytes(v) == to_json(v).encode()
 
 

@@ -27,7 +27,7 @@ def test_every_program_says_what_is_expected() -> None:
 
 
 @pytest.mark.parametrize("program", PROGRAMS, ids=lambda path: f"{path.parent.name}/{path.stem}")
-def test_a_lifecycle_gets_its_verdict(program: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_a_state_machine_gets_its_verdict(program: Path, capfd: pytest.CaptureFixture[str]) -> None:
     code = run_command(["verify", str(program)])
     shown = "".join(capfd.readouterr())
     for line in expected(program):
@@ -45,5 +45,7 @@ def test_a_lifecycle_gets_its_verdict(program: Path, capfd: pytest.CaptureFixtur
     [program for program in PROGRAMS if program.stem.startswith("right")],
     ids=lambda path: path.parent.name,
 )
-def test_strict_refuses_no_right_program(program: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_strict_rejects_no_correct_program(
+    program: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     assert run_command(["verify", str(program), "--strict"]) == 0, "".join(capfd.readouterr())

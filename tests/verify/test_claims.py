@@ -113,7 +113,7 @@ def test_every_text_of_a_pass_in_the_source_is_on_the_page() -> None:
 
 
 def test_what_is_not_delivered_is_marked_on_the_page() -> None:
-    from somart.promises.capabilities import CAPABILITIES
+    from somart.protocols.capabilities import CAPABILITIES
 
     pending = [name for name, c in CAPABILITIES.items() if not c.delivered]
     assert CLAIMS.count("Not yet") == (2 if pending else 0)  # its two rows

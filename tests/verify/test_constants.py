@@ -9,7 +9,7 @@ from verify_programs import about, report_on
 
 from somac.frontend.load import load_text
 from somac.frontend.program import handlers_of
-from somac.verify.constants import VALUES_MAX, Constants
+from somac.verify.constant_propagation import VALUES_MAX, ConstantPropagation
 
 MACHINE = "state m { new -> paid paid -> sent new -> gone }"
 
@@ -23,7 +23,7 @@ def known(text: str, name: str = "_go") -> dict[str, list[str]]:
     loaded = load_text(text)
     assert loaded.program is not None, loaded.diagnostics
     handlers = [h for c in loaded.program.all_cells for h in handlers_of(c).values()]
-    constants = Constants(loaded.program)
+    constants = ConstantPropagation(loaded.program)
     (handler,) = [h for h in handlers if h.name == name]
     return {param: sorted(values) for param, values in constants.of(handler).items()}
 
@@ -59,7 +59,7 @@ def test_a_literal_that_is_no_state_is_found_where_it_arrives() -> None:
     assert not report.passed
 
 
-def test_a_counter_example_names_the_handler() -> None:
+def test_a_counterexample_names_the_handler() -> None:
     report = report_on(program(PAY, SEND, GO), '[verify]\nnever = ["sent"]')
     (verdict,) = [v for v in report.verdicts if not v.passed]
     assert [step.takers for step in verdict.steps] == [("_go",), ("_go",)]
@@ -106,7 +106,7 @@ def test_anything_else_leaves_the_target_computed(more: str) -> None:
     assert known(program(PAY, more, GO)) == {}
 
 
-def test_who_can_be_called_from_outside_is_not_known() -> None:
+def test_arguments_of_public_handlers_are_unknown() -> None:
     public = GO.replace("_go", "go")
     calls = 'on pay(id: String) { go(id, "paid") }'
     assert known(program(calls, public), "go") == {}

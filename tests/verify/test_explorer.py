@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import pytest
 
-from somac.verify.explorer import explore
+from somac.verify.state_space import explore
 
 Commit = tuple[tuple[str, ...], str, frozenset[int], frozenset[tuple[str, int]]]
 
@@ -73,7 +73,7 @@ def test_an_initial_state_may_break_a_property() -> None:
     assert explore([7], lambda n: [], lambda n: ["odd"]).broken == {"odd": [("", 7)]}
 
 
-def test_a_search_that_meets_its_limit_says_so() -> None:
+def test_a_search_that_meets_its_limit_reports_it() -> None:
     found = explore([1], steps_of_numbers, limit=50)
     assert not found.complete
     assert found.limit_message == (

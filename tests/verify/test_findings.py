@@ -8,10 +8,10 @@ from dataclasses import replace
 from verify_programs import machine, report_on
 
 from somac.frontend.source import Source, Span
-from somac.verify.data import json_report, summary
 from somac.verify.findings import Finding
-from somac.verify.output import tally_lines, text_report
-from somac.verify.report import Report
+from somac.verify.json_report import json_report, summary
+from somac.verify.report import VerifyReport
+from somac.verify.text_report import summary_lines, text_report
 
 PLACE = Span(Source("shop/app.cell", "cell A {\n  rule x\n}"), 11, 15)
 KEPT = Finding("pass", "holds in all 12 states that two calls reach", "no order ships unpaid")
@@ -19,7 +19,7 @@ BROKEN = Finding("fail", "`refund` breaks it", "refunds fit", PLACE, calls=('ref
 DOUBT = Finding("warning", "`reserve` can be refused", counted=False)
 
 
-def with_findings(*findings: Finding) -> Report:
+def with_findings(*findings: Finding) -> VerifyReport:
     return replace(report_on(machine("a -> b { guard { true } }")), findings=findings)
 
 
@@ -32,7 +32,7 @@ def test_a_broken_rule_fails_the_program() -> None:
         "  ✗ refunds fit — `refund` breaks it\n"
         '    call: refund("a", 1)\n'
     )
-    assert "Rules: 1 passed, 1 failed" in tally_lines(report)
+    assert "Rules: 1 passed, 1 failed" in summary_lines(report)
     found = json.loads(json_report(report))["rules"][1]
     assert (found["file"], found["line"], found["calls"]) == (
         "shop/app.cell",
@@ -42,7 +42,7 @@ def test_a_broken_rule_fails_the_program() -> None:
     assert summary(report)["rules"][1]["file"] == "app.cell"  # no path of the machine that builds
 
 
-def test_strict_refuses_only_what_counts() -> None:
-    before = with_findings().warned
-    assert with_findings(KEPT, DOUBT).warned == before
-    assert with_findings(replace(DOUBT, counted=True)).warned
+def test_strict_rejects_only_what_counts() -> None:
+    before = with_findings().has_warnings
+    assert with_findings(KEPT, DOUBT).has_warnings == before
+    assert with_findings(replace(DOUBT, counted=True)).has_warnings

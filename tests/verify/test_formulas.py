@@ -44,14 +44,14 @@ def test_what_a_text_means(text: str, shown: str) -> None:
         ("'a", 0, "a quote has no end"),
     ],
 )
-def test_mistakes_have_a_place(text: str, offset: int, message: str) -> None:
+def test_errors_have_a_location(text: str, offset: int, message: str) -> None:
     with pytest.raises(FormulaError) as caught:
         parse(text)
     assert (caught.value.offset, caught.value.message) == (offset, message)
 
 
 @pytest.mark.parametrize("text", ["(" * 5000, "!" * 5000 + "a", "a -> " * 1000 + "a", "AX " * 3000])
-def test_deep_formulas_are_refused(text: str) -> None:
+def test_deep_formulas_are_rejected(text: str) -> None:
     with pytest.raises(FormulaError):
         parse(text)
     assert DEPTH_MAX < 500
@@ -70,7 +70,7 @@ def test_a_printed_formula_parses_to_itself(seed: int) -> None:
 
 @settings(max_examples=100, deadline=None)
 @given(st.text("abEAGFXU()[]!&|-> '", max_size=30))
-def test_any_text_is_a_formula_or_a_mistake_within_it(text: str) -> None:
+def test_any_text_is_a_formula_or_an_error_within_it(text: str) -> None:
     try:
         place = len(str(parse(text))) * 0
     except FormulaError as error:

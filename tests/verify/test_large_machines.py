@@ -14,8 +14,8 @@ from somac.frontend.program import Program
 from somac.frontend.source import Source
 from somac.manifest import Manifest
 from somac.verify import verify
-from somac.verify.report import Report
-from somac.verify.survival import LARGEST
+from somac.verify.replica_safety import LARGEST
+from somac.verify.report import VerifyReport
 
 
 def chain(size: int, *more: tuple[str, str]) -> Program:
@@ -24,7 +24,7 @@ def chain(size: int, *more: tuple[str, str]) -> Program:
     return Program(Source("a.cell", ""), (), (n.Cell("cell", "A", (machine,)),))
 
 
-def judged(program: Program, **verify_section: object) -> Report:
+def judged(program: Program, **verify_section: object) -> VerifyReport:
     return verify([program], Manifest(verify=verify_section), lambda _: False)
 
 
@@ -90,7 +90,7 @@ def test_a_hundred_thousand_states_from_the_command_line(tmp_path: Path) -> None
 
 
 @pytest.mark.slow
-def test_a_mistake_among_a_hundred_thousand_states_is_one_message(tmp_path: Path) -> None:
+def test_an_error_among_a_hundred_thousand_states_is_one_message(tmp_path: Path) -> None:
     arrows = [f"s{i} -> s{i + 1}" for i in range(100_000)]
     arrows[90_000] = "s90000 => s90001"
     text = "cell A { state m {\n" + "\n".join(arrows) + "\n} }"

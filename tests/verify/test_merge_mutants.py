@@ -7,20 +7,29 @@ from typing import Any
 
 import pytest
 
-from somac.verify import endless, replicas
-from somac.verify.explorer import explore
+from somac.verify import replica_liveness_model, replica_model
 from somac.verify.kripke import Kripke
-from somac.verify.replicas import LoggingSystem, MergingSystem, Observer, Setting
-from somart.promises.merge import Register, Stamp, Vector, covers, deliverable, latest, moved, tick
+from somac.verify.replica_model import HistoryObserver, LogSystem, MergeSystem, ModelBounds
+from somac.verify.state_space import explore
+from somart.protocols.conflict_resolution import (
+    HlcTimestamp,
+    LwwRegister,
+    Vector,
+    covers,
+    deliverable,
+    find_conflicting_key,
+    latest,
+    tick,
+)
 
 CHAIN = Kripke(["a", "b", "c"], [[1], [2], []])
 STEP = Kripke(["a", "b"], [[1], []])
 FORK = Kripke(["a", "b", "c"], [[1, 2], [], []])
 RING = Kripke(["a", "b"], [[1], [0]])
-Entry = Register[Any]
+Entry = LwwRegister[Any]
 
 
-def kinds(system: MergingSystem | LoggingSystem) -> set[object]:
+def kinds(system: MergeSystem | LogSystem) -> set[object]:
     """The kinds of what goes wrong in a system; a client's begin with "client"."""
     steps: Any = system.steps
     breaks: Any = system.breaks
@@ -48,12 +57,12 @@ def never_told(mine: Entry, other: Entry) -> Entry:
     return mine
 
 
-def by_the_wall_clock(last: Stamp, now: int, node: str) -> Stamp:
-    return Stamp(now, 0, node)
+def by_the_wall_clock(last: HlcTimestamp, now: int, node: str) -> HlcTimestamp:
+    return HlcTimestamp(now, 0, node)
 
 
-def without_counting(last: Stamp, now: int, node: str) -> Stamp:
-    return Stamp(max(now, last.physical), last.logical, node)
+def without_counting(last: HlcTimestamp, now: int, node: str) -> HlcTimestamp:
+    return HlcTimestamp(max(now, last.physical), last.logical, node)
 
 
 def at_once(delivered: Vector, sender: str, message: Vector) -> bool:
@@ -73,11 +82,11 @@ def without_comparing(read: Iterable[str], changed: Mapping[str, int], at: int) 
 
 
 def unless_new(read: Iterable[str], changed: Mapping[str, int], at: int) -> str | None:
-    return moved(read, changed, at) if at else None
+    return find_conflicting_key(read, changed, at) if at else None
 
 
 def one_behind(read: Iterable[str], changed: Mapping[str, int], at: int) -> str | None:
-    return moved(read, changed, at + 1)
+    return find_conflicting_key(read, changed, at + 1)
 
 
 def whoever_asks(known: Vector, token: Vector) -> bool:
@@ -85,47 +94,47 @@ def whoever_asks(known: Vector, token: Vector) -> bool:
 
 
 # a mutant, what it stands in for, where, and the kind of finding that gives it away
-MUTANTS: list[tuple[Callable[..., object], str, Kripke, str, Setting, str]] = [
-    (without_ties, "latest", FORK, "eventual", Setting(2, 2), "diverged"),
-    (without_counter, "latest", CHAIN, "eventual", Setting(2, 2), "diverged"),
-    (first_wins, "latest", STEP, "eventual", Setting(2, 1), "diverged"),
-    (last_to_arrive, "latest", FORK, "eventual", Setting(2, 2), "diverged"),
-    (never_told, "latest", STEP, "causal", Setting(3, 1), "diverged"),
-    (by_the_wall_clock, "tick", CHAIN, "eventual", Setting(2, 2), "diverged"),
-    (without_counting, "tick", CHAIN, "eventual", Setting(2, 2), "diverged"),
-    (at_once, "deliverable", CHAIN, "causal", Setting(2, 2), "early"),
-    (in_its_senders_order, "deliverable", CHAIN, "causal", Setting(3, 2), "early"),
-    (after_others, "deliverable", CHAIN, "causal", Setting(2, 2), "early"),
-    (without_comparing, "moved", FORK, "strong", Setting(2, 2), "lost"),
-    (unless_new, "moved", FORK, "strong", Setting(2, 2), "lost"),
-    (one_behind, "moved", FORK, "strong", Setting(2, 2, client=True), "client"),
-    (whoever_asks, "covers", STEP, "causal", Setting(2, 1, client=True), "client"),
+MUTANTS: list[tuple[Callable[..., object], str, Kripke, str, ModelBounds, str]] = [
+    (without_ties, "latest", FORK, "eventual", ModelBounds(2, 2), "diverged"),
+    (without_counter, "latest", CHAIN, "eventual", ModelBounds(2, 2), "diverged"),
+    (first_wins, "latest", STEP, "eventual", ModelBounds(2, 1), "diverged"),
+    (last_to_arrive, "latest", FORK, "eventual", ModelBounds(2, 2), "diverged"),
+    (never_told, "latest", STEP, "causal", ModelBounds(3, 1), "diverged"),
+    (by_the_wall_clock, "tick", CHAIN, "eventual", ModelBounds(2, 2), "diverged"),
+    (without_counting, "tick", CHAIN, "eventual", ModelBounds(2, 2), "diverged"),
+    (at_once, "deliverable", CHAIN, "causal", ModelBounds(2, 2), "early"),
+    (in_its_senders_order, "deliverable", CHAIN, "causal", ModelBounds(3, 2), "early"),
+    (after_others, "deliverable", CHAIN, "causal", ModelBounds(2, 2), "early"),
+    (without_comparing, "find_conflicting_key", FORK, "strong", ModelBounds(2, 2), "lost"),
+    (unless_new, "find_conflicting_key", FORK, "strong", ModelBounds(2, 2), "lost"),
+    (one_behind, "find_conflicting_key", FORK, "strong", ModelBounds(2, 2, client=True), "client"),
+    (whoever_asks, "covers", STEP, "causal", ModelBounds(2, 1, client=True), "client"),
 ]
 RULES = {
     "latest": latest,
     "tick": tick,
     "deliverable": deliverable,
-    "moved": moved,
+    "find_conflicting_key": find_conflicting_key,
     "covers": covers,
 }
 
 
-def system(graph: Kripke, level: str, setting: Setting) -> MergingSystem | LoggingSystem:
-    observer = Observer(graph, [])
+def system(graph: Kripke, level: str, setting: ModelBounds) -> MergeSystem | LogSystem:
+    observer = HistoryObserver(graph, [])
     if level == "strong":
-        return LoggingSystem(observer, setting)
-    return MergingSystem(observer, setting, level == "causal")
+        return LogSystem(observer, setting)
+    return MergeSystem(observer, setting, level == "causal")
 
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda row: row[0].__name__)
 def test_the_model_catches_a_broken_rule(
-    mutant: tuple[Callable[..., object], str, Kripke, str, Setting, str],
+    mutant: tuple[Callable[..., object], str, Kripke, str, ModelBounds, str],
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     broken, name, graph, level, setting, kind = mutant
-    assert getattr(replicas, name) is RULES[name]
+    assert getattr(replica_model, name) is RULES[name]
     assert kind not in kinds(system(graph, level, setting))
-    monkeypatch.setattr(replicas, name, broken)
+    monkeypatch.setattr(replica_model, name, broken)
     assert kind in kinds(system(graph, level, setting))
 
 
@@ -135,27 +144,29 @@ def test_the_model_catches_a_broken_rule(
         ("latest", never_told, "eventual"),
         ("latest", last_to_arrive, "eventual"),
         ("deliverable", lambda *_: False, "causal"),
-        ("moved", without_comparing, "strong"),
+        ("find_conflicting_key", without_comparing, "strong"),
     ],
 )
 @pytest.mark.slow
 def test_replicas_that_are_never_told_do_not_converge(
     name: str, broken: Callable[..., object], level: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    found = endless.endless(RING, level)
+    found = replica_liveness_model.unbounded_model(RING, level)
     assert found is not None
-    assert endless.converges(*found) is None
-    monkeypatch.setattr(endless, name, broken)
-    found = endless.endless(RING, level)
+    assert replica_liveness_model.find_divergence(*found) is None
+    monkeypatch.setattr(replica_liveness_model, name, broken)
+    found = replica_liveness_model.unbounded_model(RING, level)
     assert found is not None
-    if name == "moved":  # replicas agree on a log whatever is in it; here one entry undoes another
+    if (
+        name == "find_conflicting_key"
+    ):  # replicas agree on a log whatever is in it; here one entry undoes another
         assert any(
             action[0] == "takes" and action[2] != state.tail[-1]
             for state, leaving in zip(found[1].states, found[1].steps, strict=True)
             for action, _ in leaving
         )
         return
-    differing = endless.converges(*found)
+    differing = replica_liveness_model.find_divergence(*found)
     assert differing is not None
     trace, _ = differing
     assert len(set(found[0].view(trace[-1][1]))) == 2

@@ -13,11 +13,11 @@ from verify_reference import (
     rewalk,
 )
 
-from somac.verify.checker import Checker
 from somac.verify.ctl import Formula, any_of, atom, negation, parse
-from somac.verify.evidence import Explainer
-from somac.verify.fairness import Fair
+from somac.verify.fairness import FairnessConstraint
 from somac.verify.kripke import Kripke, members
+from somac.verify.model_checker import CtlChecker
+from somac.verify.witness_paths import TraceFinder
 
 GRAPHS = 4000
 FORMULAS = 4
@@ -29,7 +29,7 @@ def test_it_agrees_with_fixpoints_over_sets() -> None:
     for _ in range(GRAPHS):
         size = rng.randrange(1, 8)
         graph = random_graph(rng, size)
-        checker = Checker(graph)
+        checker = CtlChecker(graph)
         for _ in range(FORMULAS):
             formula = random_formula(rng, size, 3)
             found = set(members(checker.states(formula)))
@@ -43,19 +43,19 @@ def test_it_agrees_with_the_definition_of_strong_fairness() -> None:
         size = rng.randrange(1, 6)
         graph = random_graph(rng, size)
         fair = random_constraints(rng, graph)
-        checker = Checker(graph, fair)
+        checker = CtlChecker(graph, fair)
         for _ in range(FORMULAS):
             formula = random_formula(rng, size, 2)
             found = set(members(checker.states(formula)))
             assert found == holds_in(graph, formula, fair), (graph.successors, fair, str(formula))
 
 
-def random_constraints(rng: random.Random, graph: Kripke) -> list[Fair]:
+def random_constraints(rng: random.Random, graph: Kripke) -> list[FairnessConstraint]:
     edges = [(s, t) for s, targets in enumerate(graph.successors) for t in targets]
     if not edges:
         return []
     return [
-        Fair(frozenset(rng.sample(edges, min(len(edges), rng.randrange(1, 3)))))
+        FairnessConstraint(frozenset(rng.sample(edges, min(len(edges), rng.randrange(1, 3)))))
         for _ in range(rng.randrange(1, 3))
     ]
 
@@ -74,7 +74,7 @@ def test_it_agrees_with_another_model_checker() -> None:
         edges = [(s, t) for s, targets in enumerate(graph.successors) for t in targets]
         labels = {s: {graph.names[s]} for s in range(size)}
         other = OtherKripke(R=edges, L=labels)
-        checker = Checker(graph)
+        checker = CtlChecker(graph)
         for _ in range(FORMULAS):
             formula = random_formula(rng, size, 2)
             theirs = set(ctl.modelcheck(other, translated(formula, ctl)))
@@ -104,9 +104,9 @@ def test_every_trace_can_be_walked_and_shows_the_point(fairly: bool) -> None:
         size = rng.randrange(1, 8)
         graph = random_graph(rng, size)
         fair = random_constraints(rng, graph) if fairly else []
-        checker = Checker(graph, fair)
+        checker = CtlChecker(graph, fair)
         formula = random_formula(rng, size, 3)
-        explainer = Explainer(checker)
+        explainer = TraceFinder(checker)
         holds = checker.holds(formula)
         trace = explainer.witness(formula) if holds else explainer.counter_example(formula)
         rewalk(graph, trace, graph.initial)
@@ -120,37 +120,37 @@ def test_every_trace_can_be_walked_and_shows_the_point(fairly: bool) -> None:
     assert lassos > 20
 
 
-def test_counter_examples_to_safety_are_shortest() -> None:
+def test_counterexamples_to_safety_are_shortest() -> None:
     graph = Kripke("abcd", [[1, 2], [3], [1, 3], []])
     formula = Formula("AG", (negation(atom("d")),))
-    assert Explainer(Checker(graph)).counter_example(formula).states in ((0, 1, 3), (0, 2, 3))
+    assert TraceFinder(CtlChecker(graph)).counter_example(formula).states in ((0, 1, 3), (0, 2, 3))
 
 
 def test_nested_formulas_give_one_joined_trace() -> None:
     graph = Kripke(["new", "run", "fail", "done"], [[1], [2, 3], [1], []])
-    trace = Explainer(Checker(graph)).counter_example(parse("AG(run -> AF(done))"))
+    trace = TraceFinder(CtlChecker(graph)).counter_example(parse("AG(run -> AF(done))"))
     assert (trace.states, trace.loop) == ((0, 1, 2), 1)
 
 
 def test_fairness_proves_a_retry_loop() -> None:
     graph = Kripke(["new", "run", "fail", "done"], [[1], [2, 3], [1], []])
     formula = parse("AF done")
-    assert not Checker(graph).holds(formula)
-    assert Checker(graph, [Fair(frozenset({(1, 3)}))]).holds(formula)
-    assert not Checker(graph, [Fair(frozenset({(1, 2)}))]).holds(formula)
+    assert not CtlChecker(graph).holds(formula)
+    assert CtlChecker(graph, [FairnessConstraint(frozenset({(1, 3)}))]).holds(formula)
+    assert not CtlChecker(graph, [FairnessConstraint(frozenset({(1, 2)}))]).holds(formula)
 
 
 def test_an_entity_may_rest_where_the_user_says() -> None:
     edges = [[1], [2], []]
-    assert Checker(Kripke("abc", edges)).holds(parse("AF c"))
-    assert not Checker(Kripke("abc", edges, rests=[1])).holds(parse("AF c"))
+    assert CtlChecker(Kripke("abc", edges)).holds(parse("AF c"))
+    assert not CtlChecker(Kripke("abc", edges, rests=[1])).holds(parse("AF c"))
 
 
 def test_a_long_chain_needs_no_recursion() -> None:
     size = 20_000
     graph = Kripke([f"s{i}" for i in range(size)], [[i + 1] for i in range(size - 1)] + [[0]])
-    checker = Checker(graph, [Fair(frozenset({(0, 1)}))])
+    checker = CtlChecker(graph, [FairnessConstraint(frozenset({(0, 1)}))])
     formula = parse("AG(s1 -> AF nowhere)")
     assert not checker.holds(formula)
-    trace = Explainer(checker).counter_example(formula)
+    trace = TraceFinder(checker).counter_example(formula)
     assert len(list(trace.edges())) >= size

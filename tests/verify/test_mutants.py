@@ -20,7 +20,7 @@ from somac.frontend.load import load, load_text
 from somac.frontend.program import Program, sections
 from somac.manifest import Manifest
 from somac.verify import verify
-from somac.verify.lifecycle import Lifecycle
+from somac.verify.state_graph import MachineGraph
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
 NAMES = ["pricing", "pricing-paper", "jobqueue", "chat", "inventory"]
@@ -38,7 +38,7 @@ def mutants(name: str) -> Iterator[Arrows]:
     """The arrows of a lifecycle with one defect: one missing, turned round, led astray, added."""
     machine = original(name)
     arrows = [(t.source, t.target) for t in machine.transitions]
-    states = Lifecycle(machine).names
+    states = MachineGraph(machine).names
     rng = random.Random(name)
     for at, (source, target) in enumerate(arrows):
         rest = (*arrows[:at], *arrows[at + 1 :])
@@ -125,9 +125,9 @@ def expected(arrows: Arrows, states: list[str], initial: str) -> dict[str, bool]
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
-def test_mutants_of_lifecycles_are_judged_as_the_runtime_would(name: str) -> None:
+def test_mutants_of_state_machines_are_checked_as_the_runtime_would(name: str) -> None:
     machine = original(name)
-    states = sorted(Lifecycle(machine).names)
+    states = sorted(MachineGraph(machine).names)
     source = load(EXAMPLES / name / "app.cell").program
     assert source is not None
     judged = broken = 0

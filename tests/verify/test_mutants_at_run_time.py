@@ -22,11 +22,11 @@ from somac.frontend.program import Program
 from somac.manifest import Manifest
 from somac.verify import verify
 from somac.verify.ctl import parse
-from somac.verify.fairness import Fair
+from somac.verify.fairness import FairnessConstraint
 from somac.verify.kripke import Kripke
-from somac.verify.lifecycle import Lifecycle
+from somac.verify.state_graph import MachineGraph
 from somart import App, SomaError
-from somart.engines.standalone import StandaloneEngine
+from somart.backends.sqlite.engine import StandaloneEngine
 
 Steps = Mapping[str, Sequence[str]]  # by state, where entities went from there
 
@@ -146,7 +146,10 @@ def demands(states: Sequence[str], initial: str, **more: object) -> dict[str, An
 
 
 def expected(
-    graph: Kripke, texts: Mapping[str, str], states: Sequence[str], fair: Sequence[Fair]
+    graph: Kripke,
+    texts: Mapping[str, str],
+    states: Sequence[str],
+    fair: Sequence[FairnessConstraint],
 ) -> dict[str, bool]:
     """The truth of all but the nevers, by the formula that each of them means."""
     meant = {f"eventually(state in [{', '.join(states[1:3])}])": f"AF({' | '.join(states[1:3])})"}
@@ -183,7 +186,7 @@ def manifests(
 @pytest.mark.parametrize("name", NAMES)
 def test_no_verdict_on_a_mutant_is_broken_by_its_running_program(name: str) -> None:
     machine = original(name)
-    life = Lifecycle(machine)
+    life = MachineGraph(machine)
     states = sorted(life.names)
     count: Counter[str] = Counter()
     for turn, arrows in enumerate(mutants(name)):
@@ -195,7 +198,9 @@ def test_no_verdict_on_a_mutant_is_broken_by_its_running_program(name: str) -> N
             passed = {verdict.property: verdict.passed for verdict in report.verdicts}
             free = not ("final" in wishes and stuck(graph, steps, final))
             assert passed["deadlock_free"] == free, arrows
-            constraints = [Fair(frozenset({(graph.index[a], graph.index[b])})) for a, b in fair]
+            constraints = [
+                FairnessConstraint(frozenset({(graph.index[a], graph.index[b])})) for a, b in fair
+            ]
             truth = expected(graph, wishes["ctl"], states, constraints)
             assert {text: passed[text] for text in truth} == truth, (arrows, final, fair)
             count["nevers"] += check_walks(steps, passed, states, machine.initial)

@@ -9,14 +9,14 @@ import pytest
 from somac.frontend.load import load
 from somac.manifest import load_manifest
 from somac.verify import verify
-from somac.verify.output import tally_lines, text_report
-from somac.verify.report import Report
-from somart.promises.capabilities import delivers
+from somac.verify.report import VerifyReport
+from somac.verify.text_report import summary_lines, text_report
+from somart.protocols.capabilities import delivers
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
 
 
-def report_on_example(name: str) -> Report:
+def report_on_example(name: str) -> VerifyReport:
     path = EXAMPLES / name / "app.cell"
     program = load(path).program
     assert program is not None
@@ -25,13 +25,13 @@ def report_on_example(name: str) -> Report:
     return verify([program], manifest, delivers)
 
 
-def test_the_papers_lifecycle_lets_an_executed_trade_be_cancelled() -> None:
+def test_the_papers_state_machine_lets_an_executed_trade_be_cancelled() -> None:
     report = report_on_example("pricing-paper")
     failed = [verdict for verdict in report.verdicts if not verdict.passed]
     assert [verdict.property for verdict in failed] == ["after('executed', state != 'cancelled')"]
     path = ["pending", "confirmed", "executed", "failed", "pending", "cancelled"]
     assert list(failed[0].counter_example) == path
-    assert tally_lines(report)[:2] == [
+    assert summary_lines(report)[:2] == [
         "soma.toml: 10 user-defined properties loaded",
         "Temporal: 4 passed, 1 failed",
     ]

@@ -7,9 +7,9 @@ from verify_programs import lines, manifest_of, report_on
 
 from somac.frontend.load import load_text
 from somac.verify import verify
-from somac.verify.data import json_report
-from somac.verify.output import replica_lines, tally_lines, text_report
-from somac.verify.report import Report
+from somac.verify.json_report import json_report
+from somac.verify.report import VerifyReport
+from somac.verify.text_report import replica_lines, summary_lines, text_report
 
 TRADE = """\
 cell Pricing {{
@@ -25,7 +25,7 @@ PROPERTY = "after('executed', state != 'cancelled')"
 MESSAGE = "holds on one node, fails on replicas (consistency: {})"
 
 
-def trade(level: str, count: int = 3, delivered: bool = False, toml: str = AFTER) -> Report:
+def trade(level: str, count: int = 3, delivered: bool = False, toml: str = AFTER) -> VerifyReport:
     program = load_text(TRADE.format(level=level, replicas=count)).program
     assert program is not None
     return verify([program], manifest_of(toml), lambda _: delivered)
@@ -41,10 +41,10 @@ def test_a_property_of_the_user_that_does_not_survive_has_failed(
     assert (free.passed, refuted.passed, report.passed) == (True, False, False)
     assert (refuted.property, refuted.message) == (PROPERTY, MESSAGE.format(level))
     assert refuted.counter_example[-2:] == ("executed", "cancelled")
-    assert "Temporal: 1 passed, 1 failed" in tally_lines(report)
+    assert "Temporal: 1 passed, 1 failed" in summary_lines(report)
 
 
-def test_it_is_told_as_any_other_failure() -> None:
+def test_it_is_reported_as_any_other_failure() -> None:
     report = trade("eventual")
     assert (
         f"  ✗ {PROPERTY} — {MESSAGE.format('eventual')}\n"
@@ -54,10 +54,10 @@ def test_it_is_told_as_any_other_failure() -> None:
     assert f"  ✗ {PROPERTY} does not survive" in replica_lines(report)
 
 
-def test_what_nobody_has_stated_is_a_warning() -> None:
+def test_an_unstated_property_is_a_warning() -> None:
     report = trade("eventual", toml="")
     assert "⚠ acknowledged transitions can be lost" in "\n".join(replica_lines(report))
-    assert (report.passed, report.warned) == (True, True)
+    assert (report.passed, report.has_warnings) == (True, True)
 
 
 @pytest.mark.parametrize(("level", "count"), [("strong", 3), ("strong", 1), ("eventual", 1)])
@@ -67,7 +67,7 @@ def test_a_property_that_survives_is_as_it_was(level: str, count: int) -> None:
     assert report.passed
 
 
-def test_what_one_node_refutes_keeps_its_own_counter_example() -> None:
+def test_what_one_node_refutes_keeps_its_own_counterexample() -> None:
     report = trade("eventual", toml='[verify]\nnever = ["executed"]\n')
     (refuted,) = [verdict for verdict in report.verdicts if not verdict.passed]
     assert refuted.message == "violated: state 'executed' is reachable"

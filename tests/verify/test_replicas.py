@@ -12,24 +12,31 @@ from hypothesis import strategies as st
 from verify_programs import manifest_of, report_on
 
 from somac.frontend.load import load_text
-from somac.verify import named, replicas, survival, verify
-from somac.verify.explorer import explore
+from somac.verify import replica_instantiation, replica_model, replica_safety, verify
 from somac.verify.kripke import Kripke
-from somac.verify.output import replica_lines, text_report
-from somac.verify.progress import CONVERGE
-from somac.verify.replicas import LoggingSystem, MergingSystem, Observer, Setting, Watch
-from somac.verify.report import Report
-from somart.cluster.replication import inbox, origins
-from somart.consensus import proposal, state
-from somart.promises import merge
-from somart.replica import replica, versions
+from somac.verify.replica_liveness import CONVERGE
+from somac.verify.replica_model import (
+    HistoryObserver,
+    LogSystem,
+    MergeSystem,
+    ModelBounds,
+    SafetyMonitor,
+)
+from somac.verify.report import VerifyReport
+from somac.verify.state_space import explore
+from somac.verify.text_report import replica_lines, text_report
+from somart.cluster.replication import batch_inbox, version_vector
+from somart.protocols import conflict_resolution
+from somart.protocols.raft import proposal
+from somart.protocols.raft import state_machine as state
+from somart.protocols.replica import key_versions, replica_state
 
 USERS: dict[str, Any] = {
-    "latest": versions,
-    "tick": replica,
-    "deliverable": inbox,
-    "moved": state,
-    "covers": origins,
+    "latest": key_versions,
+    "tick": replica_state,
+    "deliverable": batch_inbox,
+    "find_conflicting_key": state,
+    "covers": version_vector,
 }
 """Where the runtime calls what the models call."""
 
@@ -45,13 +52,13 @@ cell Pricing {{
 TOML = '[verify]\nnever = ["lost"]\n[verify.after.executed]\nnever = ["cancelled"]\n'
 
 
-def trade(level: str, count: int = 3, delivered: bool = False, toml: str = TOML) -> Report:
+def trade(level: str, count: int = 3, delivered: bool = False, toml: str = TOML) -> VerifyReport:
     program = load_text(TRADE.format(level=level, replicas=count)).program
     assert program is not None
     return verify([program], manifest_of(toml), lambda _: delivered)
 
 
-def statuses(report: Report) -> list[str]:
+def statuses(report: VerifyReport) -> list[str]:
     machine, _ = report.survivals
     return [check.status for check, _ in machine.checks]
 
@@ -63,8 +70,8 @@ def graph(*arrows: str) -> Kripke:
     return Kripke(names, [[number[a[1]] for a in arrows if a[0] == name] for name in names])
 
 
-def findings(system: MergingSystem | LoggingSystem) -> set[object]:
-    if isinstance(system, MergingSystem):
+def findings(system: MergeSystem | LogSystem) -> set[object]:
+    if isinstance(system, MergeSystem):
         return set(explore(system.initial(), system.steps, system.breaks, 50_000).broken)
     return set(explore(system.initial(), system.steps, system.breaks, 50_000).broken)
 
@@ -82,17 +89,17 @@ def test_under_eventual_an_executed_trade_is_cancelled() -> None:
     assert f"  ⚠ acknowledged transitions can be lost: {loss}{story}" in shown
     assert f"  ✗ after('executed', state != 'cancelled') does not survive{story}" in shown
     assert "what helps: `consistency: strong`" in shown
-    assert report.warned
+    assert report.has_warnings
 
 
 @pytest.mark.parametrize("level", ["eventual", "causal"])
 def test_replicas_that_merge_lose_transitions_even_when_all_is_delivered(level: str) -> None:
     report = trade(level, delivered=True)
     assert "warning" in statuses(report)
-    assert report.warned
+    assert report.has_warnings
 
 
-def test_under_strong_the_lifecycle_survives() -> None:
+def test_under_strong_the_state_machine_survives() -> None:
     assert set(statuses(trade("strong", delivered=True))) == {"pass"}
     machine, _ = trade("strong", delivered=True).survivals
     said = [check.message for check, _ in machine.checks]
@@ -108,7 +115,7 @@ def test_under_strong_the_lifecycle_survives() -> None:
     ]
 
 
-def test_what_the_runtime_does_not_do_is_no_pass_on_replicas() -> None:
+def test_what_the_runtime_does_not_do_does_not_pass_on_replicas() -> None:
     for level in ("strong", "causal", "eventual"):
         assert "pass" not in statuses(trade(level))
     machine, _ = trade("strong").survivals
@@ -135,15 +142,22 @@ def test_the_report_itself_is_as_the_reference_has_it() -> None:
 
 def test_the_model_decides_by_the_code_of_the_runtime() -> None:
     for name, user in USERS.items():
-        assert getattr(replicas, name) is getattr(merge, name) is getattr(user, name)
+        assert (
+            getattr(replica_model, name)
+            is getattr(conflict_resolution, name)
+            is getattr(user, name)
+        )
 
 
 def test_the_runtime_decides_by_it_too(monkeypatch: pytest.MonkeyPatch) -> None:
     """Whoever breaks one of these functions breaks both, and `test_merge_mutants` tells."""
-    early, late = (versions.State(versions.Version(merge.Stamp(n, 0, "a")), n) for n in (1, 2))
-    assert versions.merge(late, early) is late
-    monkeypatch.setattr(versions, "latest", lambda mine, other: other)
-    assert versions.merge(late, early) is early
+    early, late = (
+        key_versions.KeyState(key_versions.Version(conflict_resolution.HlcTimestamp(n, 0, "a")), n)
+        for n in (1, 2)
+    )
+    assert key_versions.merge(late, early) is late
+    monkeypatch.setattr(key_versions, "latest", lambda mine, other: other)
+    assert key_versions.merge(late, early) is early
 
     class Rows:
         origin = "a"
@@ -151,56 +165,56 @@ def test_the_runtime_decides_by_it_too(monkeypatch: pytest.MonkeyPatch) -> None:
         def row(self, table: str, key: str) -> str:
             return "3"
 
-    seen = origins.Seen(Rows(), SimpleNamespace(last=5))  # type: ignore[arg-type]
+    seen = version_vector.VersionVector(Rows(), SimpleNamespace(last=5))  # type: ignore[arg-type]
     assert seen.covers({"a": 5, "b": 3})
     assert not seen.covers({"b": 4})
-    monkeypatch.setattr(origins, "covers", lambda known, token: True)
+    monkeypatch.setattr(version_vector, "covers", lambda known, token: True)
     assert seen.covers({"b": 4})
 
     def outcome() -> str:
         tables: Any = SimpleNamespace(has=lambda *_: True, write=lambda *_: None)
-        replicated = state.State(tables, revision=2, keys={("t", "k"): 2})
+        replicated = state.ReplicatedState(tables, revision=2, keys={("t", "k"): 2})
         read = proposal.Proposal(proposal.TransactionId("n", 1, 1), 1, 1, (("t", "k"),), (), (), ())
         return replicated.apply(read).refused
 
     assert outcome() == "conflict: t[k]"
-    monkeypatch.setattr(state, "moved", lambda read, changed, at: None)
+    monkeypatch.setattr(state, "find_conflicting_key", lambda read, changed, at: None)
     assert outcome() == ""
 
 
-def test_a_lifecycle_of_one_step_survives_any_consistency() -> None:
-    observer = Observer(graph("ab"), [])
+def test_a_state_machine_of_one_step_survives_any_consistency() -> None:
+    observer = HistoryObserver(graph("ab"), [])
     for causal in (False, True):
-        assert not findings(MergingSystem(observer, Setting(2, 3, crash=False), causal))
-        assert not findings(MergingSystem(observer, Setting(3, 2, crash=False), causal))
+        assert not findings(MergeSystem(observer, ModelBounds(2, 3, crash=False), causal))
+        assert not findings(MergeSystem(observer, ModelBounds(3, 2, crash=False), causal))
 
 
 def test_a_clock_that_is_ahead_turns_a_chain_back() -> None:
-    observer = Observer(graph("ab", "bc"), [])
-    assert ("backwards", 2, 1) in findings(MergingSystem(observer, Setting(2, 3, crash=False)))
-    assert ("lost", 1, 2, 0, 1) in findings(MergingSystem(observer, Setting(2, 3, crash=True)))
+    observer = HistoryObserver(graph("ab", "bc"), [])
+    assert ("backwards", 2, 1) in findings(MergeSystem(observer, ModelBounds(2, 3, crash=False)))
+    assert ("lost", 1, 2, 0, 1) in findings(MergeSystem(observer, ModelBounds(2, 3, crash=True)))
 
 
 def test_without_compare_and_set_the_log_loses_transitions(monkeypatch: pytest.MonkeyPatch) -> None:
-    system = LoggingSystem(Observer(graph("ab", "ac"), []), Setting(2, 2, crash=True))
+    system = LogSystem(HistoryObserver(graph("ab", "ac"), []), ModelBounds(2, 2, crash=True))
     assert not findings(system)
-    monkeypatch.setattr(replicas, "moved", lambda read, changed, at: None)
-    monkeypatch.setattr(survival, "STATES_MAX", 2000)
+    monkeypatch.setattr(replica_model, "find_conflicting_key", lambda read, changed, at: None)
+    monkeypatch.setattr(replica_safety, "STATES_MAX", 2000)
     found = explore(system.initial(), system.steps, system.breaks, 2000).broken
     assert {name[0] for name in found if isinstance(name, tuple)} >= {"lost"}
 
 
 def test_replicas_that_keep_what_came_last_never_agree(monkeypatch: pytest.MonkeyPatch) -> None:
-    observer = Observer(graph("ab", "ac"), [])
-    assert ("diverged",) not in findings(MergingSystem(observer, Setting(2, 2)))
-    monkeypatch.setattr(replicas, "latest", lambda mine, other: other)
-    assert ("diverged",) in findings(MergingSystem(observer, Setting(2, 2)))
+    observer = HistoryObserver(graph("ab", "ac"), [])
+    assert ("diverged",) not in findings(MergeSystem(observer, ModelBounds(2, 2)))
+    monkeypatch.setattr(replica_model, "latest", lambda mine, other: other)
+    assert ("diverged",) in findings(MergeSystem(observer, ModelBounds(2, 2)))
 
 
 def test_causal_delivery_keeps_messages_back() -> None:
-    observer = Observer(graph("ab", "bc"), [])
+    observer = HistoryObserver(graph("ab", "bc"), [])
     eventual, causal = (
-        MergingSystem(observer, Setting(2, 3, crash=False), kept) for kept in (False, True)
+        MergeSystem(observer, ModelBounds(2, 3, crash=False), kept) for kept in (False, True)
     )
     every = explore(eventual.initial(), eventual.steps)
     fewer = explore(causal.initial(), causal.steps)
@@ -208,22 +222,23 @@ def test_causal_delivery_keeps_messages_back() -> None:
 
 
 @pytest.mark.parametrize("kind", ["merging", "logging"])
-def test_a_crashed_replica_comes_back(kind: str) -> None:
-    observer = Observer(graph("ab", "bc"), [Watch(2, 1)])
+def test_a_crashed_replica_returns(kind: str) -> None:
+    observer = HistoryObserver(graph("ab", "bc"), [SafetyMonitor(2, 1)])
     if kind == "merging":
-        merging = MergingSystem(observer, Setting(2, 2, crash=True))
+        merging = MergeSystem(observer, ModelBounds(2, 2, crash=True))
         first = merging.initial()
         met = set(explore(first, merging.steps, lambda s: [s[4], *merging.view(s)]).broken)
     else:
-        logging = LoggingSystem(observer, Setting(2, 2, crash=True))
+        logging = LogSystem(observer, ModelBounds(2, 2, crash=True))
         begun = logging.initial()
         met = set(explore(begun, logging.steps, lambda s: [s[6], *logging.view(s)]).broken)
-    assert {"(down)", replicas.CRASHED, replicas.CRASHED - 1} <= met
+    assert {"(down)", replica_model.CRASHED, replica_model.CRASHED - 1} <= met
 
 
-def test_each_story_can_be_walked() -> None:
-    system = MergingSystem(
-        Observer(graph("ab", "ac", "bd", "da"), [Watch(2, 1)]), Setting(2, 2, crash=True)
+def test_each_counterexample_can_be_walked() -> None:
+    system = MergeSystem(
+        HistoryObserver(graph("ab", "ac", "bd", "da"), [SafetyMonitor(2, 1)]),
+        ModelBounds(2, 2, crash=True),
     )
     broken = explore(system.initial(), system.steps, system.breaks).broken
     assert broken
@@ -235,8 +250,10 @@ def test_each_story_can_be_walked() -> None:
 
 
 def test_a_search_that_stops_proves_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(survival, "STATES_MAX", 20)
-    monkeypatch.setattr(named, "NAMINGS_MAX", 0)  # as of a lifecycle with too many arrows
+    monkeypatch.setattr(replica_safety, "STATES_MAX", 20)
+    monkeypatch.setattr(
+        replica_instantiation, "NAMINGS_MAX", 0
+    )  # as of a lifecycle with too many arrows
     machine, _ = trade("strong", delivered=True).survivals
     stopped, *others = [check for check, _ in machine.checks]
     assert stopped.status == "warning"
@@ -245,7 +262,7 @@ def test_a_search_that_stops_proves_nothing(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def test_a_huge_machine_is_not_examined() -> None:
-    arrows = " ".join(f"s{i} -> s{i + 1}" for i in range(survival.LARGEST))
+    arrows = " ".join(f"s{i} -> s{i + 1}" for i in range(replica_safety.LARGEST))
     report = report_on(f"cell A {{ state m {{ {arrows} }} scale {{ replicas: 2 }} }}")
     assert "not examined: more than 250 states" in replica_lines(report)[1]
 
@@ -253,14 +270,14 @@ def test_a_huge_machine_is_not_examined() -> None:
 @pytest.mark.parametrize(("level", "sees_the_past"), [("eventual", True), ("causal", False)])
 def test_a_client_that_switches_replicas(level: str, sees_the_past: bool) -> None:
     """Causal sessions carry a token; eventual ones don't, and a chain of one step shows it."""
-    setting = Setting(2, 1, client=True)
-    system = MergingSystem(Observer(graph("ab"), []), setting, level == "causal")
+    setting = ModelBounds(2, 1, client=True)
+    system = MergeSystem(HistoryObserver(graph("ab"), []), setting, level == "causal")
     assert (("client", "backwards", 1, 0) in findings(system)) is sees_the_past
-    strong = LoggingSystem(Observer(graph("ab", "ac", "bd"), []), Setting(2, 3, client=True))
+    strong = LogSystem(HistoryObserver(graph("ab", "ac", "bd"), []), ModelBounds(2, 3, client=True))
     assert not findings(strong)
 
 
-def test_what_a_client_sees_is_told_as_a_story() -> None:
+def test_what_a_client_sees_is_reported_as_a_counterexample() -> None:
     shown = "\n".join(replica_lines(trade("eventual")))
     head = "a client that switches replicas can see 'pending' after 'confirmed'"
     assert f"  ⚠ {head}, which the lifecycle forbids" in shown
@@ -270,7 +287,7 @@ def test_what_a_client_sees_is_told_as_a_story() -> None:
 
 
 def test_a_link_that_is_cut_keeps_messages_back() -> None:
-    system = MergingSystem(Observer(graph("ab"), []), Setting(2, 1))
+    system = MergeSystem(HistoryObserver(graph("ab"), []), ModelBounds(2, 1))
     first = next(state for state in system.initial() if state[0] == (0,))
     wrote, *_ = [after for action, after in system.steps(first) if action[0] == "acknowledges"]
     (cut,) = [after for action, after in system.steps(wrote) if action[0] == "cut"]
@@ -281,9 +298,9 @@ def test_a_link_that_is_cut_keeps_messages_back() -> None:
 
 
 def test_three_replicas_may_have_one_cut_off() -> None:
-    system = LoggingSystem(Observer(graph("ab"), []), Setting(3, 1))
+    system = LogSystem(HistoryObserver(graph("ab"), []), ModelBounds(3, 1))
     assert [system.hears(2, at) for at in range(3)] == [True, True, False]
-    assert not LoggingSystem(Observer(graph("ab"), []), Setting(2, 1)).hears(0, 1)
+    assert not LogSystem(HistoryObserver(graph("ab"), []), ModelBounds(2, 1)).hears(0, 1)
     assert system.told(("heals", 2)) == "the links of 3 are whole again"
 
 
@@ -291,14 +308,14 @@ def test_three_replicas_may_have_one_cut_off() -> None:
 @settings(max_examples=15, deadline=None)
 @given(st.lists(st.sampled_from(["ab", "ac", "ba", "bc", "ca", "cb"]), min_size=1, unique=True))
 def test_it_is_enough_that_the_first_replica_begins(arrows: list[str]) -> None:
-    observer = Observer(graph("ab", *arrows), [Watch(0, 1)])
-    setting = Setting(2, 2, client=True)
+    observer = HistoryObserver(graph("ab", *arrows), [SafetyMonitor(0, 1)])
+    setting = ModelBounds(2, 2, client=True)
     for level in ("eventual", "causal", "strong"):
         found = []
         for beginners in (1, 2):
-            system: LoggingSystem | MergingSystem = LoggingSystem(observer, setting)
+            system: LogSystem | MergeSystem = LogSystem(observer, setting)
             if level != "strong":
-                system = MergingSystem(observer, setting, level == "causal")
+                system = MergeSystem(observer, setting, level == "causal")
             system.beginners = beginners
             found.append(findings(system))
         assert found[0] == found[1]

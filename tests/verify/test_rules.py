@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from somac.explore import Budget, Exploration, explore
-from somac.explore.emitted import emitted_tests
+from somac.explore import ExplorationResult, SearchBudget, explore
+from somac.explore.pytest_emitter import emitted_tests
 from somac.frontend.load import load
 from somac.manifest import load_manifest
 
@@ -13,7 +13,7 @@ CASES = Path(__file__).parent / "rules"
 NAMES = sorted(folder.name for folder in CASES.iterdir())
 
 
-def explored(path: Path, budget: Budget) -> Exploration:
+def explored(path: Path, budget: SearchBudget) -> ExplorationResult:
     program = load(path).program
     assert program is not None
     manifest, wrong = load_manifest(path)
@@ -27,23 +27,23 @@ def test_there_are_cases() -> None:
 
 @pytest.mark.parametrize("name", NAMES)
 def test_a_bug_of_data_is_found_with_the_calls(name: str) -> None:
-    found = explored(CASES / name / "bug.cell", Budget(seconds=4, aside=0)).findings
+    found = explored(CASES / name / "bug.cell", SearchBudget(seconds=4, aside=0)).findings
     broken = [finding for finding in found if finding.status == "fail"]
     assert broken
     assert all(finding.calls or "nothing leads there" in finding.sentence for finding in broken)
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_nothing_is_said_against_the_right_program(name: str) -> None:
-    exploration = explored(CASES / name / "right.cell", Budget(seconds=0.25))
+def test_a_correct_program_has_no_findings(name: str) -> None:
+    exploration = explored(CASES / name / "right.cell", SearchBudget(seconds=0.25))
     assert exploration.findings
     assert not [finding.sentence for finding in exploration.findings if finding.refused]
 
 
-def told(tmp_path: Path, text: str, budget: Budget | None = None) -> list[str]:
+def told(tmp_path: Path, text: str, budget: SearchBudget | None = None) -> list[str]:
     path = tmp_path / "app.cell"
     path.write_text(text)
-    found = explored(path, budget or Budget(seconds=1)).findings
+    found = explored(path, budget or SearchBudget(seconds=1)).findings
     return [f"{finding.status} {finding.demand}: {finding.sentence}" for finding in found]
 
 
@@ -59,13 +59,13 @@ def test_it_says_proved_only_when_there_is_no_other_state(tmp_path: Path) -> Non
     assert line.endswith("states that there are with ids a, b, c and d: proved for these")
 
 
-def test_it_says_how_far_it_has_looked(tmp_path: Path) -> None:
+def test_it_reports_how_far_it_has_looked(tmp_path: Path) -> None:
     text = """cell Counter {
         memory { counts: Map<String, Int> [persistent] }
         rule "it counts up" (counts.get(_id) ?? 0) >= 0
         on add(id: String) { counts.set(id, (counts.get(id) ?? 0) + 1) }
     }"""
-    [line] = told(tmp_path, text, Budget(seconds=60, states=100))
+    [line] = told(tmp_path, text, SearchBudget(seconds=60, states=100))
     assert "proved" not in line
     assert line.startswith("pass it counts up: holds in all ")
     assert line.endswith("steps reach")
@@ -134,9 +134,9 @@ def test_prints_and_requests_of_explored_handlers_go_nowhere(
         "claimed-twice",
     ],
 )
-def test_what_breaks_a_rule_can_be_kept_as_a_test(name: str, tmp_path: Path) -> None:
+def test_a_rule_violation_can_be_saved_as_a_test(name: str, tmp_path: Path) -> None:
     source = CASES / name / "bug.cell"
-    found = explored(source, Budget(seconds=4, aside=0)).findings
+    found = explored(source, SearchBudget(seconds=4, aside=0)).findings
     [(file, text)] = emitted_tests(found, str(source)).items()
     assert file.startswith("test_data_")
     (tmp_path / file).write_text(text)
@@ -157,7 +157,7 @@ def test_a_call_that_does_not_end_is_ended(tmp_path: Path) -> None:
     assert line.endswith("it does not end within 1 s")
 
 
-def test_who_is_signed_in_is_told(tmp_path: Path) -> None:
+def test_the_signed_in_user_is_reported(tmp_path: Path) -> None:
     text = """cell Notes {
         memory { owners: Map<String, String> [persistent] }
         memory { readers: Map<String, String> [persistent] }
@@ -173,17 +173,17 @@ def test_who_is_signed_in_is_told(tmp_path: Path) -> None:
     }"""
     path = tmp_path / "app.cell"
     path.write_text(text)
-    [found] = explored(path, Budget(seconds=2, aside=0)).findings
+    [found] = explored(path, SearchBudget(seconds=2, aside=0)).findings
     assert found.calls == (
         f"soma run {path} write a  # as a",
         f"soma run {path} read a  # as b",
     )
 
 
-def test_two_nodes_are_named(tmp_path: Path) -> None:
-    [found] = explored(CASES / "claimed-twice" / "bug.cell", Budget(seconds=2)).findings
+def test_two_nodes_are_reported(tmp_path: Path) -> None:
+    [found] = explored(CASES / "claimed-twice" / "bug.cell", SearchBudget(seconds=2)).findings
     assert [call.rpartition("  # ")[2] for call in found.calls] == ["on n1", "on n2"]
-    [found] = explored(CASES / "claimed-twice" / "right.cell", Budget(seconds=0.5)).findings
+    [found] = explored(CASES / "claimed-twice" / "right.cell", SearchBudget(seconds=0.5)).findings
     assert found.status == "pass"
 
 

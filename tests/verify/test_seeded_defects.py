@@ -17,12 +17,12 @@ from somac.frontend.load import load_text
 from somac.frontend.program import Program
 from somac.verify.composition import composition_blocks, protocol_blocks
 from somac.verify.distribution import distribution_block
-from somac.verify.report import Check
-from somac.verify.termination import Endings
+from somac.verify.report import CheckResult
+from somac.verify.termination import TerminationChecker
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
 NAMES = ["pricing", "pricing-paper", "jobqueue", "chat", "inventory", "kv"]
-Judge = Callable[[Program], Iterator[Check]]
+Judge = Callable[[Program], Iterator[CheckResult]]
 
 
 @cache
@@ -47,8 +47,8 @@ def is_caught(judge: Judge, original: str, mutant: str) -> bool:
 HANDLER = re.compile(r"^    on (\w+)\(([^)]*)\) \{", re.MULTILINE)
 
 
-def endings(program: Program) -> Iterator[Check]:
-    judge = Endings(program)
+def endings(program: Program) -> Iterator[CheckResult]:
+    judge = TerminationChecker(program)
     for cell in program.live:
         yield from judge.checks(cell)
 
@@ -79,7 +79,7 @@ def test_handlers_that_need_not_end_are_caught() -> None:
 # --- scale ---------------------------------------------------------------------------------------
 
 
-def distribution(program: Program) -> Iterator[Check]:
+def distribution(program: Program) -> Iterator[CheckResult]:
     """The lines as on a runtime that keeps every promise: what is left to doubt is the text."""
     for cell in program.live:
         block = distribution_block(cell, lambda _: True)
@@ -143,7 +143,7 @@ INSIDE = SHOP.index("interior")
 OUTSIDE = SHOP.index("cell Client")
 
 
-def composition(program: Program) -> Iterator[Check]:
+def composition(program: Program) -> Iterator[CheckResult]:
     for cell in program.live:
         for block in composition_blocks(cell):
             yield from block.checks

@@ -6,9 +6,9 @@ import json
 
 from verify_programs import PARCEL, PARCEL_TOML, machine, report_on
 
-from somac.verify.data import json_report, summary
-from somac.verify.output import replica_lines, step_lines, tally_lines, text_report
-from somac.verify.report import Report
+from somac.verify.json_report import json_report, summary
+from somac.verify.report import VerifyReport
+from somac.verify.text_report import replica_lines, step_lines, summary_lines, text_report
 
 WORKED_EXAMPLE = """\
 
@@ -52,7 +52,7 @@ State machine 'Parcel/scale': 4 states, initial 'single'
 def test_the_worked_example_with_the_sound_answer() -> None:
     report = report_on(PARCEL, PARCEL_TOML)
     assert text_report(report) == WORKED_EXAMPLE
-    assert tally_lines(report) == [
+    assert summary_lines(report) == [
         "soma.toml: 3 user-defined properties loaded",
         "Temporal: 1 passed, 2 failed",
     ]
@@ -78,7 +78,7 @@ def test_each_step_of_a_witness_names_who_takes_it_and_where() -> None:
     ]
 
 
-def test_the_calls_in_a_diagram_are_named_below_it() -> None:
+def test_the_calls_in_a_diagram_are_reported_below_it() -> None:
     shown = replica_lines(report_on(FORKED, FORKED_TOML))
     at = next(number for number, line in enumerate(shown) if "can be lost" in line)
     assert shown[at + 6 : at + 8] == [
@@ -174,7 +174,7 @@ def test_nothing_to_report() -> None:
     assert json_report(report) == '{"state_machines":[], "temporal":[], "passed": true}\n'
 
 
-def test_marks_are_coloured_only_when_asked() -> None:
+def test_marks_are_colored_only_when_asked() -> None:
     report = report_on(machine("a -> b"))
     assert "\x1b[32m✓\x1b[0m" in text_report(report, colour=True)
     assert "\x1b" not in text_report(report)
@@ -194,13 +194,13 @@ def test_blocks_come_in_the_order_of_the_cells() -> None:
         "B/composition",
         "protocol/P",
     ]
-    assert tally_lines(report)[-1].startswith("note: verification is per-cell")
+    assert summary_lines(report)[-1].startswith("note: verification is per-cell")
 
 
-def test_warnings_are_told_apart_from_failures() -> None:
-    assert report_on(machine("a -> b")).warned
+def test_warnings_are_distinguished_from_failures() -> None:
+    assert report_on(machine("a -> b")).has_warnings
     assert report_on(machine("a -> b")).passed
-    assert not Report().warned
+    assert not VerifyReport().has_warnings
 
 
 def test_a_certificate_says_what_was_proved() -> None:

@@ -7,8 +7,8 @@ from pathlib import Path
 from somac.frontend.load import load_text
 from somac.manifest import Manifest, parse_manifest
 from somac.verify import verify
-from somac.verify.report import Report
-from somart.promises.capabilities import delivers
+from somac.verify.report import VerifyReport
+from somart.protocols.capabilities import delivers
 
 PARCEL = """\
 cell Parcel {
@@ -43,7 +43,7 @@ def manifest_of(text: str) -> Manifest:
     return manifest
 
 
-def report_on(program: str, toml: str = "") -> Report:
+def report_on(program: str, toml: str = "") -> VerifyReport:
     """What the verifier says of a program's text under a manifest's text."""
     loaded = load_text(program)
     assert loaded.program is not None, loaded.diagnostics
@@ -55,12 +55,12 @@ def machine(arrows: str, body: str = "") -> str:
     return f"cell A {{\n    state m {{ {arrows} }}\n{body}\n}}\n"
 
 
-def lines(report: Report, block: int = 0) -> list[str]:
+def lines(report: VerifyReport, block: int = 0) -> list[str]:
     """The lines of one block, each with its status in one letter: P, W or F."""
     letters = {"pass": "P", "warning": "W", "fail": "F"}
     return [f"{letters[check.status]} {check.message}" for check in report.blocks[block].checks]
 
 
-def about(report: Report, word: str) -> list[str]:
+def about(report: VerifyReport, word: str) -> list[str]:
     """The lines of the first block that contain a word."""
     return [line for line in lines(report) if word in line]

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from itertools import combinations
 
 from somac.verify.ctl import UNARY, Formula, atom
-from somac.verify.evidence import Trace
-from somac.verify.fairness import Fair
+from somac.verify.fairness import FairnessConstraint
 from somac.verify.kripke import Kripke
+from somac.verify.witness_paths import Trace
 
 LETTERS = "abcdefgh"
 
@@ -39,7 +39,7 @@ def random_formula(rng: random.Random, size: int, depth: int) -> Formula:
     return Formula(rng.choice(UNARY), (sub[0],))
 
 
-def holds_in(graph: Kripke, formula: Formula, fair: Sequence[Fair] = ()) -> set[int]:
+def holds_in(graph: Kripke, formula: Formula, fair: Sequence[FairnessConstraint] = ()) -> set[int]:
     """The states in which a formula holds, by fixpoints over sets and nothing else."""
     everything = set(range(len(graph)))
     op = formula.op
@@ -83,7 +83,9 @@ def _exists_until(graph: Kripke, left: set[int], right: set[int]) -> set[int]:
         found |= more
 
 
-def _all_until(graph: Kripke, left: set[int], right: set[int], fair: Sequence[Fair]) -> set[int]:
+def _all_until(
+    graph: Kripke, left: set[int], right: set[int], fair: Sequence[FairnessConstraint]
+) -> set[int]:
     if fair:
         everything = set(range(len(graph)))
         outside = everything - right
@@ -101,7 +103,9 @@ def _all_until(graph: Kripke, left: set[int], right: set[int], fair: Sequence[Fa
         found |= more
 
 
-def _exists_globally(graph: Kripke, inside: set[int], fair: Sequence[Fair]) -> set[int]:
+def _exists_globally(
+    graph: Kripke, inside: set[int], fair: Sequence[FairnessConstraint]
+) -> set[int]:
     if fair:
         goals = {s for s in inside if graph.ends[s]}
         for size in range(1, len(inside) + 1):
@@ -117,7 +121,7 @@ def _exists_globally(graph: Kripke, inside: set[int], fair: Sequence[Fair]) -> s
         found = kept
 
 
-def _visits_for_ever(graph: Kripke, visited: set[int], fair: Sequence[Fair]) -> bool:
+def _visits_for_ever(graph: Kripke, visited: set[int], fair: Sequence[FairnessConstraint]) -> bool:
     """Whether a fair path can visit exactly these states again and again."""
     for start in visited:
         reached: set[int] = set()
@@ -147,7 +151,7 @@ def rewalk(graph: Kripke, trace: Trace, start: int) -> None:
         assert target in graph.successors[source], f"no edge {source} -> {target}"
 
 
-def is_maximal(graph: Kripke, trace: Trace, fair: Sequence[Fair] = ()) -> bool:
+def is_maximal(graph: Kripke, trace: Trace, fair: Sequence[FairnessConstraint] = ()) -> bool:
     """Whether a trace is a whole path: it rests at its end, or goes round a fair cycle."""
     if trace.loop is None:
         return bool(graph.ends[trace.states[-1]])

@@ -15,42 +15,42 @@ from typing import TYPE_CHECKING
 from .. import limits
 from .. import nodes as n
 from ..diagnostics import Diagnostic, Severity
-from ..frozen import Frozen
-from ..lexer import Problem, Scan, found_text, scan
+from ..gc_pause import gc_paused
+from ..lazy_dataclass import Frozen
+from ..lexer import ScanResult, SyntaxProblem, describe_token, scan
 from ..source import Source, Span
-from ..undisturbed import undisturbed
-from .base import Rejected
-from .expected import expectation
-from .hints import hint_for
-from .matching import match, text_of
-from .recovery import Brackets
-from .tree import Builder
-from .trees import Mismatch
+from .ast_builder import AstBuilder
+from .builder_base import InvalidSyntax
+from .error_hints import hint_for
+from .error_recovery import Brackets
+from .expected_tokens import expectation
+from .fast_matcher import match, token_stream
+from .parse_tree import RuleMismatch
 
 if TYPE_CHECKING:
-    from ..foreign import Mended
+    from ..suggestions import RepairedSource
 
 
-class Parsed(Frozen):
+class ParseResult(Frozen):
     """`module` is None exactly when a diagnostic is an error."""
 
     module: n.Module | None
     diagnostics: tuple[Diagnostic, ...]
 
 
-def parse(source: Source, scanned: Scan | None = None) -> Parsed:
+def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
     """Parse one source text, which may have been scanned. Never raises for any text; the first
     diagnostic is the one that a compiler reporting a single error would report (core 1.1, 4.2)."""
     if len(source.text) > limits.FILE_CHARACTERS:
         message = f"source file is longer than {limits.FILE_CHARACTERS} characters"
-        problem = Problem("E021", message, 0, 0)
-        return Parsed(None, (diagnostic(source, problem),))
-    with _room():
+        problem = SyntaxProblem("E021", message, 0, 0)
+        return ParseResult(None, (diagnostic(source, problem),))
+    with _raised_recursion_limit():
         parser = _Parser(source, scanned)
         parser.run()
         if parser.problems:
-            found = _explained(source, parser.problems)[: limits.DIAGNOSTICS]
-            return Parsed(None, tuple(diagnostic(source, p) for p in found))
+            found = _with_suggestions(source, parser.problems)[: limits.DIAGNOSTICS]
+            return ParseResult(None, tuple(diagnostic(source, p) for p in found))
         uses, items = parser.uses, parser.items
         del parser  # with all tokens, before garbage is searched again
     module = n.Module(
@@ -59,26 +59,26 @@ def parse(source: Source, scanned: Scan | None = None) -> Parsed:
         tuple(i for i in items if isinstance(i, n.Protocol)),
         span=Span(source, 0, len(source.text)),
     )
-    return Parsed(module, ())
+    return ParseResult(module, ())
 
 
-def mended(text: str) -> Mended:
+def repair_syntax(text: str) -> RepairedSource:
     """The text without the habits of other languages that keep it from being a program."""
 
-    def first_problems(changed: str) -> list[Problem]:
+    def first_problems(changed: str) -> list[SyntaxProblem]:
         parser = _Parser(Source("", changed))
         parser.run(thorough=False)
         return parser.problems
 
-    from ..foreign import mend  # see `habits`
+    from ..suggestions import repair_source  # see `habits`
 
-    with _room():
-        return mend(text, first_problems)
+    with _raised_recursion_limit():
+        return repair_source(text, first_problems)
 
 
-def _explained(source: Source, problems: list[Problem]) -> list[Problem]:
+def _with_suggestions(source: Source, problems: list[SyntaxProblem]) -> list[SyntaxProblem]:
     """What is wrong with a text: first what is a habit, then what is wrong without these."""
-    result = mended(source.text)
+    result = repair_syntax(source.text)
     if not result.habits:
         return problems
     parser = _Parser(Source(source.path, result.text))
@@ -88,11 +88,11 @@ def _explained(source: Source, problems: list[Problem]) -> list[Problem]:
     for problem in parser.problems:
         start, end = result.origin[problem.start], result.origin[problem.end]
         if source.position(start)[0] not in lines:
-            found.append(Problem(problem.code, problem.message, start, end, problem.hint))
+            found.append(SyntaxProblem(problem.code, problem.message, start, end, problem.hint))
     return sorted(found, key=lambda p: p.start)
 
 
-def diagnostic(source: Source, problem: Problem) -> Diagnostic:
+def diagnostic(source: Source, problem: SyntaxProblem) -> Diagnostic:
     """A problem of a text as a diagnostic of its source."""
     span = Span(source, problem.start, problem.end)
     return Diagnostic(
@@ -107,27 +107,27 @@ def diagnostic(source: Source, problem: Problem) -> Diagnostic:
 
 
 @contextmanager
-def _room() -> Iterator[None]:
+def _raised_recursion_limit() -> Iterator[None]:
     """Frames for the deepest text that the limits allow; Python calls take no stack of C."""
     before = sys.getrecursionlimit()
     sys.setrecursionlimit(max(before, limits.RECURSION))
     try:
-        with undisturbed():
+        with gc_paused():
             yield
     finally:
         sys.setrecursionlimit(before)
 
 
 class _Parser:
-    def __init__(self, source: Source, scanned: Scan | None = None) -> None:
+    def __init__(self, source: Source, scanned: ScanResult | None = None) -> None:
         self.source = source
         self.uses: list[n.Use] = []
         self.items: list[n.Cell | n.Protocol] = []
-        self.scan: Scan = scanned or scan(source.text)
-        self.problems: list[Problem] = list(self.scan.problems)
+        self.scan: ScanResult = scanned or scan(source.text)
+        self.problems: list[SyntaxProblem] = list(self.scan.problems)
         self.clean = self.scan.clean
-        self.tokens = text_of(self.scan)
-        self.builder = Builder(source, self.clean)
+        self.tokens = token_stream(self.scan)
+        self.builder = AstBuilder(source, self.clean)
         self.failures = 0  # items given up, also those without a diagnostic of their own
         self._brackets: Brackets | None = None
 
@@ -166,17 +166,17 @@ class _Parser:
         try:
             tree = match(rule, self.tokens, index)
             node = self.builder.build(tree)
-        except Mismatch as mismatch:
+        except RuleMismatch as mismatch:
             self.report(self.mismatch(mismatch))
             return None
-        except Rejected as rejected:
+        except InvalidSyntax as rejected:
             self.builder.depth = 0
             self.report(rejected.problem)
             return None
         except RecursionError:
             self.builder.depth = 0
             start = self.scan.tokens[index].start
-            self.report(Problem("E020", "nested too deeply: out of stack", start, start + 1))
+            self.report(SyntaxProblem("E020", "nested too deeply: out of stack", start, start + 1))
             return None
         if isinstance(node, n.Use):
             self.uses.append(node)
@@ -184,7 +184,7 @@ class _Parser:
             self.items.append(node)
         return tree.end
 
-    def report(self, problem: Problem) -> None:
+    def report(self, problem: SyntaxProblem) -> None:
         """Add a problem, unless its line has one already."""
         self.failures += 1
         position = self.source.position
@@ -194,21 +194,21 @@ class _Parser:
 
     def unexpected(self, index: int) -> None:
         token = self.scan.tokens[index]
-        message = f"expected 'cell', found {found_text(self.scan, index)}"
+        message = f"expected 'cell', found {describe_token(self.scan, index)}"
         hint = hint_for("item", self.scan, index)
-        self.report(Problem("E010", message, token.start, token.end, hint))
+        self.report(SyntaxProblem("E010", message, token.start, token.end, hint))
 
-    def mismatch(self, mismatch: Mismatch) -> Problem:
+    def mismatch(self, mismatch: RuleMismatch) -> SyntaxProblem:
         index = self.scan.token_at(mismatch.position)
         at_end = index >= len(self.scan.tokens)
         code, what = expectation(mismatch.rule, at_end)
-        message = f"expected {what}, found {found_text(self.scan, index)}"
+        message = f"expected {what}, found {describe_token(self.scan, index)}"
         if at_end:
             end = len(self.source.text)
-            return Problem(code, message, end, end, hint_for(mismatch.rule, self.scan, index))
+            return SyntaxProblem(code, message, end, end, hint_for(mismatch.rule, self.scan, index))
         token = self.scan.tokens[index]
         hint = hint_for(mismatch.rule, self.scan, index)
-        return Problem(code, message, token.start, token.end, hint)
+        return SyntaxProblem(code, message, token.start, token.end, hint)
 
     def next_item(self, index: int) -> int:
         """The index of the first token of the next cell or protocol, at or after a token."""
@@ -260,18 +260,18 @@ class _Parser:
         blank = "".join("\n" if c == "\n" else " " for c in text[a:b])
         return text[:a] + blank + text[b:]
 
-    def _retry(self, rule: str, text: str, start: int) -> Problem | None:
+    def _retry(self, rule: str, text: str, start: int) -> SyntaxProblem | None:
         """The next problem of a partly blanked text, if it can be told apart from an echo."""
         from . import packrat  # right programs do without it
 
         try:
             tree = packrat.match(rule, text, start)
-            Builder(self.source, text).build(tree)
-        except Mismatch as mismatch:
+            AstBuilder(self.source, text).build(tree)
+        except RuleMismatch as mismatch:
             if mismatch.position >= len(text.rstrip()):
                 return None
             return self.mismatch(mismatch)
-        except Rejected as rejected:
+        except InvalidSyntax as rejected:
             return rejected.problem
         except RecursionError:
             return None

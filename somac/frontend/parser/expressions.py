@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from .. import limits
 from .. import nodes as n
-from .base import word
+from .builder_base import word
 from .literals import LiteralBuilder
-from .trees import Tree
+from .parse_tree import ParseTree
 
 PRECEDENCE = {
     "||": 1,
@@ -23,7 +23,7 @@ Operand = tuple[n.Expr, int, int]  # with the positions of its text, parentheses
 class ExpressionBuilder(LiteralBuilder):
     # --- operators ---------------------------------------------------------------------------
 
-    def visit_expr(self, tree: Tree) -> n.Expr:
+    def visit_expr(self, tree: ParseTree) -> n.Expr:
         self.enter(tree)
         items = tree.kids
         operands: list[Operand]
@@ -100,11 +100,11 @@ class ExpressionBuilder(LiteralBuilder):
         span = self.place(left[1], right[2])
         values.append((n.Binary(op, left[0], right[0], span=span), left[1], right[2]))
 
-    def visit_prefixed(self, tree: Tree) -> n.Unary:
+    def visit_prefixed(self, tree: ParseTree) -> n.Unary:
         prefix, operand = tree.kids
         return n.Unary(word(prefix), self.build(operand), span=self.span(tree))
 
-    def visit_postfix(self, tree: Tree) -> n.Expr:
+    def visit_postfix(self, tree: ParseTree) -> n.Expr:
         primary, *trailers = tree.kids
         expr: n.Expr = self.build(primary)
         if len(trailers) > limits.POSTFIXES:
@@ -122,12 +122,12 @@ class ExpressionBuilder(LiteralBuilder):
                 expr = n.Field(expr, word(name), span=span)
         return expr
 
-    def visit_arguments(self, tree: Tree) -> tuple[n.Expr, ...]:
+    def visit_arguments(self, tree: ParseTree) -> tuple[n.Expr, ...]:
         return self.all(tree.kids)
 
     # --- primaries ---------------------------------------------------------------------------
 
-    def visit_call(self, tree: Tree) -> n.Name | n.Call:
+    def visit_call(self, tree: ParseTree) -> n.Name | n.Call:
         name, *arguments = tree.kids
         if arguments:
             return n.Call(word(name), self.build(arguments[0]), span=self.span(tree))
@@ -135,32 +135,32 @@ class ExpressionBuilder(LiteralBuilder):
 
     visit_call_or_name = visit_variant = visit_call
 
-    def visit_record(self, tree: Tree) -> n.Record:
+    def visit_record(self, tree: ParseTree) -> n.Record:
         name, *fields = tree.kids
         return n.Record(word(name), self.all(fields), span=self.span(tree))
 
-    def visit_record_field(self, tree: Tree) -> tuple[str, n.Expr]:
+    def visit_record_field(self, tree: ParseTree) -> tuple[str, n.Expr]:
         name, value = tree.kids
         return word(name), self.build(value)
 
-    def visit_lambda(self, tree: Tree) -> n.Lambda:
+    def visit_lambda(self, tree: ParseTree) -> n.Lambda:
         param, body = tree.kids
         return n.Lambda(word(param), self.build(body), span=self.span(tree))
 
-    def visit_list(self, tree: Tree) -> n.ListLit:
+    def visit_list(self, tree: ParseTree) -> n.ListLit:
         return n.ListLit(self.all(tree.kids), span=self.span(tree))
 
-    def visit_unit(self, tree: Tree) -> n.Unit:
+    def visit_unit(self, tree: ParseTree) -> n.Unit:
         return n.Unit(span=self.span(tree))
 
-    def visit_paren(self, tree: Tree) -> n.Expr:
+    def visit_paren(self, tree: ParseTree) -> n.Expr:
         expr: n.Expr = self.only(tree)
         return expr
 
-    def visit_try(self, tree: Tree) -> n.Try:
+    def visit_try(self, tree: ParseTree) -> n.Try:
         return n.Try(self.only(tree), span=self.span(tree))
 
-    def visit_if_expr(self, tree: Tree) -> n.IfExpr:
+    def visit_if_expr(self, tree: ParseTree) -> n.IfExpr:
         condition, then, *rest = tree.kids
         self._check_chain(tree, rest)
         otherwise: n.Block | n.IfExpr = self._branch(rest.pop())
@@ -171,7 +171,7 @@ class ExpressionBuilder(LiteralBuilder):
         then_block = self._branch(then)
         return n.IfExpr(self.build(condition), then_block, otherwise, span=self.span(tree))
 
-    def _branch(self, tree: Tree) -> n.Block:
+    def _branch(self, tree: ParseTree) -> n.Block:
         """A branch of an if expression: `return e` at its end is just its value (core 3.9)."""
         block: n.Block = self.build(tree)
         last = block.statements[-1] if block.statements else None
@@ -180,28 +180,28 @@ class ExpressionBuilder(LiteralBuilder):
         value = n.ExprStmt(last.value, span=last.span)
         return n.Block((*block.statements[:-1], value), span=block.span)
 
-    def _check_chain(self, tree: Tree, rest: list[Tree]) -> None:
+    def _check_chain(self, tree: ParseTree, rest: list[ParseTree]) -> None:
         if len(rest) > limits.ELSE_IFS:
             raise self.reject("E022", f"more than {limits.ELSE_IFS} branches in one if", tree)
 
-    def _after_else(self, branch: Tree) -> int:
+    def _after_else(self, branch: ParseTree) -> int:
         """Where the `if` of an `else if` stands."""
         return self.text.index("if", branch.start)
 
     # --- match -------------------------------------------------------------------------------
 
-    def visit_match(self, tree: Tree) -> n.Match:
+    def visit_match(self, tree: ParseTree) -> n.Match:
         subject, *arms = tree.kids
         return n.Match(self.build(subject), self.all(arms), span=self.span(tree))
 
-    def visit_arm(self, tree: Tree) -> n.Arm:
+    def visit_arm(self, tree: ParseTree) -> n.Arm:
         *heads, body = tree.kids
         guard = None
         if heads[-1].name == "arm_guard":
             guard = self.only(heads.pop())
         return n.Arm(self.all(heads), guard, self.build(body), span=self.span(tree))
 
-    def visit_pattern(self, tree: Tree) -> n.Pattern:
+    def visit_pattern(self, tree: ParseTree) -> n.Pattern:
         child = tree.kids[0]
         if child.name in ("literal", "unit"):
             value = self._literal(child)
@@ -209,7 +209,7 @@ class ExpressionBuilder(LiteralBuilder):
         pattern: n.Pattern = self.build(child)
         return pattern
 
-    def _literal(self, tree: Tree) -> n.Int | n.Float | n.Str | n.Bool | n.Unit:
+    def _literal(self, tree: ParseTree) -> n.Int | n.Float | n.Str | n.Bool | n.Unit:
         child = tree.kids[0] if tree.name == "literal" else tree
         if child.name == "string":
             return self.text_literal(child)
@@ -218,36 +218,36 @@ class ExpressionBuilder(LiteralBuilder):
 
     visit_literal = _literal
 
-    def text_literal(self, tree: Tree) -> n.Str:
+    def text_literal(self, tree: ParseTree) -> n.Str:
         """A string that is never interpolated: its only part is its text."""
         value = self.plain_string(tree)
         triple = word(tree).startswith('"""')
         return n.Str(value, (value,) * bool(value), triple, span=self.span(tree))
 
-    def visit_wildcard(self, tree: Tree) -> n.Wildcard:
+    def visit_wildcard(self, tree: ParseTree) -> n.Wildcard:
         return n.Wildcard(span=self.span(tree))
 
-    def visit_plain_lower(self, tree: Tree) -> n.Binding:
+    def visit_plain_lower(self, tree: ParseTree) -> n.Binding:
         return n.Binding(word(tree), span=self.span(tree))
 
-    def visit_range_pattern(self, tree: Tree) -> n.RangePattern:
+    def visit_range_pattern(self, tree: ParseTree) -> n.RangePattern:
         low, high = (self.visit_integer(t).value for t in tree.kids)
         return n.RangePattern(low, high, span=self.span(tree))
 
-    def visit_prefix_pattern(self, tree: Tree) -> n.PrefixPattern:
+    def visit_prefix_pattern(self, tree: ParseTree) -> n.PrefixPattern:
         prefix, rest = tree.kids
         return n.PrefixPattern(self.plain_string(prefix), word(rest), span=self.span(tree))
 
-    def visit_map_pattern(self, tree: Tree) -> n.MapPattern:
+    def visit_map_pattern(self, tree: ParseTree) -> n.MapPattern:
         return n.MapPattern(self.all(tree.kids), span=self.span(tree))
 
-    def visit_field_pattern(self, tree: Tree) -> tuple[str, n.Pattern]:
+    def visit_field_pattern(self, tree: ParseTree) -> tuple[str, n.Pattern]:
         name, *pattern = tree.kids
         if pattern:
             return word(name), self.build(pattern[0])
         return word(name), n.Binding(word(name), span=self.span(name))
 
-    def visit_variant_pattern(self, tree: Tree) -> n.VariantPattern:
+    def visit_variant_pattern(self, tree: ParseTree) -> n.VariantPattern:
         name, *rest = tree.kids
         type_name = None
         if rest and rest[0].name == "qualified":

@@ -29,12 +29,12 @@ def fast_text() -> str:
     a parse; so do arrows of a machine that stand in a row, which helps long machines."""
     text = _UNREAD.sub("", grammar_text())
     text = text.replace(_MACHINE_ITEMS, "(initial / plain_arrows / transition)*")
-    text += f'plain_arrows = ~r"(?:{_plain_arrow()})++" _\n'
+    text += f'plain_arrows = ~r"(?:{_plain_transition()})++" _\n'
     text = _REGEX_TOKEN.sub(r"\1\2(?:\3)\\s*\2s", text)
     return _TEXT_TOKEN.sub(lambda m: f'{m[1]}~r"{re.escape(m[2])}\\s*"', text)
 
 
-def _plain_arrow() -> str:
+def _plain_transition() -> str:
     """A `transition` of two names, and nothing behind it, as one regular expression."""
     found = _STATE_NAME.search(grammar_text())
     assert found is not None
@@ -43,7 +43,7 @@ def _plain_arrow() -> str:
 
 
 @cache
-def plain_arrow() -> re.Pattern[str]:
+def plain_transition_pattern() -> re.Pattern[str]:
     """What the rule `plain_arrows` repeats; the groups are the names."""
     name = "[A-Za-z_][A-Za-z0-9_]*"
     return re.compile(rf"(\*|{name})\s*->\s*({name})")

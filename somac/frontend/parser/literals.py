@@ -8,13 +8,13 @@ from fractions import Fraction
 
 from .. import limits
 from .. import nodes as n
-from ..lexer import HARD_KEYWORDS, found_text, scan
+from ..lexer import HARD_KEYWORDS, describe_token, scan
 from ..source import Source, Span
-from . import matching
-from .base import BaseBuilder, Rejected, word
-from .expected import expectation
-from .section_words import strange_word
-from .trees import Mismatch, Tree
+from . import fast_matcher
+from .builder_base import BaseBuilder, InvalidSyntax, word
+from .expected_tokens import expectation
+from .parse_tree import ParseTree, RuleMismatch
+from .soft_keywords import reserved_word_error
 
 UNIT_MS = {
     "ms": 1,
@@ -38,10 +38,10 @@ def duration_ms(number: str, unit: str) -> int:
 
 
 class LiteralBuilder(BaseBuilder):
-    def visit_number(self, tree: Tree) -> n.Int | n.Float:
+    def visit_number(self, tree: ParseTree) -> n.Int | n.Float:
         return self._number(word(tree), tree)
 
-    def _number(self, text: str, tree: Tree) -> n.Int | n.Float:
+    def _number(self, text: str, tree: ParseTree) -> n.Int | n.Float:
         if not text.lstrip("-").isdigit():
             return n.Float(float(text), span=self.span(tree))
         if len(text) > limits.INTEGER_DIGITS:
@@ -49,21 +49,21 @@ class LiteralBuilder(BaseBuilder):
             raise self.reject("E023", message, tree)
         return n.Int(int(text), span=self.span(tree))
 
-    def visit_integer(self, tree: Tree) -> n.Int:
+    def visit_integer(self, tree: ParseTree) -> n.Int:
         value = self._number(word(tree), tree)
         assert isinstance(value, n.Int)
         return value
 
-    def visit_bound(self, tree: Tree) -> n.Int:
+    def visit_bound(self, tree: ParseTree) -> n.Int:
         value = self.only(tree)
         if not isinstance(value, n.Int):
             raise self.reject("E010", f"expected integer, found number '{word(tree)}'", tree)
         return value
 
-    def visit_negative(self, tree: Tree) -> n.Int | n.Float:
+    def visit_negative(self, tree: ParseTree) -> n.Int | n.Float:
         return self._number("-" + word(tree).lstrip("-").strip(), tree)
 
-    def visit_amount(self, tree: Tree) -> n.Duration | n.Percent:
+    def visit_amount(self, tree: ParseTree) -> n.Duration | n.Percent:
         text = word(tree)
         parts = _AMOUNT.fullmatch(text)
         assert parts is not None
@@ -74,10 +74,10 @@ class LiteralBuilder(BaseBuilder):
 
     visit_duration = visit_amount
 
-    def visit_boolean(self, tree: Tree) -> n.Bool:
+    def visit_boolean(self, tree: ParseTree) -> n.Bool:
         return n.Bool(word(tree) == "true", span=self.span(tree))
 
-    def visit_string(self, tree: Tree) -> n.Str:
+    def visit_string(self, tree: ParseTree) -> n.Str:
         raw = word(tree)
         triple = raw.startswith('"""')
         value, offsets = string_value(raw, tree.start)
@@ -86,7 +86,7 @@ class LiteralBuilder(BaseBuilder):
         parts = interpolate(self.source, value, offsets) if "{" in value else (value,) * bool(value)
         return n.Str(value, parts, triple, span=self.span(tree))
 
-    def plain_string(self, tree: Tree) -> str:
+    def plain_string(self, tree: ParseTree) -> str:
         """The text of a string that is never interpolated."""
         return string_value(word(tree), tree.start)[0]
 
@@ -165,7 +165,9 @@ def interpolate(source: Source, value: str, offsets: Sequence[int]) -> tuple[str
         if joined := "".join(text):
             parts.append(joined)
         text = []
-        parts.append(_hole(source, value[opening + 1 : stop], offsets[opening : stop + 2]))
+        parts.append(
+            _parse_interpolation(source, value[opening + 1 : stop], offsets[opening : stop + 2])
+        )
         position = stop + 1
     text.append(value[position:])
     if joined := "".join(text):
@@ -173,7 +175,7 @@ def interpolate(source: Source, value: str, offsets: Sequence[int]) -> tuple[str
     return tuple(parts)
 
 
-def _hole(source: Source, text: str, offsets: Sequence[int]) -> n.Hole:
+def _parse_interpolation(source: Source, text: str, offsets: Sequence[int]) -> n.Hole:
     """A hole; `offsets` are those of its braces and of the text between."""
     span = Span(source, offsets[0], offsets[-1])
     inner = offsets[1:]
@@ -182,21 +184,21 @@ def _hole(source: Source, text: str, offsets: Sequence[int]) -> n.Hole:
     scanned = scan(text)
     if scanned.problems:
         return n.Hole(text, None, scanned.problems[0].message, span=span)
-    if error := strange_word(scanned, source.text):
+    if error := reserved_word_error(scanned, source.text):
         return n.Hole(text, None, error, span=span)
     try:
-        tree = matching.match("hole", matching.text_of(scanned))
-        from .tree import Builder
+        tree = fast_matcher.match("hole", fast_matcher.token_stream(scanned))
+        from .ast_builder import AstBuilder
 
-        builder = Builder(source, scanned.clean, inner)
+        builder = AstBuilder(source, scanned.clean, inner)
         expr = builder.build(tree.kids[0])
-    except Mismatch as mismatch:
+    except RuleMismatch as mismatch:
         index = scanned.token_at(mismatch.position)
         at_end = index >= len(scanned.tokens)
         what = "'}'" if mismatch.rule in ("END", "item") else expectation(mismatch.rule, False)[1]
-        found = "'}'" if at_end else found_text(scanned, index)
+        found = "'}'" if at_end else describe_token(scanned, index)
         return n.Hole(text, None, f"expected {what}, found {found}", span=span)
-    except Rejected as rejected:
+    except InvalidSyntax as rejected:
         return n.Hole(text, None, rejected.problem.message, span=span)
     return n.Hole(text, expr, span=span)
 

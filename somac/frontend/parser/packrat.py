@@ -1,6 +1,6 @@
 """The thorough reader: parsimonious, which knows where and at which rule a text went wrong.
 
-It reads what the quick reader (`matching.py`) does not, and is the measure of its trees.
+It reads what the quick reader (`fast_matcher.py`) does not, and is the measure of its trees.
 Only this module knows parsimonious.
 """
 
@@ -12,9 +12,9 @@ from typing import Any
 from parsimonious import expressions as p  # type: ignore[import-untyped]
 from parsimonious.exceptions import ParseError  # type: ignore[import-untyped]
 
-from . import notation
+from . import peg_notation
 from .grammar import fast_text
-from .trees import COLLAPSING, TRANSPARENT, Mismatch, Tree
+from .parse_tree import COLLAPSING, TRANSPARENT, ParseTree, RuleMismatch
 
 
 class LazyRegex(p.Regex):  # type: ignore[misc]
@@ -30,13 +30,13 @@ class LazyRegex(p.Regex):  # type: ignore[misc]
         """Called for `re`, as long as its slot is empty."""
         if name != "re":
             raise AttributeError(name)
-        self.re = notation.compiled(self.pattern, self.flags)
+        self.re = peg_notation.compile_pattern(self.pattern, self.flags)
         return self.re
 
 
-def expressions(rules: notation.Rules) -> dict[str, Any]:
+def expressions(rules: peg_notation.Rules) -> dict[str, Any]:
     """The rules as parsimonious runs them."""
-    made = {name: _made(rule) for name, rule in rules.items()}
+    made = {name: _convert_expression(rule) for name, rule in rules.items()}
     for name, expression in made.items():
         expression.name = name
     for name, rule in rules.items():
@@ -44,17 +44,17 @@ def expressions(rules: notation.Rules) -> dict[str, Any]:
     return made
 
 
-def _made(expression: Any) -> Any:
+def _convert_expression(expression: Any) -> Any:
     match expression:
-        case notation.Literal():
+        case peg_notation.Literal():
             return p.Literal(expression.literal)
-        case notation.Regex():
+        case peg_notation.Regex():
             return LazyRegex(expression.pattern, expression.flags)
-        case notation.Lookahead():
+        case peg_notation.Lookahead():
             return p.Lookahead(None, negative=expression.negative)
-        case notation.Quantifier():
+        case peg_notation.Quantifier():
             return p.Quantifier(None, min=expression.min, max=expression.max)
-        case notation.Sequence():
+        case peg_notation.Sequence():
             return p.Sequence()
     return p.OneOf()
 
@@ -63,7 +63,7 @@ def _fill(made: Any, expression: Any, rules: dict[str, Any]) -> None:
     """Gives an expression its members: rules by their names, others made for it."""
     if not expression.members:
         return
-    members = [rules[m.name] if m.name else _made(m) for m in expression.members]
+    members = [rules[m.name] if m.name else _convert_expression(m) for m in expression.members]
     made.members = tuple(members)
     for member, plain in zip(members, expression.members, strict=True):
         if not plain.name:
@@ -72,18 +72,20 @@ def _fill(made: Any, expression: Any, rules: dict[str, Any]) -> None:
 
 @cache
 def _rules() -> dict[str, Any]:
-    return expressions(notation.read_grammar(fast_text()))
+    return expressions(peg_notation.read_grammar(fast_text()))
 
 
-def match(rule: str, text: str, position: int = 0) -> Tree:
+def match(rule: str, text: str, position: int = 0) -> ParseTree:
     """Match one rule at a position of a text without comments; raises Mismatch."""
     try:
         found = _rules()[rule].match(text, position)
     except ParseError as error:
-        raise Mismatch(_name(error.expr), error.pos) from None
+        raise RuleMismatch(_name(error.expr), error.pos) from None
     kids = _trees(found, text)
     return (
-        kids[0] if rule in TRANSPARENT else Tree(rule, found.start, _end(found, text), kids, text)
+        kids[0]
+        if rule in TRANSPARENT
+        else ParseTree(rule, found.start, _end(found, text), kids, text)
     )
 
 
@@ -98,9 +100,9 @@ def _rule_of(expression: Any) -> str:
     return str(expression.name)
 
 
-def _trees(found: Any, text: str) -> list[Tree]:
+def _trees(found: Any, text: str) -> list[ParseTree]:
     """The trees below a match of parsimonious."""
-    trees: list[Tree] = []
+    trees: list[ParseTree] = []
     for child in found.children:
         name = child.expr.name
         if not name or name in TRANSPARENT:
@@ -111,7 +113,7 @@ def _trees(found: Any, text: str) -> list[Tree]:
             if name in COLLAPSING and len(kids) == 1:
                 trees += kids
             else:
-                trees.append(Tree(name, child.start, _end(child, text), kids, text))
+                trees.append(ParseTree(name, child.start, _end(child, text), kids, text))
     return trees
 
 

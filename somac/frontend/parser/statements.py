@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from .. import nodes as n
 from ..source import Span
-from .base import word
+from .builder_base import word
 from .expressions import ExpressionBuilder
-from .trees import Tree
+from .parse_tree import ParseTree
 
 
 class StatementBuilder(ExpressionBuilder):
-    def visit_block(self, tree: Tree) -> n.Block:
+    def visit_block(self, tree: ParseTree) -> n.Block:
         statements: tuple[n.Stmt, ...] = self.all(tree.kids)
         if any(isinstance(statement, n.Each) for statement in statements):
             statements = self._in_steps(tree, statements)
         return n.Block(statements, span=self.span(tree))
 
-    def _in_steps(self, tree: Tree, statements: tuple[n.Stmt, ...]) -> tuple[n.Stmt, ...]:
+    def _in_steps(self, tree: ParseTree, statements: tuple[n.Stmt, ...]) -> tuple[n.Stmt, ...]:
         """Gives each `each` the statements that follow it."""
         depth = self.depth
         for index in reversed(range(len(statements) - 1)):
@@ -32,18 +32,18 @@ class StatementBuilder(ExpressionBuilder):
         self.depth = depth
         return statements
 
-    def visit_let(self, tree: Tree) -> n.Let:
+    def visit_let(self, tree: ParseTree) -> n.Let:
         name, value = tree.kids
         return n.Let(word(name), self.build(value), span=self.span(tree))
 
-    def visit_assign(self, tree: Tree) -> n.Assign:
+    def visit_assign(self, tree: ParseTree) -> n.Assign:
         name, op, value = tree.kids
         return n.Assign(word(name), word(op), self.build(value), span=self.span(tree))
 
-    def visit_return(self, tree: Tree) -> n.Return:
+    def visit_return(self, tree: ParseTree) -> n.Return:
         return n.Return(self.only(tree), span=self.span(tree))
 
-    def visit_if(self, tree: Tree) -> n.If:
+    def visit_if(self, tree: ParseTree) -> n.If:
         condition, then, *rest = tree.kids
         self._check_chain(tree, rest)
         otherwise: n.Block | n.If | None = None
@@ -55,7 +55,7 @@ class StatementBuilder(ExpressionBuilder):
             otherwise = n.If(self.build(test), self.build(block), otherwise, span=span)
         return n.If(self.build(condition), self.build(then), otherwise, span=self.span(tree))
 
-    def visit_for(self, tree: Tree) -> n.For:
+    def visit_for(self, tree: ParseTree) -> n.For:
         *options, name, iterable, body = tree.kids
         return n.For(
             word(name),
@@ -65,12 +65,12 @@ class StatementBuilder(ExpressionBuilder):
             span=self.span(tree),
         )
 
-    def visit_while(self, tree: Tree) -> n.While:
+    def visit_while(self, tree: ParseTree) -> n.While:
         *options, condition, body = tree.kids
         bound = self._loop_bound(options)
         return n.While(self.build(condition), self.build(body), bound, span=self.span(tree))
 
-    def visit_each(self, tree: Tree) -> n.Each:
+    def visit_each(self, tree: ParseTree) -> n.Each:
         size, name, iterable, body = tree.kids
         span, items = self.span(tree), f"{word(name)} items"
         place = self.span(iterable)
@@ -78,16 +78,16 @@ class StatementBuilder(ExpressionBuilder):
         step = n.Lambda(items, n.Block((loop,), span=span), span=span)
         return n.Each(int(word(size)), self.build(iterable), step, span=span)
 
-    def visit_later(self, tree: Tree) -> n.Later:
+    def visit_later(self, tree: ParseTree) -> n.Later:
         name, arguments, *options = tree.kids
         listed: tuple[n.Option, ...] = self.all(options[0].kids) if options else ()
         return n.Later(word(name), self.build(arguments), listed, span=self.span(tree))
 
-    def visit_cancel(self, tree: Tree) -> n.Cancel:
+    def visit_cancel(self, tree: ParseTree) -> n.Cancel:
         name, arguments = tree.kids
         return n.Cancel(word(name), self.build(arguments), span=self.span(tree))
 
-    def visit_later_option(self, tree: Tree) -> n.Option:
+    def visit_later_option(self, tree: ParseTree) -> n.Option:
         name, value, *until = tree.kids
         last: n.Expr | None = self.only(until[0]) if until else None
         given: n.Expr | n.Forever = self.build(value)
@@ -95,7 +95,7 @@ class StatementBuilder(ExpressionBuilder):
             given = n.Forever(span=given.span)
         return n.Option(word(name), given, last, span=self.span(tree))
 
-    def _loop_bound(self, options: list[Tree]) -> int | None:
+    def _loop_bound(self, options: list[ParseTree]) -> int | None:
         """The number of `[loop_bound(N)]`; other annotations of a loop mean nothing."""
         properties: tuple[n.Property, ...] = self.build(options[0]) if options else ()
         for prop in properties:
@@ -103,16 +103,16 @@ class StatementBuilder(ExpressionBuilder):
                 return prop.args[0].value
         return None
 
-    def visit_break(self, tree: Tree) -> n.Break:
+    def visit_break(self, tree: ParseTree) -> n.Break:
         return n.Break(span=self.span(tree))
 
-    def visit_continue(self, tree: Tree) -> n.Continue:
+    def visit_continue(self, tree: ParseTree) -> n.Continue:
         return n.Continue(span=self.span(tree))
 
-    def visit_ensure(self, tree: Tree) -> n.Ensure:
+    def visit_ensure(self, tree: ParseTree) -> n.Ensure:
         return n.Ensure(self.only(tree), span=self.span(tree))
 
-    def visit_require(self, tree: Tree) -> n.Require:
+    def visit_require(self, tree: ParseTree) -> n.Require:
         constraint, otherwise = tree.kids
         if otherwise.name == "refusal":
             refusal = self.build(otherwise)
@@ -121,32 +121,32 @@ class StatementBuilder(ExpressionBuilder):
         text = self.plain_string(otherwise) if is_text else word(otherwise)
         return n.Require(self.build(constraint), text, span=self.span(tree))
 
-    def visit_refusal(self, tree: Tree) -> n.Refusal:
+    def visit_refusal(self, tree: ParseTree) -> n.Refusal:
         status, value = self.all(tree.kids)
         return n.Refusal(status.value, value, span=self.span(tree))
 
-    def visit_emit(self, tree: Tree) -> n.Emit:
+    def visit_emit(self, tree: ParseTree) -> n.Emit:
         name, arguments = tree.kids
         return n.Emit(word(name), self.build(arguments), span=self.span(tree))
 
-    def visit_expr_stmt(self, tree: Tree) -> n.ExprStmt:
+    def visit_expr_stmt(self, tree: ParseTree) -> n.ExprStmt:
         return n.ExprStmt(self.only(tree), span=self.span(tree))
 
-    def visit_not_constraint(self, tree: Tree) -> n.Not:
+    def visit_not_constraint(self, tree: ParseTree) -> n.Not:
         return n.Not(self.only(tree), span=self.span(tree))
 
     # --- properties, also of slots and machines ----------------------------------------------
 
-    def visit_properties(self, tree: Tree) -> tuple[n.Property, ...]:
+    def visit_properties(self, tree: ParseTree) -> tuple[n.Property, ...]:
         return self.all(tree.kids)
 
-    def visit_property(self, tree: Tree) -> n.Property:
+    def visit_property(self, tree: ParseTree) -> n.Property:
         name, *args = tree.kids
         values = self.all(args[0].kids) if args else ()
         return n.Property(word(name), values, span=self.span(tree))
 
     def visit_property_value(
-        self, tree: Tree
+        self, tree: ParseTree
     ) -> n.Int | n.Float | n.Str | n.Bool | n.Percent | n.Duration:
         child = tree.kids[0]
         if child.name == "name":

@@ -7,9 +7,9 @@ from bisect import bisect_left
 from collections.abc import Iterable
 from typing import Any
 
-from ..lexer import HARD_KEYWORDS, Scan
-from . import notation
-from .trees import Tree
+from ..lexer import HARD_KEYWORDS, ScanResult
+from . import peg_notation
+from .parse_tree import ParseTree
 
 # The kind of a token: its text, if the language has such a word or sign; otherwise one of these.
 LOWER, UPPER, STRING, INTEGER, FLOAT = "LOWER", "UPPER", "STRING", "INTEGER", "FLOAT"
@@ -43,11 +43,11 @@ _ON_NEW_LINE = r"(?<=\n\s*)"
 _BEFORE_ARROW = r"(?=\s*=>)"
 
 
-class Unaligned(Exception):
+class UnalignedToken(Exception):
     """A token of the grammar ends inside a token of the scan."""
 
 
-class Kinds(dict[str, str]):
+class TokenKinds(dict[str, str]):
     """The kind of each token by its text."""
 
     def __missing__(self, word: str) -> str:
@@ -55,19 +55,19 @@ class Kinds(dict[str, str]):
         return kind
 
 
-class Text:
+class TokenStream:
     """A text without comments and its tokens; `kinds` has `END` behind the last."""
 
     __slots__ = ("ends", "kinds", "memo", "starts", "text")
 
-    def __init__(self, scanned: Scan, known: dict[str, str]) -> None:
+    def __init__(self, scanned: ScanResult, known: dict[str, str]) -> None:
         text = scanned.text
         self.text = scanned.clean
         self.starts = [start for _, start, _ in scanned.tokens]
         self.ends = [end for _, _, end in scanned.tokens]
         words = [text[start:end] for _, start, end in scanned.tokens]
-        self.kinds = [*map(Kinds(known).__getitem__, words), END]
-        self.memo: dict[int, tuple[int, list[Tree]]] = {}
+        self.kinds = [*map(TokenKinds(known).__getitem__, words), END]
+        self.memo: dict[int, tuple[int, list[ParseTree]]] = {}
 
 
 def _kind(word: str) -> str:
@@ -83,7 +83,7 @@ def _kind(word: str) -> str:
     return FLOAT if word[-1].isdigit() else DURATION
 
 
-class Token:
+class Terminal:
     """A token of the grammar. A text has it where the kind is among `sure`; where it is among
     `open` (None: any kind), its regular expression decides."""
 
@@ -94,7 +94,7 @@ class Token:
         self.on_new_line = self.before_arrow = False
         self.words: Iterable[str] = ()  # of the language, that stand for themselves
         self.never: frozenset[str] = frozenset()  # words that no name can be
-        if isinstance(definition, notation.Literal):
+        if isinstance(definition, peg_notation.Literal):
             self.sure = frozenset([definition.literal])
             return
         self.pattern, self.flags = definition.pattern, definition.flags
@@ -114,7 +114,7 @@ class Token:
         elif name == "amount":
             self.sure, self.open = frozenset([DURATION]), frozenset([PERCENT])
         elif _SIGN.fullmatch(pattern):
-            matches = notation.compiled(pattern, 0).fullmatch
+            matches = peg_notation.compile_pattern(pattern, 0).fullmatch
             self.sure = frozenset([sign for sign in _SIGNS if matches(sign)])
         elif name not in _NAMES:
             self.open = None
@@ -129,7 +129,7 @@ class Token:
         """The kinds that it can have."""
         return None if self.open is None else self.sure | self.open
 
-    def end(self, text: Text, index: int) -> int:
+    def end(self, text: TokenStream, index: int) -> int:
         """Where it ends, as the index of the next token; -1 when it does not stand there."""
         kind = text.kinds[index]
         if self.before_arrow and text.kinds[index + 1 : index + 2] != ["=>"]:
@@ -142,29 +142,31 @@ class Token:
             return (
                 -1
             )  # its expression would say the same, but some need `regex`, which is slow to load
-        found = notation.compiled(self.pattern, self.flags).match(text.text, text.starts[index])
+        found = peg_notation.compile_pattern(self.pattern, self.flags).match(
+            text.text, text.starts[index]
+        )
         if found is None:
             return -1
         behind = bisect_left(text.starts, found.end())
         if behind > index and text.ends[behind - 1] > found.end():
-            raise Unaligned
+            raise UnalignedToken
         return behind
 
-    def _is_first(self, text: Text, index: int) -> bool:
+    def _is_first(self, text: TokenStream, index: int) -> bool:
         """Whether a token is the first of its line."""
         before = text.ends[index - 1] if index else 0
         return index < len(text.starts) and "\n" in text.text[before : text.starts[index]]
 
 
-def tokens_of(rules: notation.Rules) -> dict[str, Token]:
+def terminals_of(rules: peg_notation.Rules) -> dict[str, Terminal]:
     """All tokens of the grammar: what its rules need no other rules for, but blanks."""
     tokens = {}
     for name, rule in rules.items():
         definition = rule
-        if isinstance(rule, notation.Sequence) and rule.members[1].name == "_":
+        if isinstance(rule, peg_notation.Sequence) and rule.members[1].name == "_":
             definition = rule.members[0]
-        if isinstance(definition, notation.Regex | notation.Literal):
-            tokens[name] = Token(name, definition)
+        if isinstance(definition, peg_notation.Regex | peg_notation.Literal):
+            tokens[name] = Terminal(name, definition)
     words = {word for token in tokens.values() for word in token.words}
     for name, kinds in _NAMES.items():
         if name in tokens:
@@ -174,7 +176,7 @@ def tokens_of(rules: notation.Rules) -> dict[str, Token]:
     return tokens
 
 
-def known_words(tokens: dict[str, Token]) -> dict[str, str]:
+def known_words(tokens: dict[str, Terminal]) -> dict[str, str]:
     """The words and signs that are their own kind."""
     words = {word for token in tokens.values() for word in token.words}
     return {word: word for word in (*words, *HARD_KEYWORDS, *_SIGNS)}

@@ -12,13 +12,20 @@ from collections.abc import Awaitable, Callable, Sequence
 
 import trio
 
-from ...wire.config import ClusterConfig
-from ...wire.frames import FrameError, FrameReader, FrameWriter, Received, frame
-from ...wire.handshake import HANDSHAKE_BYTES, NONCE_BYTES, Handshake, HandshakeError, Hello, Judge
-from ...wire.held import Held
-from ...wire.messages import Message
-from ...wire.options import split_address
-from ...wire.protection import Protection
+from ...protocols.wire.cluster_config import ClusterConfig
+from ...protocols.wire.cluster_options import split_address
+from ...protocols.wire.frames import FrameError, FrameReader, FrameWriter, Received, frame
+from ...protocols.wire.handshake import (
+    HANDSHAKE_BYTES,
+    NONCE_BYTES,
+    Handshake,
+    HandshakeError,
+    Hello,
+    Judge,
+)
+from ...protocols.wire.large_message_queue import LargeMessageQueue
+from ...protocols.wire.messages import Message
+from ...protocols.wire.transport_security import BusSecurity
 
 RECEIVE_BYTES = 64 * 1024
 BATCH_BYTES = 256 * 1024
@@ -59,12 +66,12 @@ class Channel:
         stream: trio.abc.Stream,
         reader: FrameReader,
         handshake: Handshake,
-        protection: Protection,
+        protection: BusSecurity,
         config: ClusterConfig,
         dialled: bool,
     ) -> None:
         assert handshake.peer is not None
-        keys = handshake.keys if protection.seals else None
+        keys = handshake.keys if protection.uses_mac else None
         reader.begin(config.frame_bytes, keys.receiving if keys else None)
         self.peer: Hello = handshake.peer
         self.dialled = dialled
@@ -78,7 +85,7 @@ class Channel:
         self._reader = reader
         self._writer = FrameWriter(config.frame_bytes, keys.sending if keys else None)
         self._config = config
-        self._held = Held(self._writer, handshake.pieces)
+        self._held = LargeMessageQueue(self._writer, handshake.pieces)
         self._most_frames = config.queue_frames
         self._most_bytes = config.queue_bytes
         self._frames: deque[bytes] = deque()
@@ -111,7 +118,7 @@ class Channel:
         frames, waiting = self._frames, self._waiting
         if self._held.bodies:
             waiting += self._held.waiting
-            if not self._held.lets_by(message):
+            if not self._held.can_overtake(message):
                 return 0 if self._is_full(waiting) else self._held.add(self._writer.body(message))
         if (len(frames) >= self._most_frames or waiting >= self._most_bytes) and self._is_full(
             waiting
@@ -198,7 +205,7 @@ class Channel:
         except FrameError as error:
             self.close(str(error))
         except _LOST:
-            self._broke()
+            self._on_broken()
 
     async def _receive_some(self) -> bytes | bytearray:
         """Waits for data before it reads: mostly nothing has come yet, and the first read would be
@@ -214,7 +221,7 @@ class Channel:
             except OSError as error:
                 raise trio.BrokenResourceError from error
 
-    def _broke(self) -> None:
+    def _on_broken(self) -> None:
         if self._finishing:  # the other side need not hear the last of it
             self._scope.cancel()
         else:
@@ -232,13 +239,13 @@ class Channel:
                     self._more = trio.Event()
                     await self._more.wait()
                     self._more = None
-            await self._say_goodbye(link)
+            await self._close_gracefully(link)
         except trio.TooSlowError:
             self.close(f"nothing could be sent for {seconds:g} s")
         except _LOST:
-            self._broke()
+            self._on_broken()
 
-    async def _say_goodbye(self, link: trio.CancelScope) -> None:
+    async def _close_gracefully(self, link: trio.CancelScope) -> None:
         """Lets the other side read to the end: if the socket were closed at once, data that it has
         not read yet could be lost."""
         if isinstance(self._stream, trio.SocketStream):
@@ -271,7 +278,7 @@ async def _close(stream: trio.abc.Stream) -> None:
 
 
 async def dial(
-    address: str, me: Hello, protection: Protection, config: ClusterConfig, judge: Judge
+    address: str, me: Hello, protection: BusSecurity, config: ClusterConfig, judge: Judge
 ) -> Channel:
     """Makes a link with the bus at `host:port`. Raises LinkError."""
     found = split_address(address)
@@ -284,13 +291,13 @@ async def dial(
         raise LinkError("timed out") from error
     except (OSError, UnicodeError) as error:
         raise LinkError(reason_of(error)) from error
-    return await shake(stream, me, protection, config, judge, dials=True)
+    return await perform_handshake(stream, me, protection, config, judge, dials=True)
 
 
-async def shake(
+async def perform_handshake(
     stream: trio.SocketStream,
     me: Hello,
-    protection: Protection,
+    protection: BusSecurity,
     config: ClusterConfig,
     judge: Judge,
     dials: bool,
@@ -315,11 +322,11 @@ async def shake(
         return Channel(secured, reader, handshake, protection, config, dials)
     except BaseException as error:
         await trio.aclose_forcefully(stream)
-        http = dials and (reader.beginning.startswith(b"HTTP/") or _plain_http(error))
+        http = dials and (reader.beginning.startswith(b"HTTP/") or _is_plain_http(error))
         if isinstance(error, trio.TooSlowError):
             raise LinkError("the handshake took too long") from error
         if isinstance(error, (HandshakeError, FrameError, *_LOST)):
-            raise LinkError(_why(error, protection, http), http) from error
+            raise LinkError(_failure_reason(error, protection, http), http) from error
         raise
 
 
@@ -345,7 +352,7 @@ async def _exchange(stream: trio.abc.Stream, reader: FrameReader, handshake: Han
             await stream.send_all(frame(answer))
 
 
-def _plain_http(error: BaseException) -> bool:
+def _is_plain_http(error: BaseException) -> bool:
     cause = error.__cause__
     return isinstance(cause, ssl.SSLError) and cause.reason in (
         "HTTP_REQUEST",
@@ -353,7 +360,7 @@ def _plain_http(error: BaseException) -> bool:
     )
 
 
-def _why(error: BaseException, protection: Protection, http: bool) -> str:
+def _failure_reason(error: BaseException, protection: BusSecurity, http: bool) -> str:
     if http:
         return "there is a web server, no bus"
     if not isinstance(error, _LOST):
@@ -365,7 +372,7 @@ def _why(error: BaseException, protection: Protection, http: bool) -> str:
     return HUNG_UP
 
 
-def is_distrust(reason: str) -> bool:
+def is_certificate_failure(reason: str) -> bool:
     """Whether a link has failed for certificates, or because one side has none."""
     return reason.startswith(_NO_TLS)
 
@@ -384,7 +391,7 @@ def keep_alive(stream: trio.SocketStream, unanswered_ms: int) -> None:
         return  # it has vanished already, as the next read will tell
 
 
-def innermost(error: BaseException) -> BaseException:
+def innermost_error(error: BaseException) -> BaseException:
     """The error that was raised, without the exception groups that nurseries put around it."""
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]

@@ -7,14 +7,13 @@ import random
 from collections.abc import Callable
 from hashlib import blake2b
 
-from ...promises.merge import BEGINNING, Stamp
-from ...replica.replica import Replica
-from ...replica.ring import Ring
-from ...wire.agenda import Agenda, Bell, Timer
-from ...wire.clocks import Clock
-from ...wire.config import ClusterConfig
-from ...wire.hashing import segment_of
-from ...wire.messages import (
+from ...protocols.conflict_resolution import BEGINNING, HlcTimestamp
+from ...protocols.replica.hash_ring import HashRing
+from ...protocols.replica.replica_state import Replica
+from ...protocols.wire.clocks import Clock
+from ...protocols.wire.cluster_config import ClusterConfig
+from ...protocols.wire.io_actions import LogLine, Output, Send
+from ...protocols.wire.messages import (
     GetReply,
     Message,
     SyncDiffers,
@@ -24,13 +23,14 @@ from ...wire.messages import (
     ValuesReply,
     Write,
 )
-from ...wire.outputs import Note, Output, Send
-from .rows import Rows
+from ...protocols.wire.ring_hash import segment_of
+from ...protocols.wire.timer_queue import ScheduledAction, TimerQueue, WakeupFlag
+from .system_rows import SystemRowCache
 
 _TELLING = (GetReply, ValuesReply, SyncDiffers, SyncDone, SyncEntries, SyncSummary)
 
 
-class Context:
+class ReplicationContext:
     """The node as its parts see it. `ring` has all members that were not removed, `ready_ring`
     those of them that have the data of their segments."""
 
@@ -41,8 +41,8 @@ class Context:
         clock: Clock,
         rng: random.Random,
         replica: Replica,
-        store: Rows,
-        bell: Bell,
+        store: SystemRowCache,
+        bell: WakeupFlag,
         wake: Callable[[], None],
     ) -> None:
         self.me = me
@@ -52,17 +52,17 @@ class Context:
         self.replica = replica
         self.causal = any(place.consistency == "causal" for place in replica.placements.values())
         self.consistency = "causal" if self.causal else "eventual"
-        self.ring = Ring.of((me,), config.virtual_nodes)
+        self.ring = HashRing.of((me,), config.virtual_nodes)
         self.ready_ring = self.ring
         self.present: frozenset[str] = frozenset((me,))
         """Members that are neither dead nor gone."""
         self.linked: dict[str, bool] = {}
-        self.floor: Stamp = BEGINNING
+        self.floor: HlcTimestamp = BEGINNING
         """Deletions with earlier stamps are known to all members, and are being forgotten."""
         self.outputs: list[Output] = []
         self.bell = bell
         """Rung by a part that has outputs which it has yet to put into `outputs`."""
-        self.agenda = Agenda()
+        self.agenda = TimerQueue()
         self.wake = wake
         """Called when there may be outputs at a time when the shell does not look for them by
         itself."""
@@ -96,7 +96,7 @@ class Context:
         waiting = True
 
     def note(self, text: str) -> None:
-        self.outputs.append(Note(text))
+        self.outputs.append(LogLine(text))
 
     def number(self) -> int:
         """A number for a request, by which its answer is recognised."""
@@ -105,7 +105,7 @@ class Context:
 
     # --- time ------------------------------------------------------------------------------------
 
-    def later(self, delay_ms: int, action: Callable[[], None]) -> Timer:
+    def later(self, delay_ms: int, action: Callable[[], None]) -> ScheduledAction:
         """Has `action` called by the first tick after the delay."""
         return self.agenda.add(self.clock.monotonic() + delay_ms, action)
 
@@ -187,9 +187,9 @@ class Context:
         floor = self.floor
         if floor is BEGINNING:
             return writes
-        return [w for w in writes if w.kind is not None or not self._forgotten(w, floor)]
+        return [w for w in writes if w.kind is not None or not self._is_collected(w, floor)]
 
-    def _forgotten(self, write: Write, floor: Stamp) -> bool:
+    def _is_collected(self, write: Write, floor: HlcTimestamp) -> bool:
         return write.version.stamp < floor and self.replica.version(write.table, write.key) is None
 
     @property
@@ -207,7 +207,7 @@ class Context:
             self._fingerprint = view, int.from_bytes(digest)
         return self._fingerprint[1]
 
-    def relevant(self, peer: str, writes: list[Write]) -> list[Write]:
+    def writes_for_peer(self, peer: str, writes: list[Write]) -> list[Write]:
         """The writes whose keys the peer is to hold."""
         found = [w for w in writes if self.owned_by(peer, w.table, segment_of(w.key))]
         return writes if len(found) == len(writes) else found

@@ -12,12 +12,13 @@ import random
 from collections.abc import Callable
 
 from ...errors import SomaError
-from ...promises.merge import Vector
-from ...replica.replica import SystemRows
-from ...replica.ring import Ring
-from ...wire.clocks import Clock
-from ...wire.config import ClusterConfig
-from ...wire.messages import (
+from ...protocols.conflict_resolution import Vector
+from ...protocols.replica.hash_ring import HashRing
+from ...protocols.replica.replica_state import SystemRows
+from ...protocols.wire.clocks import Clock
+from ...protocols.wire.cluster_config import ClusterConfig
+from ...protocols.wire.io_actions import DropLink, Output
+from ...protocols.wire.messages import (
     Alive,
     Batch,
     Everywhere,
@@ -43,32 +44,31 @@ from ...wire.messages import (
     ValuesReply,
     Write,
 )
-from ...wire.outputs import Drop, Output
-from ...wire.schedules import Schedules
-from ..hosts import CoreHost
-from ..members.membership import Membership
-from ..members.table import JOINING, READY, Change, Identity, RingChanged
-from .answering import Answers
-from .aside import Aside
-from .beginning import Beginning
-from .causal import Causality
-from .collecting import COLLECTED, Collecting
-from .comparisons import Comparisons
-from .context import Context
-from .continuity import Continuity
-from .fetching import Fetching
-from .handover import Handover
-from .inbox import Inbox
-from .journal import JOURNAL, STATE, Journal
-from .keeping import Keeping
-from .origins import RECEIVED, Seen
-from .pasts import Pasts
-from .reads import Reads
-from .records import MEMBERS, rows_of, stored_record
-from .rows import ClusterEngineDoor, Rows
-from .status import Standing, status_of
-from .strays import Strays
-from .streams import Outbox
+from ...protocols.wire.timer_owner import TimerOwnership
+from ..host_interface import CoreHost
+from ..membership.member_table import JOINING, READY, Change, OwnRecordChanged, RingChanged
+from ..membership.swim import Membership
+from .anti_entropy_responder import SyncResponder
+from .anti_entropy_sessions import SyncSessions
+from .batch_inbox import BatchInbox
+from .batch_log import JOURNAL, STATE, BatchJournal
+from .batch_streams import BatchOutbox
+from .causal_delivery import Causality
+from .causal_retention import RetainedWrites
+from .context import ReplicationContext
+from .history_sync import HistorySync
+from .member_records import MEMBERS, membership_rows, stored_record
+from .orphan_entries import OrphanSegments
+from .quarantine import Quarantine
+from .remote_reads import ReadCoordinator
+from .segment_fetch import SegmentFetcher
+from .segment_handoff import SegmentHandoff
+from .stale_restore import StaleRestoreGuard
+from .startup_barrier import StartupGate
+from .status import CatchUpTracker, status_of
+from .system_rows import ReplicationEngine, SystemRowCache
+from .tombstone_gc import COLLECTED, TombstoneCollector
+from .version_vector import RECEIVED, VersionVector
 
 JOINED = "joined"
 """Row of STATE: what lies here comes from the life in the ring that began with that incarnation."""
@@ -83,7 +83,7 @@ class ClusterCore:
         config: ClusterConfig,
         clock: Clock,
         rng: random.Random,
-        engine: ClusterEngineDoor,
+        engine: ReplicationEngine,
         membership: Membership,
         host: CoreHost,
     ) -> None:
@@ -91,40 +91,43 @@ class ClusterCore:
         self.config = config
         self.membership = membership
         self.engine = engine
-        self.store = store = Rows(engine, (JOURNAL, STATE, RECEIVED, MEMBERS, COLLECTED))
-        context = Context(
+        self.store = store = SystemRowCache(engine, (JOURNAL, STATE, RECEIVED, MEMBERS, COLLECTED))
+        context = ReplicationContext(
             self.me, config, clock, rng, engine.replica, store, membership.bell, host.wake
         )
         self.context = context
         self.agendas = membership.agenda, context.agenda
-        """That of the membership runs first: the other parts then act on the members as they are
-        now."""
-        self.journal = journal = Journal(context, store)
-        self.seen = seen = Seen(store, journal)
-        self.continuity = Continuity(context, store, journal, seen, membership, self._renamed)
-        self.inbox = Inbox(context, store, seen, self)
+        """Membership timers run first, so that the other parts act on the current members."""
+        self.journal = journal = BatchJournal(context, store)
+        self.seen = seen = VersionVector(store, journal)
+        self.continuity = StaleRestoreGuard(
+            context, store, journal, seen, membership, self._on_origin_changed
+        )
+        self.inbox = BatchInbox(context, store, seen, self)
         self.causality = causality = Causality(context, store, seen, self.inbox)
-        self.aside = aside = Aside(engine.replica)
-        self.comparisons = comparisons = Comparisons(context, store, causality, aside, self)
-        self.handover = handover = Handover(context, store, comparisons.begin, self)
-        self.outbox = Outbox(context, journal, store, handover, self._gap)
-        self.keeping = keeping = Keeping(context, store, seen, handover)
-        self.fetching = Fetching(
+        self.aside = aside = Quarantine(engine.replica)
+        self.comparisons = comparisons = SyncSessions(context, store, causality, aside, self)
+        self.handover = handover = SegmentHandoff(context, store, comparisons.begin, self)
+        self.outbox = BatchOutbox(context, journal, store, handover, self._on_journal_gap)
+        self.keeping = keeping = RetainedWrites(context, store, seen, handover)
+        self.fetching = SegmentFetcher(
             context, comparisons.fetch, seen, self.inbox, causality, keeping, self
         )
-        self.collecting = Collecting(context, journal, self.fetching, handover, keeping, store)
-        self.strays = Strays(
-            context, aside, comparisons.ask_for_strays, comparisons.take, self.collecting.latest
+        self.collecting = TombstoneCollector(
+            context, journal, self.fetching, handover, keeping, store
         )
-        self.answers = Answers(
+        self.strays = OrphanSegments(
+            context, aside, comparisons.start_orphan_sync, comparisons.take, self.collecting.latest
+        )
+        self.answers = SyncResponder(
             context, causality, aside, comparisons, keeping, self.fetching, self.collecting
         )
-        self.reads = Reads(context, causality, self.fetching, handover)
-        self.pasts = Pasts(context)
-        self.schedules = Schedules(self.me, membership.lowest_live)
+        self.reads = ReadCoordinator(context, causality, self.fetching, handover)
+        self.pasts = HistorySync(context)
+        self.schedules = TimerOwnership(self.me, membership.lowest_live)
         self._host = host
         self.last_sync: dict[str, int] = {}
-        self.standing = Standing(len(membership.ring.ids))
+        self.standing = CatchUpTracker(len(membership.ring.ids))
         self._held: list[Output] = []
         self._gates = 0
         before, joined = stored_record(engine), self.store.row(STATE, JOINED)
@@ -132,7 +135,7 @@ class ClusterCore:
         """The incarnation in which it last came into the ring, as far as the data here know."""
         self.ids = engine.ids
         self._known = before is not None
-        self.beginning = Beginning(
+        self.beginning = StartupGate(
             context,
             membership,
             self.continuity,
@@ -158,10 +161,10 @@ class ClusterCore:
         if me.ring == READY:
             self.context.ring, self.context.ready_ring = self.membership.ring, self._ready_ring()
             self.fetching.resume(self.causality.resume())
-        self._follow()
+        self._apply_membership()
         if interrupted:  # the last life ended before all had been fetched
             self.causality.resume()
-            self.fetching.everything()
+            self.fetching.refetch_all()
         self.context.repeat(self.config.sync_interval_ms, self._sync_round)
         self.context.repeat(self.config.resend_ms, self._catch_up_step)
         self.context.repeat(self.config.resend_ms, self.ids.tick)
@@ -172,7 +175,7 @@ class ClusterCore:
         """There is a link with a peer, who has proved to be a node of this cluster."""
         self.context.linked[peer] = True
         self.membership.link_up(peer, dialled)
-        self._follow()
+        self._apply_membership()
         self.continuity.ask(peer)
         self.outbox.connected(peer)
         for message in self.schedules.announcements():
@@ -180,9 +183,9 @@ class ClusterCore:
         self.ids.peers(self.context.linked)
         self.fetching.step()
         if peer in self.standing.to_meet:
-            self.context.later(self.config.resend_ms, lambda: self._meet(peer))
+            self.context.later(self.config.resend_ms, lambda: self._sync_on_reconnect(peer))
 
-    def _meet(self, peer: str) -> None:
+    def _sync_on_reconnect(self, peer: str) -> None:
         """Compares with a member that comes back, or that this node comes back to: it may hold
         what no batch will bring."""
         if peer in self.standing.to_meet and self.fetching.complete:
@@ -199,21 +202,21 @@ class ClusterCore:
             comparison.end(False)
         self.reads.disconnected(peer)
         self.ids.peers(self.context.linked)
-        self._follow()
+        self._apply_membership()
 
     def receive(self, peer: str, message: Message) -> None:
         """A message has come from a peer. Data counts from members of the ring only: who was
         removed has to join anew first."""
         if isinstance(message, MEMBERSHIP):
             self.membership.receive(peer, message)
-            self._follow()
+            self._apply_membership()
             return
         self.membership.heard(peer)
         if peer not in self.context.ring.ids:
             return
         match message:
             case Batch():
-                self.inbox.batch(peer, message)
+                self.inbox.receive_batch(peer, message)
             case Received():
                 self.judge(self.continuity.told(peer, message))
                 self.outbox.received(peer, message)
@@ -236,7 +239,7 @@ class ClusterCore:
             case Get():
                 self.reads.asked(peer, message)
             case Values():
-                self.reads.asked_many(peer, message)
+                self.reads.handle_scan_request(peer, message)
             case GetReply() if self.pasts.answered(message):
                 pass
             case GetReply() | ValuesReply():
@@ -253,7 +256,7 @@ class ClusterCore:
     def tick(self) -> None:
         """Time has passed. To be called at `next_wakeup()`."""
         self.membership.tick()
-        self._follow()
+        self._apply_membership()
         self.context.agenda.run(self.context.clock.monotonic())
 
     def next_wakeup(self) -> int:
@@ -265,7 +268,7 @@ class ClusterCore:
         leaves."""
         if self.context.bell.rung:
             self.context.bell.rung = False
-            self._follow()
+            self._apply_membership()
             self.inbox.flush()
             self.outbox.flush()
             self.context.outputs.extend(self.ids.take())
@@ -283,29 +286,29 @@ class ClusterCore:
     def leave(self, for_good: bool = False) -> None:
         """The node is about to stop."""
         if for_good:
-            self.ids.hand_over(id for id in self.membership.live() if id != self.me)
+            self.ids.transfer_leadership(id for id in self.membership.live() if id != self.me)
         self.membership.leave(for_good)
 
     # --- membership ------------------------------------------------------------------------------
 
-    def _follow(self) -> None:
+    def _apply_membership(self) -> None:
         """Takes over what the membership has come to."""
         outputs, changes = self.membership.take()
         if outputs:
             self.context.outputs.extend(outputs)
         if changes:
-            self._changed(changes)
+            self._on_membership_changes(changes)
         for peer, request in self.beginning.due():
             self.ids.receive(peer, request)
 
-    def _changed(self, changes: list[Change]) -> None:
-        rows = rows_of(changes, self.membership.members.state)
-        if any(isinstance(change, Identity) for change in changes):
+    def _on_membership_changes(self, changes: list[Change]) -> None:
+        rows = membership_rows(changes, self.membership.members.state)
+        if any(isinstance(change, OwnRecordChanged) for change in changes):
             self._gates += 1
             self._store_record(rows)
         elif rows:
             self.store.record(rows)
-        self._view(any(isinstance(change, RingChanged) for change in changes))
+        self._update_view(any(isinstance(change, RingChanged) for change in changes))
         for change in changes:
             self._host.changed(change)
 
@@ -322,33 +325,33 @@ class ClusterCore:
 
         self.store.on_durable(self.store.record(rows), stored)
 
-    def _ready_ring(self) -> Ring:
+    def _ready_ring(self) -> HashRing:
         members, ids = self.membership.members, self.membership.ring.ids
         ready = tuple(id for id in ids if members[id].state.ring == READY)
-        return Ring.of(ready, self.config.virtual_nodes)
+        return HashRing.of(ready, self.config.virtual_nodes)
 
-    def _view(self, moved: bool) -> None:
+    def _update_view(self, moved: bool) -> None:
         """Who is there, and what belongs to whom."""
         context, membership = self.context, self.membership
         present = frozenset(membership.live())
         for peer in sorted(context.present - present):
-            self.collecting.departed(peer)
+            self.collecting.on_peer_departed(peer)
         context.present = present
         ready = self._ready_ring()
         moved = moved or ready.ids != context.ready_ring.ids
         context.ready_ring = ready
         if moved or self._joined != membership.me.joined:
             context.ring = membership.ring
-            self._joined_anew()
+            self._check_rejoined()
             self.fetching.ring_changed()
             self.outbox.ring_changed()
             self.handover.ring_changed(self.fetching.sharded())
             self.keeping.ring_changed()
             self.collecting.ring_changed()
-        self.standing.look(*membership.reach(), context.others(), context.consistency)
+        self.standing.look(*membership.count_reachable(), context.others(), context.consistency)
         self.fetching.step()
 
-    def _joined_anew(self) -> None:
+    def _check_rejoined(self) -> None:
         """Whether this node has been out of the ring. What it holds from before it was taken out
         may have been deleted since, and nobody remembers: it counts no more unless others have it
         still, but for its own writes that others have not acknowledged (decision 012, 29)."""
@@ -363,7 +366,7 @@ class ClusterCore:
             self._put_aside()
         self.store.record({(STATE, JOINED): str(me.joined)})
         if me.ring == JOINING:
-            self.fetching.everything()
+            self.fetching.refetch_all()
 
     def judge(self, evidence: str) -> None:
         """Others know more of this node than it does itself, so its data are an older copy: it
@@ -371,7 +374,7 @@ class ClusterCore:
         is ready to give it anything, what it has is the best there is."""
         if not evidence:
             return
-        self.continuity.leave_name()  # whoever waits for more of its batches waits in vain
+        self.continuity.abandon_origin()  # whoever waits for more of its batches waits in vain
         older = f"cluster: the data of this node are an older copy: {evidence}"
         if self.membership.me.ring == JOINING:
             return
@@ -380,20 +383,20 @@ class ClusterCore:
             return
         self.context.note(f"{older}; it joins as a newcomer and keeps what only it has")
         self._anew = "went back to an older copy"
-        self.membership.join_anew()
+        self.membership.rejoin()
         for peer in self.context.linked:  # what was agreed on with them is no longer so
-            self.context.outputs.append(Drop(peer, "this node joins anew"))
-        self._follow()
+            self.context.outputs.append(DropLink(peer, "this node joins anew"))
+        self._apply_membership()
 
-    def _renamed(self) -> None:
-        self.causality.restate()
+    def _on_origin_changed(self) -> None:
+        self.causality.reset_dependencies()
         self.collecting.restart()
-        self.outbox.renamed()
+        self.outbox.on_origin_changed()
 
     def _put_aside(self) -> None:
         sent = {(w.table, w.key) for batch in self.journal.batches.values() for w in batch.writes}
         self.aside.seen = self.causality.vector()
-        self.keeping.drops_any()
+        self.keeping.before_drop_any()
         kept = self.aside.fill(lambda w: (w.table, w.key) in sent or self.journal.lacks(w))
         if kept:
             self.causality.shows(self.aside.seen)
@@ -418,7 +421,7 @@ class ClusterCore:
                 self.outbox.stored(number)
             else:
                 self.journal.failed(number)
-                self.causality.restate()
+                self.causality.reset_dependencies()
             self.context.wake()
 
         self.store.on_durable(self.engine.next_ticket, stored)
@@ -448,15 +451,17 @@ class ClusterCore:
         def end(ok: bool) -> None:
             if ok:
                 self.last_sync[peer] = self.context.clock.wall()
-                self.collecting.confirmed(peer, comparison.begun)
-                self.standing.met(peer, *self.membership.reach(), self.context.consistency)
+                self.collecting.on_peer_confirmed(peer, comparison.begun)
+                self.standing.met(
+                    peer, *self.membership.count_reachable(), self.context.consistency
+                )
                 self.collecting.step()
             elif comparison.first_has is not None and self.causality.stuck(comparison.first_has):
                 self.behind()
 
         comparison.compare(self.context.replica.tables, end, self.collecting.tell())
 
-    def _gap(self, peer: str) -> None:
+    def _on_journal_gap(self, peer: str) -> None:
         """The journal no longer has what a peer lacks."""
         if not self.context.causal and self.fetching.complete:
             self.compare(peer)
@@ -470,7 +475,7 @@ class ClusterCore:
             self.fetching.step()
 
     def _catch_up_step(self) -> None:
-        self.journal.tidy()
+        self.journal.purge_dropped()
         for peer in self.context.linked:
             self.continuity.ask(peer)
         if not self.fetching.complete:
@@ -481,11 +486,13 @@ class ClusterCore:
         self.keeping.step()
         if self.context.causal:
             self.causality.finish()
-            self._perhaps_ready(0)
+            self._maybe_mark_ready(0)
 
-    def nowhere(self, table: str, segment: int) -> None:
+    def on_segment_unavailable(self, table: str, segment: int) -> None:
         """What this node had when it was taken out is all that is left of a segment."""
-        writes = list(self.aside.surviving(table, segment, self.collecting.latest(table, segment)))
+        writes = list(
+            self.aside.take_surviving(table, segment, self.collecting.latest(table, segment))
+        )
         if writes:
             self.comparisons.take(writes, self.aside.seen)
         self.aside.discard(table, segment)  # others wait until it is decided what is left
@@ -493,13 +500,13 @@ class ClusterCore:
     def fetched(self, seen: Vector) -> None:
         """All that was missing has come."""
         self.strays.begin()
-        self.keeping.claims(seen)
+        self.keeping.mark_unreceived(seen)
         ticket = self.causality.claim(seen) if self.context.causal else 0
-        self._perhaps_ready(ticket)
+        self._maybe_mark_ready(ticket)
         for origin in self.inbox.current.values():
             self.inbox.ask(origin)
 
-    def _perhaps_ready(self, ticket: int) -> None:
+    def _maybe_mark_ready(self, ticket: int) -> None:
         """A newcomer can stand in for its predecessors when it has all that it is to have, and
         under causal shows no more than it has seen."""
         if self.membership.me.ring != JOINING or not self.causality.caught_up():
@@ -507,10 +514,10 @@ class ClusterCore:
 
         def stored(ok: bool) -> None:
             if not ok:
-                self.fetching.everything()
+                self.fetching.refetch_all()
             elif self.fetching.complete and self.membership.me.ring == JOINING:
                 self.membership.ready()
-                self._follow()
+                self._apply_membership()
             self.context.wake()
 
         self.store.on_durable(ticket, stored)
@@ -520,7 +527,7 @@ class ClusterCore:
     def applied(self, batch: Batch) -> None:
         """A batch of another node is here."""
         self.keeping.keep(batch)
-        self.causality.advanced()
+        self.causality.on_vector_advanced()
 
     def lacks(self, peer: str, entities: list[tuple[str, str]]) -> None:
         self.pasts.lacks(peer, entities)
@@ -532,16 +539,16 @@ class ClusterCore:
         self.handover.wrote(writes)
 
     def lost(self) -> None:
-        self.fetching.everything()
+        self.fetching.refetch_all()
 
-    def inherit(self, table: str, collected: list[tuple[int, int]]) -> None:
-        self.collecting.inherit(table, collected)
+    def inherit_gc_horizon(self, table: str, collected: list[tuple[int, int]]) -> None:
+        self.collecting.inherit_gc_horizon(table, collected)
 
-    def drops_own(self, number: int) -> None:
-        self.keeping.drops_own(number)
+    def before_drop_own(self, number: int) -> None:
+        self.keeping.before_drop_own(number)
 
-    def drops_any(self) -> None:
-        self.keeping.drops_any()
+    def before_drop_any(self) -> None:
+        self.keeping.before_drop_any()
 
     # --- what clients have seen ------------------------------------------------------------------
 
@@ -549,7 +556,7 @@ class ClusterCore:
         """What a client carries to other nodes, to see there what it has seen here."""
         return self.causality.token()
 
-    def wait_seen(self, token: str, answer: Callable[[SomaError | None], None]) -> None:
+    def wait_for_token(self, token: str, answer: Callable[[SomaError | None], None]) -> None:
         """Calls back when this node has seen what the token says. Raises SomaError for what is no
         token."""
         self.causality.wait_token(token, answer)

@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
-from ...promises import phase as phases
-from ...wire.messages import size_of
-from .origins import member_of
+from ...protocols import cluster_phase as phases
+from ...protocols.wire.messages import size_of
+from .version_vector import member_of
 
 if TYPE_CHECKING:
-    from ...consensus.service import Service
+    from ...protocols.raft.service import ConsensusService
     from .core import ClusterCore
 
 
-class Standing:
-    """Whether a node is behind the others (`phase.py`). After a partition it is, until it has
-    compared all its data with every member that it reaches."""
+class CatchUpTracker:
+    """Whether a node is behind the others (`protocols/cluster_phase.py`). After a partition it is,
+    until it has compared all its data with every member that it reaches."""
 
     def __init__(self, members: int) -> None:
         self.behind = members > 1
@@ -27,7 +27,11 @@ class Standing:
         """The members, or those that can be reached, have changed."""
         was = self.behind
         known, self._met = self._met, frozenset(others)
-        grown = known is not None and not self._met <= known and phases.must_meet(consistency)
+        grown = (
+            known is not None
+            and not self._met <= known
+            and phases.must_sync_new_member(consistency)
+        )
         self.behind = phases.still_behind(was or grown, members, reachable, consistency)
         if members <= 1:
             self.behind = False
@@ -38,7 +42,7 @@ class Standing:
     def met(self, peer: str, members: int, reachable: int, consistency: str) -> None:
         """All data have been compared with a peer."""
         self.to_meet.pop(peer, None)
-        if not self.to_meet and phases.may_cease(members, reachable, consistency):
+        if not self.to_meet and phases.can_finish_catch_up(members, reachable, consistency):
             self.behind = False
 
 
@@ -46,7 +50,7 @@ def status_of(core: ClusterCore) -> dict[str, object]:
     """The state of the cluster as a dictionary for JSON: times in ms since the epoch, lags in ms,
     shares from 0 to 1."""
     context, membership = core.context, core.membership
-    members, reachable = membership.reach()
+    members, reachable = membership.count_reachable()
     state = phases.phase(members, reachable, core.standing.behind, context.consistency)
     shares = context.ring.shares()
     return {
@@ -55,15 +59,15 @@ def status_of(core: ClusterCore) -> dict[str, object]:
         "term": None,
         "phase": state,
         "ready": core.fetching.complete and core.causality.caught_up(),
-        "members": [_member(core, id, shares) for id in sorted(membership.members)],
+        "members": [_member_status(core, id, shares) for id in sorted(membership.members)],
         "outbox": len(core.journal.batches),
         "last_sync": max(core.last_sync.values(), default=None),
-        "not_own": _foreign(core),
+        "not_own": _count_unowned(core),
     }
 
 
-def group_of(
-    core: ClusterCore, service: Service, declared: int, without_data: Collection[str] = ()
+def raft_status(
+    core: ClusterCore, service: ConsensusService, declared: int, without_data: Collection[str] = ()
 ) -> dict[str, object]:
     """What strong cells add to `status_of`: who leads, who votes, and how many voters may still
     fail. Members `without_data` have come back after losing their data, and do not count as
@@ -91,7 +95,7 @@ def group_of(
     }
 
 
-def _member(core: ClusterCore, id: str, shares: dict[str, float]) -> dict[str, object]:
+def _member_status(core: ClusterCore, id: str, shares: dict[str, float]) -> dict[str, object]:
     state = core.membership.members[id].state
     found: dict[str, object] = {
         "id": id,
@@ -115,7 +119,7 @@ WEIGHED = 2_000
 many."""
 
 
-def _foreign(core: ClusterCore) -> dict[str, int]:
+def _count_unowned(core: ClusterCore) -> dict[str, int]:
     """How much lies here that belongs to others. It falls to zero soon after the members have
     stopped changing and, under `causal`, writes have stopped. For many keys the bytes are estimated
     from some."""

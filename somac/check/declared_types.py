@@ -1,0 +1,150 @@
+"""What is declared about data: the types of parameters, slots and fields, records, and defaults.
+
+A name that is no type is documentation (`Money`, `T`), unless it must have been meant to be one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.diagnostics import Diagnostic
+from ..frontend.program import Program, sections
+from ..frontend.slot_operations import HIDDEN_FIELDS
+from ..frontend.spelling import misspelt
+from .context import CheckContext, advice, error
+from .literal_types import BUILT_IN, type_mismatches
+
+_ELSEWHERE = {
+    **dict.fromkeys(("int", "integer", "long", "number"), "Int"),
+    **dict.fromkeys(("str", "string", "text"), "String"),
+    **dict.fromkeys(("double", "float", "real"), "Float"),
+    **dict.fromkeys(("bool", "boolean"), "Bool"),
+    **dict.fromkeys(("array", "list"), "List"),
+    **dict.fromkeys(("dict", "map"), "Map"),
+}
+"""What other languages call them."""
+_SHORTEST = 3  # `Id` may be a name of its own
+
+
+class Misspelling(NamedTuple):
+    """A type whose name must have been meant to be another one."""
+
+    type: n.TypeRef
+    meant: str
+
+
+def misspellings(program: Program) -> Iterator[Misspelling]:
+    """The misspelt types. Only fields of records are held against the built-in types: elsewhere
+    a program may have called its documentation as it liked."""
+    records = frozenset(program.records)
+    if not records:
+        return
+    known = BUILT_IN | {cell.name for cell in program.all_cells}
+    for cell in program.all_cells:
+        taken = known | set(cell.type_params)
+        for ref, in_record in _types_of(cell):
+            if ref.name in taken:
+                continue
+            near = misspelt(ref.name, known if in_record else records)
+            if in_record:
+                near = _ELSEWHERE.get(ref.name.lower()) or near
+            if near is not None and len(ref.name) >= _SHORTEST:
+                yield Misspelling(ref, near)
+
+
+def _types_of(cell: n.Cell) -> Iterator[tuple[n.TypeRef, bool]]:
+    """All types that a cell declares, inner ones too, and whether they belong to a record."""
+    for section in cell.sections:
+        declared: list[n.TypeRef] = []
+        match section:
+            case n.RecordFields(fields):
+                declared = [field.type for field in fields]
+            case n.Handler():
+                declared = [param.type for param in section.params]
+            case n.Memory(slots):
+                declared = [slot.type for slot in slots]
+            case n.Face(items):
+                signatures = [item for item in items if isinstance(item, n.Signature)]
+                declared = [param.type for item in signatures for param in item.params]
+        while declared:
+            ref = declared.pop(0)
+            yield ref, isinstance(section, n.RecordFields)
+            declared[:0] = ref.args
+
+
+def check_types(context: CheckContext) -> Iterator[Diagnostic]:
+    """Misspelt types, records that contradict themselves, and defaults of another type."""
+    for ref, meant in misspellings(context.program):
+        message = f"unknown type '{ref.name}' (did you mean '{meant}'?)"
+        yield error("E184", "misspelt_type", message, ref, f"write `{meant}`")
+    yield from _suspicious_type_names(context.program)
+    yield from _records(context.program)
+    for cell in context.program.all_cells:
+        for handler in sections(cell, n.Handler):
+            yield from _duplicate_params(handler)
+            yield from _defaults(handler.params, context.program)
+        for face in sections(cell, n.Face):
+            for item in face.declarations:
+                if isinstance(item, n.Signature):
+                    yield from _defaults(item.params, context.program)
+
+
+def _suspicious_type_names(program: Program) -> Iterator[Diagnostic]:
+    """Names outside of records that may be documentation, and are almost a built-in type."""
+    declared = frozenset(program.records) | {cell.name for cell in program.all_cells}
+    for cell in program.all_cells:
+        taken = BUILT_IN | declared | set(cell.type_params)
+        for ref, in_record in _types_of(cell):
+            if in_record or ref.name in taken or len(ref.name) < _SHORTEST:
+                continue
+            near = _ELSEWHERE.get(ref.name.lower()) or misspelt(ref.name, BUILT_IN)
+            if near is not None and misspelt(ref.name, declared) is None:
+                message = f"'{ref.name}' is no type, and is not checked (did you mean '{near}'?)"
+                yield advice("A345", message, ref, f"write `{near}`")
+
+
+def _duplicate_params(handler: n.Handler) -> Iterator[Diagnostic]:
+    seen: set[str] = set()
+    for param in handler.params:
+        if param.name in seen:
+            message = f"'{handler.name}' has two parameters '{param.name}': the first one is lost"
+            yield advice("A346", message, param, f"rename one `{param.name}`")
+        seen.add(param.name)
+
+
+def _records(program: Program) -> Iterator[Diagnostic]:
+    seen: set[str] = set(BUILT_IN)
+    for cell in program.all_cells:
+        if cell.kind != "type":
+            continue
+        for record in sections(cell, n.RecordFields):
+            yield from _fields(cell, record)
+            if cell.name in seen:
+                message = f"there is another type '{cell.name}'"
+                yield error("E185", "other", message, cell, f"rename `cell type {cell.name}`")
+        seen.add(cell.name)
+
+
+def _fields(cell: n.Cell, record: n.RecordFields) -> Iterator[Diagnostic]:
+    seen: set[str] = set()
+    for field in record.fields:
+        if field.name in seen:
+            message = f"record '{cell.name}' declares field '{field.name}' twice"
+            yield error("E185", "other", message, field, f"rename or remove one '{field.name}'")
+        if field.name in HIDDEN_FIELDS:
+            gives = field.name if field.name in ("keys", "values") else "number"
+            message = f"`x.{field.name}` gives the {gives} of all fields, not this one"
+            fix = f'rename it, or read it by `x.get("{field.name}")`'
+            yield advice("A351", message, field, fix)
+        seen.add(field.name)
+
+
+def _defaults(params: tuple[n.Param, ...], program: Program) -> Iterator[Diagnostic]:
+    for param in params:
+        if param.default is not None:
+            for found in type_mismatches(param.type, param.default, program):
+                message = f"the default of '{param.name}' does not fit: {found.message}"
+                fix = f"give '{param.name}' a default of type {param.type.name}"
+                yield error("E187", "other", message, param, fix)

@@ -1,0 +1,165 @@
+"""`each`: where one may stand, what its body may do, who may call its handler (decision 020).
+
+`run` refuses a program that breaks these rules, too: what it would do is never what was meant.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children, walk
+from ..frontend.diagnostics import Diagnostic
+from ..frontend.program import Program
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import literal_string
+from ..resolve.callgraph import CallEdge, CallGraph
+from ..resolve.each_loops import has_each, tail_each_nodes
+from ..resolve.name_resolution import Resolution, resolve
+from .context import CheckContext, error
+
+TRANSACTIONS = ("handler", "every", "after")
+"""What is called from outside or by the clock, and so can be several transactions."""
+
+_AROUND: dict[type[n.Node], str] = {
+    n.For: "a loop",
+    n.While: "a loop",
+    n.Lambda: "a lambda",
+    n.Try: "a `try`",
+    n.Each: "another `each`",
+}
+
+
+def check_steps(context: CheckContext) -> Iterator[Diagnostic]:
+    """The rules, as a pass."""
+    yield from step_errors(context.program)
+
+
+def step_errors(program: Program) -> tuple[Diagnostic, ...]:
+    """Why the `each` of a program cannot be carried out; empty when they all can."""
+    resolution = resolve(program)
+    bodies = [body for body in resolution.bodies() if has_each(resolution.written(body.root))]
+    if not bodies:
+        return ()
+    found = [finding for body in bodies for finding in _body(body, resolution)]
+    return (*found, *_calls(program, {id(body.root) for body in bodies}))
+
+
+def _body(body: Body, resolution: Resolution) -> Iterator[Diagnostic]:
+    if body.native:
+        return  # refused as such
+    possible = body.kind in TRANSACTIONS
+    standing = {id(node) for node in tail_each_nodes(body.root)} if possible else set()
+    running = {id(node) for node in resolution.nodes(body)}
+    outside = "" if possible else f"{'an' if body.kind[0] in 'aei' else 'a'} {body.kind}"
+    for node, around in _with_enclosing(body.root, outside):
+        if id(node) not in running:
+            continue  # in a hole that stays text
+        if id(node) not in standing:
+            yield _misplaced(node, around or "an `if` or `match` that something follows")
+        if not node.size:
+            yield error(
+                "E224",
+                "other",
+                "an `each` of 0 items in one transaction never gets on",
+                node,
+                "write how many items one transaction takes, say `each 1000`",
+            )
+        yield from _unrepeatable(node, body, resolution)
+
+
+def _misplaced(node: n.Each, around: str) -> Diagnostic:
+    return error(
+        "E221",
+        "other",
+        f"an `each` cannot stand in {around}: it ends the transaction of its handler",
+        node,
+        "let it stand in the body of the handler itself, or in a branch of the `if` or `match` that"
+        " ends it",
+    )
+
+
+def _with_enclosing(node: n.Node, around: str) -> Iterator[tuple[n.Each, str]]:
+    """Each `each` below a node with what it stands in, if that keeps it from ending a handler."""
+    if isinstance(node, n.Each):
+        yield node, around
+        yield from _with_enclosing(node.iterable, around)
+        yield from _with_enclosing(node.loop.body, around or _AROUND[n.Each])
+        yield from _with_enclosing(node.following, around)
+        return
+    around = around or _AROUND.get(type(node), "")
+    for child in children(node):
+        yield from _with_enclosing(child, around)
+
+
+# --- a body that can run again -------------------------------------------------------------------
+
+
+def _unrepeatable(each: n.Each, body: Body, resolution: Resolution) -> Iterator[Diagnostic]:
+    """What would leave the step, or a trace of a run that met a conflict."""
+    for node, word in _early_exits(each.loop.body, False):
+        yield error(
+            "E222",
+            "other",
+            f"{word} cannot leave an `each`: the steps before are committed",
+            node,
+            "fail with `require`, which undoes this step and ends the import; `continue` goes on"
+            " with the next item",
+        )
+    scopes = resolution.scopes(body)
+    own = scopes.functions.get(id(each.step))
+    for node in walk(each.loop.body):
+        var = scopes.var(node) if isinstance(node, n.Assign) else None
+        if var is not None and var.function is own and var.origin in ("copy", "assigned"):
+            yield error(
+                "E222",
+                "other",
+                f"an `each` cannot assign to '{var.name}' of its handler: a step may run again",
+                node,
+                f"write `let {var.name} = …` for a variable of one item, or keep it in a slot",
+            )
+
+
+def _early_exits(node: n.Node, in_loop: bool) -> Iterator[tuple[n.Node, str]]:
+    if isinstance(node, n.Lambda | n.Each):
+        return
+    if isinstance(node, n.Return):
+        yield node, "`return`"
+    elif isinstance(node, n.Propagate):
+        yield node, "`?`"
+    elif isinstance(node, n.Break) and not in_loop:
+        yield node, "`break`"
+    for child in children(node):
+        yield from _early_exits(child, in_loop or isinstance(node, n.For | n.While))
+
+
+# --- callers -------------------------------------------------------------------------------------
+
+
+def _calls(program: Program, several: set[int]) -> Iterator[Diagnostic]:
+    """The calls that certainly reach a handler with an `each`; `delegate` and `emit` by computed
+    names fail when they run."""
+    graph = CallGraph(program)
+    for body in graph.bodies:
+        asserts = body.kind in ("assert", "property")
+        for step in graph.steps(body):
+            allowed = asserts and step.way == "call"
+            if id(step.callee.root) in several and _is_certain(step) and not allowed:
+                name = step.callee.name
+                yield error(
+                    "E223",
+                    "other",
+                    f"'{name}' has an `each`, and so is several transactions: it cannot be part of"
+                    " its caller's",
+                    step.node,
+                    f"call '{name}' from outside, or write the `each` here around a handler that"
+                    " stores one item",
+                )
+
+
+def _is_certain(step: CallEdge) -> bool:
+    if step.way != "delegate":
+        return step.way in ("call", "emit")
+    if isinstance(step.node, n.Call):
+        return all(literal_string(arg) is not None for arg in step.node.args[:2])
+    return False

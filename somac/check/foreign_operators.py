@@ -1,0 +1,67 @@
+"""Advice A343: signs that mean something else here. `a // 2` has a comment, `"${name}"` a dollar.
+
+Both may be meant as they are, so `soma fix` leaves them alone.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from ..frontend import nodes as n
+from ..frontend.diagnostics import Diagnostic
+from ..resolve.bodies import Body
+from .context import CheckContext, advice
+from .type_inference import NUMBERS, LocalTypeInference
+
+_DIVISOR = r"(\)*) ?//(=?) ?([1-9][0-9]*|([a-z_]\w*)|len\((\w+)\))(?=[ \t]*(?:\n|\Z)| [+*] | if )"
+
+
+def check_confusable_syntax(context: CheckContext) -> Iterator[Diagnostic]:
+    """Looks only into bodies whose text has such a sign."""
+    for body in context.bodies:
+        span = body.root.span
+        written = span.source.text[span.start : span.end]
+        if "${" in written:
+            yield from _dollars(context, body)
+        if "//" in written and re.search(_DIVISOR, written):
+            yield from _quotients(context, body)
+
+
+def _dollars(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    """A dollar before a text. Before a number it is that of a price."""
+    kinds = LocalTypeInference(context, body)
+    for node in context.resolution.nodes(body):
+        if not isinstance(node, n.Str):
+            continue
+        for before, hole in zip(node.parts, node.parts[1:], strict=False):
+            marked = isinstance(before, str) and before.endswith("$")
+            value = hole.expr if marked and isinstance(hole, n.Hole) else None
+            if value is not None and kinds.of(value).name == "String":
+                text = node.span.source.text[node.span.start : node.span.end]
+                fix = f"write `{text.replace('${', '{')}`"
+                yield advice("A343", "this `$` is printed: holes have no sign", node, fix)
+                break
+
+
+def _quotients(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
+    """A comment that is a number or a variable, behind what has no other reason for one."""
+    kinds = LocalTypeInference(context, body)
+    variables = {var.name for var in context.resolution.scopes(body).all_variables}
+    divided, told = re.compile(_DIVISOR), set[int]()
+    for node in context.nodes(body.root):
+        found = divided.match(node.span.source.text, node.span.end)
+        if found is None or found.end() in told or not isinstance(node, n.Expr):
+            continue
+        told.add(found.end())
+        closed, assigns, divisor, name = found[1], found[2], found[3], found[4] or found[5]
+        counts = isinstance(node, n.Name) or (isinstance(node, n.Call) and node.name == "len")
+        known = kinds.of(node).name
+        numeric = (counts or bool(closed)) and known in ("", *NUMBERS)
+        if (name in variables and known in ("", *NUMBERS)) or (name is None and numeric):
+            text = node.span.source.text[node.span.start : node.span.end]
+            made = f"{text} = " * bool(assigns) + f"idiv({text}, {divisor})"
+            message = f"`//` begins a comment: nothing is divided by {divisor}"
+            yield advice(
+                "A343", message, node, f"write `{made}`", "whole quotients are `idiv(a, b)`"
+            )

@@ -1,0 +1,116 @@
+"""The holes of strings: `"{name}"`.
+
+A hole with a name that means nothing stays literal text: that is how style sheets, scripts and
+templates for `render` get through. A misspelt name looks the same, and is never meant.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.diagnostics import Diagnostic, Severity
+from ..resolve.call_syntax import calls
+from ..resolve.name_resolution import BuiltinCall
+from .context import CheckContext, advice
+from .name_errors import NameChecker, UnresolvedName, inside_try
+
+TEMPLATE_FILLERS = ("render", "render_each")
+SHORTEST = 4  # letters; shorter names are alike by chance
+
+
+def check_interpolations(context: CheckContext) -> Iterator[Diagnostic]:
+    """All strings of the program; those of `[native]` handlers have no holes."""
+    found = [(body, context.nodes(body.root)) for body in context.bodies if not body.native]
+    fills = any(name in TEMPLATE_FILLERS for _, nodes in found for name, _, _ in calls(nodes))
+    for body, nodes in found:
+        holes = [node for node in nodes if isinstance(node, n.Hole)]
+        if holes:
+            left = _templates(nodes)
+            caught = inside_try(nodes)
+            for hole in holes:
+                if id(hole) not in left:
+                    yield from _check_interpolation(
+                        NameChecker(context, body), hole, fills, id(hole) in caught
+                    )
+
+
+def _check_interpolation(
+    names: NameChecker, hole: n.Hole, fills: bool, caught: bool
+) -> Iterator[Diagnostic]:
+    """`fills` says that the program fills templates, `caught` that the string is inside `try`."""
+    if hole.expr is None:
+        if hole.error is not None and hole.text.strip():
+            yield advice(
+                "A302",
+                f"'{{{hole.text}}}' is no expression ({hole.error}): it stays literal text",
+                hole,
+                "write an expression between the braces, or leave it as text",
+            )
+        return
+    late = _late_call(names, hole.expr)
+    if late is not None:
+        yield advice(
+            "A301",
+            f"'{{{hole.text}}}' stays literal text: `{late}` is not called in braces, where pages"
+            " have functions of their own",
+            hole,
+            f"put it into a variable before this string: `let value = {hole.text.strip()}`",
+        )
+        return
+    certain = [d for d in names.judge(hole.expr, None) if d.severity is Severity.ERROR]
+    if not names.unresolved:  # it is evaluated
+        yield from () if caught else certain
+        return
+    first = names.unresolved[0]
+    if not fills and _misspelt(first, hole):
+        yield Diagnostic(
+            "E208",
+            Severity.ERROR,
+            f"'{{{hole.text}}}' stays literal text: {first.finding.message}",
+            hole.span,
+            hint=f"did you mean '{first.near}'?",
+            fix=f'write `{first.near}`, or keep the braces apart: "{{" + "{first.name}}}"',
+        )
+        return
+    yield advice(
+        "A301",
+        f"'{{{hole.text}}}' stays literal text: {first.finding.message}",
+        hole,
+        "bind the name before this string, or leave it for `render`",
+        first.finding.hint,
+    )
+
+
+def _late_call(names: NameChecker, expr: n.Expr) -> str | None:
+    """A builtin in a hole that came when there were programs already."""
+    resolution, body = names.context.resolution, names.body
+    for name, args, node in calls(walk(expr)):
+        target = resolution.function(body, node, name, args)
+        if isinstance(target, BuiltinCall) and target.builtin.late:
+            return name
+    return None
+
+
+def _misspelt(unresolved: UnresolvedName, hole: n.Hole) -> bool:
+    """Whether the hole is a slip: `{name}` beside `names` may be text for somebody else."""
+    near = unresolved.near
+    if near is None or len(unresolved.name) < SHORTEST:
+        return False
+    start = hole.span.start
+    script = "$" in hole.span.source.text[max(start - 2, 0) : start]  # a placeholder of JavaScript
+    return not (script or near.startswith(unresolved.name) or unresolved.name.startswith(near))
+
+
+def _templates(nodes: tuple[n.Node, ...]) -> set[int]:
+    """The holes of strings handed to `render`: they are filled later."""
+    return {
+        id(part)
+        for name, args, _ in calls(nodes)
+        if name in TEMPLATE_FILLERS
+        for arg in args
+        if isinstance(arg, n.Str)
+        for part in arg.parts
+        if isinstance(part, n.Hole)
+    }

@@ -1,0 +1,305 @@
+"""`later`: what may be stored, what an `[outside]` handler may do, who hears of it (decision 023).
+
+`run` refuses a program that breaks these rules, too: what it would do is never what was meant.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.diagnostics import Diagnostic
+from ..frontend.printer import params_text
+from ..frontend.program import Program, handlers_of, slots_of
+from ..frontend.slot_operations import WRITES
+from ..frontend.spelling import nearest
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import calls
+from ..resolve.callgraph import CallEdge, CallGraph
+from ..resolve.each_loops import in_steps
+from ..resolve.jobs import DONE, FAILED, OUTSIDE, JobCall, is_outside, job_calls, policy_of
+from ..resolve.name_resolution import BuiltinCall, Resolution, resolve
+from .context import CheckContext, advice, error
+from .name_errors import arity_message
+from .slot_properties import implied_properties
+
+STORING = ("handler", "every", "after", "effect")
+"""What runs in a transaction of its own or takes part in one, and may write."""
+
+_WRITING = frozenset({"transition", "next_id", "publish", "sign_in", "sign_out"})
+
+
+def check_later(context: CheckContext) -> Iterator[Diagnostic]:
+    """The rules, as a pass."""
+    yield from later_errors(context.program)
+
+
+def later_errors(program: Program) -> tuple[Diagnostic, ...]:
+    """Why stored calls of a program cannot be carried out; empty when they all can."""
+    stored = job_calls(program)
+    outside = [body for body in resolve(program).bodies() if is_outside(body)]
+    found = [finding for call in stored for finding in _call(call, program)]
+    wanted = {id(call.callee.root) for call in stored if call.callee and not call.cancels}
+    cancelled = [call for call in stored if call.cancels and call.callee]
+    found += [_useless_cancel(c) for c in cancelled if c.callee and id(c.callee.root) not in wanted]
+    told = {(id(call.callee.root), call.callee.name): call for call in stored if call.callee}
+    found += [finding for call in told.values() for finding in _check_callbacks(call)]
+    if outside:
+        graph = CallGraph(program)
+        found += [finding for body in outside for finding in _outside_writes(body, graph)]
+    return tuple(found)
+
+
+def advise_later(context: CheckContext) -> Iterator[Diagnostic]:
+    """Advice on programs whose stored calls work, but perhaps not as is meant."""
+    stored = [call for call in job_calls(context.program) if not call.cancels]
+    for call in {id(call.callee.root): call for call in stored if call.callee}.values():
+        yield from _missing_callback(call)
+    yield from _direct_outside_calls(context)
+    if stored and not _has_persistent_slot(context):
+        yield advice(
+            "A332",
+            "stored calls are gone at a restart: no slot of the program is [persistent]",
+            stored[0].node,
+            "mark the memory that must last as `[persistent]`: stored calls last with it",
+        )
+
+
+def _missing_callback(call: JobCall) -> Iterator[Diagnostic]:
+    """Who takes one outcome of a call outside wants to go on from there, whatever comes of it."""
+    callee = call.callee
+    assert callee is not None
+    if not is_outside(callee) or (call.done is None) == (call.failed is None):
+        return
+    if call.failed is None and policy_of(call.node).get("tries") == 0:
+        return  # it never fails for good
+    ending, last = (FAILED, "error") if call.failed is None else (DONE, "answer")
+    why = "may fail for good" if call.failed is None else "yields an answer"
+    yield advice(
+        "A330",
+        f"`later {callee.name}(…)` {why}, and no handler '{callee.name}{ending}' hears of it",
+        call.node,
+        f"add `on {callee.name}{ending}({_params(callee)}{last}: Map)`",
+    )
+
+
+def _params(callee: Body) -> str:
+    """The parameters of a handler as they are written, for one that takes another after them."""
+    assert callee.handler is not None
+    written = params_text(callee.handler.params)
+    return f"{written}, " if written else ""
+
+
+def _direct_outside_calls(context: CheckContext) -> Iterator[Diagnostic]:
+    """Calls of `[outside]` handlers that take part in a transaction."""
+    graph = CallGraph(context.program) if OUTSIDE in _annotations(context.program) else None
+    for body in context.bodies if graph else ():
+        if is_outside(body) or body.kind not in STORING or graph is None:
+            continue
+        for step in graph.steps(body):
+            if is_outside(step.callee):
+                name = step.callee.name
+                yield advice(
+                    "A331",
+                    f"'{name}' is [outside], and is called here within a transaction: what"
+                    " it has done stays done if that fails",
+                    step.node,
+                    f"write `later {name}(…)`",
+                )
+
+
+def _annotations(program: Program) -> set[str]:
+    handlers = (h for cell in program.all_cells for h in handlers_of(cell).values())
+    return {word for handler in handlers for word in handler.annotations}
+
+
+def _has_persistent_slot(context: CheckContext) -> bool:
+    """Whether any slot is persistent: stored calls last then."""
+    slots = [slot for cell in context.program.all_cells for slot in slots_of(cell).values()]
+    written = {prop.name for slot in slots for prop in slot.properties}
+    implied = {name for slot in slots for name in implied_properties(slot, context.properties)}
+    return "persistent" in written | implied
+
+
+# --- one stored call -----------------------------------------------------------------------------
+
+
+def _call(call: JobCall, program: Program) -> Iterator[Diagnostic]:
+    node, callee = call.node, call.callee
+    yield from _check_placement(call)
+    for option in node.options:
+        yield from _option(option)
+    if callee is None:
+        near = nearest(node.name, {h for cell in program.all_cells for h in handlers_of(cell)})
+        word = "cancel" if call.cancels else "later"
+        fix = f"write `{word} {near}(…)`" if near else f"add `on {node.name}(…) [{OUTSIDE}]`"
+        yield error("E250", "other", f"no handler '{node.name}' to be called later", node, fix)
+    elif not callee.takes(len(node.args)):
+        fix = f"give `{node.name}` what `on {node.name}(…)` takes"
+        yield error("E203", "other", arity_message(callee, len(node.args)), node, fix)
+    elif in_steps(callee.root) and not call.cancels:
+        yield error(
+            "E252",
+            "other",
+            f"'{callee.name}' has an `each`, and so is several transactions: after a crash nobody"
+            " would go on with the rest",
+            node,
+            "write the `each` here, around a `later` for each item",
+        )
+
+
+def _useless_cancel(call: JobCall) -> Diagnostic:
+    name = call.node.name
+    message = f"`cancel {name}(…)` takes back what nobody stores: there is no `later {name}(…)`"
+    return error("E250", "other", message, call.node, f"take `cancel {name}(…)` out")
+
+
+def _check_placement(call: JobCall) -> Iterator[Diagnostic]:
+    body, node = call.caller, call.node
+    names = (*body.params, *_variables(body.root))
+    word = "cancel" if call.cancels else "later"
+    if word in names:
+        yield error(
+            "E253",
+            "other",
+            f"`{word}` is a variable here: it is no word before a call",
+            node,
+            "give the variable another name",
+        )
+    if body.kind not in STORING or is_outside(body):
+        where = "an [outside] handler" if is_outside(body) else f"the {body.kind} of a cell"
+        yield error(
+            "E253",
+            "other",
+            f"`{word}` cannot stand in {where}: it has no transaction that could store the call",
+            node,
+            "store it in the handler that takes the result",
+        )
+
+
+def _variables(root: n.Node) -> Iterator[str]:
+    for node in walk(root):
+        if isinstance(node, n.Let | n.Assign | n.For | n.Binding):
+            yield node.name
+        elif isinstance(node, n.Lambda):
+            yield node.param
+
+
+# --- options -------------------------------------------------------------------------------------
+
+
+def _is_count(option: n.Option) -> bool:
+    return isinstance(option.value, n.Int) and option.value.value > 0 and option.until is None
+
+
+def _is_tries(option: n.Option) -> bool:
+    return _is_count(option) or isinstance(option.value, n.Forever)
+
+
+def _is_duration(option: n.Option) -> bool:
+    value = option.value
+    return isinstance(value, n.Duration) and value.milliseconds > 0 and option.until is None
+
+
+def _is_span(option: n.Option) -> bool:
+    first, last = option.value, option.until or option.value
+    if not (isinstance(first, n.Duration) and isinstance(last, n.Duration)):
+        return False
+    return 0 < first.milliseconds <= last.milliseconds
+
+
+def _is_rate(option: n.Option) -> bool:
+    count, per = option.value, option.until
+    if not (isinstance(count, n.Int) and isinstance(per, n.Duration)):
+        return False
+    return count.value > 0 and per.milliseconds > 0
+
+
+def _is_computed(option: n.Option) -> bool:
+    return option.until is None
+
+
+_OPTIONS: dict[str, tuple[Callable[[n.Option], bool], str]] = {
+    "in": (_is_computed, "in 3d"),
+    "at": (_is_computed, "at due"),
+    "tries": (_is_tries, "tries 5"),
+    "pause": (_is_span, "pause 2s..10min"),
+    "timeout": (_is_duration, "timeout 10s"),
+    "at_once": (_is_count, "at_once 5"),
+    "rate": (_is_rate, "rate 100 per 1min"),
+    "by": (_is_computed, "by customer"),
+    "priority": (_is_count, "priority 5"),
+}
+
+
+def _option(option: n.Option) -> Iterator[Diagnostic]:
+    known = _OPTIONS.get(option.word)
+    if known is None:
+        message = f"`later` has no option '{option.word}'"
+        fix = f"write one of {', '.join(f'`{example}`' for _, example in _OPTIONS.values())}"
+        yield error("E251", "other", message, option, fix)
+    elif not known[0](option):
+        message = f"`{option.word}` of `later` takes something else"
+        yield error("E251", "other", message, option, f"write it like `{known[1]}`")
+
+
+# --- who is told ---------------------------------------------------------------------------------
+
+
+def _check_callbacks(call: JobCall) -> Iterator[Diagnostic]:
+    """`charge_done(id, answer)` takes what `charge(id)` takes, and one more."""
+    callee = call.callee
+    assert callee is not None
+    for body, last in ((call.done, "answer: Map"), (call.failed, "error: Map")):
+        if body is None or body.handler is None or body.takes(len(callee.params) + 1):
+            continue
+        wanted = ", ".join((*callee.params, last.partition(":")[0]))
+        yield error(
+            "E255",
+            "other",
+            f"'{body.name}' is told what comes of `later {callee.name}(…)`: it takes ({wanted})",
+            body.handler,
+            f"write `on {body.name}({_params(callee)}{last})`",
+        )
+
+
+# --- what an outside handler may do --------------------------------------------------------------
+
+
+def _outside_writes(body: Body, graph: CallGraph) -> Iterator[Diagnostic]:
+    """The first thing that an `[outside]` handler writes, by itself or by whom it calls."""
+    seen = {id(body.root)}
+    queue: list[tuple[Body, CallEdge | None]] = [(body, None)]
+    for current, first in queue:
+        found = _first_write(current, graph.resolution)
+        if found is not None:
+            what, node = found
+            way = "" if first is None else f", by `{first.callee.name}`"
+            yield error(
+                "E254",
+                "other",
+                f"'{body.name}' is [outside], in no transaction, and {what}{way}",
+                node if first is None else first.node,
+                f"return it, and write it in `on {body.name}_done(…, answer: Map)`",
+            )
+            return
+        for step in graph.steps(current):
+            if id(step.callee.root) not in seen:
+                seen.add(id(step.callee.root))
+                queue.append((step.callee, first or step))
+
+
+def _first_write(body: Body, resolution: Resolution) -> tuple[str, n.Node] | None:
+    nodes = resolution.nodes(body)
+    for node in nodes:
+        if isinstance(node, n.Emit):
+            return "emits a signal", node
+        if isinstance(node, n.Method) and node.name in WRITES:
+            slot = resolution.slot(body, node.target)
+            if slot is not None:
+                return f"writes '{slot[1].name}'", node
+    for name, args, node in calls(nodes):
+        if name in _WRITING and isinstance(resolution.call(body, node, name, args), BuiltinCall):
+            return f"calls `{name}`", node
+    return None

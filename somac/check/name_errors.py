@@ -1,0 +1,494 @@
+"""Names and calls that are certain to fail when they are reached: unknown names, wrong counts.
+
+What stands inside `try { … }` may be meant to fail: there, a misspelt name gets advice. The module
+`holes` judges what stands in strings.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from collections.abc import Set as AbstractSet
+from dataclasses import replace
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.builtins import BUILTINS, NATIVE
+from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.lexer import SyntaxProblem
+from ..frontend.program import handlers_of
+from ..frontend.slot_operations import OPERATIONS
+from ..frontend.spelling import misspelt, nearest
+from ..frontend.suggestion_loader import foreign_function_names, foreign_syntax_at
+from ..frontend.text_edits import Edit
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import literal_string
+from ..resolve.name_resolution import BuiltinCall, HandlerCall, UnresolvedCall, VariantCall
+from . import argument_counts
+from .context import CheckContext
+
+
+def check_names(context: CheckContext) -> Iterator[Diagnostic]:
+    """Every certain failure of the program, body by body."""
+    for body in context.bodies:
+        yield from NameChecker(context, body).check()
+
+
+_LET = re.compile(r"\blet (\w+) =")
+_LEAVE_LOOPS = {n.Break, n.Continue}
+NOTHING = frozenset(["null", "nil", "none", "undefined"])
+
+
+def outside_strings(node: n.Node) -> bool:
+    """Whether a walk should look below a node."""
+    return not isinstance(node, (n.Try, n.Str))
+
+
+def _outside_loops(node: n.Node) -> bool:
+    return not isinstance(node, (n.Try, n.Str, n.For, n.While))
+
+
+def arity_message(called: Body, got: int) -> str:
+    """The message of a call with a wrong number of arguments (core §3.8)."""
+    expected, bound = len(called.params), ""
+    if called.least < expected:
+        expected, bound = (called.least, "at least ") if got < expected else (expected, "at most ")
+    word = "argument" if expected == 1 else "arguments"
+    return f"{called.name}() expected {bound}{expected} {word}, got {got}"
+
+
+def inside_try(nodes: tuple[n.Node, ...]) -> set[int]:
+    """The nodes, by id, whose failures the program catches."""
+    return {id(inner) for node in nodes if isinstance(node, n.Try) for inner in walk(node.body)}
+
+
+class UnresolvedName(NamedTuple):
+    """A name that means nothing in its place."""
+
+    name: str
+    known: AbstractSet[str]
+    finding: Diagnostic
+
+    @property
+    def near(self) -> str | None:
+        """The known name that it is misspelt for."""
+        return misspelt(self.name, self.known)
+
+
+class NameChecker:
+    """Looks at one body, or at a part of it."""
+
+    def __init__(self, context: CheckContext, body: Body) -> None:
+        self.context = context
+        self.program = context.program
+        self.resolution = context.resolution
+        self.body = body
+        self.settled: set[int] = set()  # nodes that their parents have already judged
+        self.unresolved: list[UnresolvedName] = []
+        self.handlers_below = context.handler_names
+
+    def check(self) -> Iterator[Diagnostic]:
+        yield from _without_cascades(self.judge(self.body.root, outside_strings))
+        kinds = set(map(type, self.context.nodes(self.body.root)))
+        if n.Try in kinds:
+            yield from self._caught()
+        for node in walk(self.body.root, _outside_loops) if kinds & _LEAVE_LOOPS else ():
+            if isinstance(node, (n.Break, n.Continue)):
+                word = "break" if isinstance(node, n.Break) else "continue"
+                fix = f"move `{word}` into a loop, or leave the handler with `return`"
+                yield self._error("E210", f"{word} outside of loop", node, fix)
+
+    def _caught(self) -> Iterator[Diagnostic]:
+        """Misspelt names inside `try`, which hides them for good."""
+        for node in walk(self.body.root, outside_strings):
+            if isinstance(node, n.Try):
+                inner = NameChecker(self.context, self.body)
+                for _ in inner.judge(node.body, lambda below: not isinstance(below, n.Str)):
+                    pass  # what counts is what it leaves unresolved
+                for name, finding in ((u.near, u.finding) for u in inner.unresolved):
+                    if name is not None:
+                        yield _hidden_by_try(name, finding)
+
+    def judge(self, root: n.Node, enter: Callable[[n.Node], bool] | None) -> Iterator[Diagnostic]:
+        """The findings below a node."""
+        for node in walk(root, enter):
+            if id(node) not in self.settled:
+                judge = JUDGES.get(type(node))
+                if judge is not None:
+                    yield from judge(self, node)
+
+    # --- names -----------------------------------------------------------------------------------
+
+    def name(self, node: n.Name) -> Iterator[Diagnostic]:
+        name = node.name
+        if self.resolution.is_variable(self.body, node):
+            return
+        variant = self.program.variants.get(name)
+        if variant is None:
+            yield self._unknown_variable(node, name)
+        elif variant.decl.shape != "unit":
+            message = f"variant '{name}' takes payload — write a constructor expression"
+            yield self._error("E205", message, node, f"write `{variant_signature(variant.decl)}`")
+
+    def assign(self, node: n.Assign) -> Iterator[Diagnostic]:
+        if node.op != "=" and not self.resolution.is_variable(self.body, node):
+            yield self._unknown_variable(node, node.name)
+        update = self.resolution.update(self.body, node)
+        if update is not None and update[0] == "append":
+            self.settled.add(id(node.value))  # `x = append(x, …)`, builtins §1.6
+
+    def _unknown_variable(self, node: n.Node, name: str) -> Diagnostic:
+        hint: str | None
+        edits: tuple[Edit, ...] = ()
+        bound = {var.name for var in self.resolution.scopes(self.body).all_variables}
+        habit = None if name in bound else foreign_syntax_of(node)
+        if habit is not None:
+            edits = habit.edits
+        known = bound | self.program.variants.keys() | self.context.slot_names
+        if name in self.context.slot_names:
+            hint = f"a slot is no value: write `{name}.values`, `{name}.get(key)` …"
+            fix = f"call an operation of slot '{name}'"
+            if habit is not None and habit.edits:
+                hint, fix = habit.message, habit.fix or fix
+        elif (name in BUILTINS or name in self.handlers_below) and not edits:
+            hint = f"a function is no value: call it, `{name}(…)`"
+            fix = f"write `{name}(…)`"
+        elif name.lower() in NOTHING:
+            hint = "the value of nothing is written `()`"
+            fix = "write `()`"
+        elif name == "yield":
+            hint, fix = "there are no generators", "collect the items in a List, and `return` it"
+        elif habit is not None:
+            hint, fix = habit.message, habit.fix or "leave it out"
+        else:
+            near = nearest(name, known)
+            hint = f"did you mean '{near}'?" if near else None
+            fix = f"write `{near}`" if near else f"bind it first: `let {name} = …`"
+            if name in bound:
+                hint = f"'{name}' is bound in a block, and unknown outside of it"
+                fix = f"bind it before the block: `let {name} = …`"
+        fix = f"{fix} in cell '{self.body.cell.name}'"
+        found = self._error("E201", f"undefined variable: {name}", node, fix, hint, edits)
+        self.unresolved.append(UnresolvedName(name, known, found))
+        return found
+
+    # --- calls -----------------------------------------------------------------------------------
+
+    def pipe(self, node: n.Pipe) -> Iterator[Diagnostic]:
+        right = node.right
+        self.settled.add(id(right))
+        if isinstance(right, n.Call):
+            args = (node.left, *right.args)
+            yield from self._call(right, right.name, args, piped=True)
+        elif isinstance(right, n.Name):
+            yield from self._call(right, right.name, (node.left,), piped=True)
+        elif not isinstance(right, (n.Method, n.Field)):
+            message = "pipe (|>) right side must be a function call"
+            fix = "put a call on the right: `value |> name(…)`"
+            yield self._error("E206", message, right, fix)
+
+    def call(self, node: n.Call) -> Iterator[Diagnostic]:
+        yield from self._call(node, node.name, node.args)
+
+    def _call(
+        self, node: n.Node, name: str, args: tuple[n.Node, ...], piped: bool = False
+    ) -> Iterator[Diagnostic]:
+        moves = name == "transition" and len(args) >= 2
+        if moves and self.resolution.is_undeclared_state(self.body, args[1]):
+            self.settled.add(id(args[1]))  # advice A306 tells
+        target = self.resolution.call(self.body, node, name, args)
+        if isinstance(target, VariantCall):
+            yield from self._payload(node, name, len(target.info.decl.types), len(args))
+        elif self.body.native:
+            return  # native.py judges native handlers
+        elif isinstance(target, BuiltinCall) and name == "delegate" and len(args) >= 2:
+            yield from self._delegate(node, args)
+        elif isinstance(target, BuiltinCall):
+            if found := argument_counts.builtin_arity_error(target.builtin, len(args), node):
+                yield _with_suggestion(found, foreign_syntax_of(node))
+        elif isinstance(target, HandlerCall):
+            yield from self._handler(node, target.body, len(args))
+        elif (
+            isinstance(target, UnresolvedCall)
+            and piped
+            and name in BUILTINS
+            and not BUILTINS[name].pipe
+        ):
+            fix = f"write `{name}(…)` with the value as its first argument"
+            yield self._error("E202", f"undefined function: {name}", node, fix)
+        elif isinstance(target, UnresolvedCall) and name not in self.handlers_below:
+            yield self._unknown_function(node, name, len(args))
+
+    def _payload(self, node: n.Node, name: str, takes: int, got: int) -> Iterator[Diagnostic]:
+        if takes != got:
+            word = "argument" if takes == 1 else "arguments"
+            message = f"variant '{name}' takes {takes} {word}, got {got}"
+            yield self._error("E205", message, node, f"give variant '{name}' {takes} {word}")
+
+    def _handler(self, node: n.Node, called: Body, got: int) -> Iterator[Diagnostic]:
+        if not called.takes(got):
+            shown = f"{called.name}({', '.join(called.params)})"
+            fix = f"call `{shown}` of cell '{called.cell.name}' with all its parameters"
+            yield self._error("E203", arity_message(called, got), node, fix)
+
+    def _unknown_function(self, node: n.Node, name: str, got: int) -> Diagnostic:
+        found = self._uncallable(node, name, got)
+        known = frozenset() if name in BUILTINS else self.handlers_below | BUILTINS.keys()
+        self.unresolved.append(UnresolvedName(name, known, found))
+        return found
+
+    def _uncallable(self, node: n.Node, name: str, got: int) -> Diagnostic:
+        if name in BUILTINS:
+            return _with_suggestion(
+                argument_counts.too_few_arguments(BUILTINS[name], got, node),
+                foreign_syntax_of(node),
+            )
+        near = nearest(name, self.handlers_below | BUILTINS.keys())
+        habit = None if near in self.handlers_below else foreign_syntax_of(node)
+        if habit is not None and habit.edits:
+            fix = f"{habit.fix} in cell '{self.body.cell.name}'"
+            message = f"undefined function: {name}"
+            return self._error("E202", message, node, fix, habit.message, habit.edits)
+        elsewhere = foreign_function_names()
+        if name in elsewhere and near not in self.handlers_below:
+            near = elsewhere[name]
+        if name in NATIVE:
+            hint: str | None = f"'{name}' exists only in [native] handlers"
+            fix = f"move the call into a handler marked [native] of cell '{self.body.cell.name}'"
+        else:
+            hint = None
+            fix = f"write `{near}(…)`" if near else f"define `on {name}(…)`"
+            fix = f"{fix} in cell '{self.body.cell.name}'"
+        meant = f" (did you mean '{near}'?)" if near and hint is None else ""
+        edits = rename_edits(node, name, near) if near and near == elsewhere.get(name) else ()
+        return self._error("E202", f"undefined function: {name}{meant}", node, fix, hint, edits)
+
+    def _delegate(self, node: n.Node, args: tuple[n.Node, ...]) -> Iterator[Diagnostic]:
+        cell_name, name = literal_string(args[0]), literal_string(args[1])
+        if cell_name is None or name is None:
+            return
+        targets = self.resolution.delegates(self.body.cell, args)
+        if not targets:
+            cells = [c for c in self.program.all_cells if c.name == cell_name]
+            near = nearest(cell_name, {c.name for c in self.program.all_cells})
+            if cells:
+                near = nearest(name, {h for c in cells for h in handlers_of(c)})
+            message = f"delegate error: no handler found for signal '{name}' in cell '{cell_name}'"
+            fix = f"add `on {name}(…)` to cell '{cell_name}'"
+            hint = f"did you mean '{near}'?" if near else None
+            yield self._error("E207", message, node, fix, hint)
+        elif not targets[0].takes(len(args) - 2):
+            message = f"delegate error: {arity_message(targets[0], len(args) - 2)}"
+            fix = f'pass {len(targets[0].params)} argument(s) after "{name}"'
+            yield self._error("E203", message, node, fix)
+
+    def emit(self, node: n.Emit) -> Iterator[Diagnostic]:
+        for receiver in self.resolution.receivers(self.body.cell, node.name):
+            if not receiver.takes(len(node.args)):
+                message = arity_message(receiver, len(node.args))
+                fix = f"emit what `on {node.name}` of cell '{receiver.cell.name}' takes"
+                yield self._error("E203", message, node, fix)
+
+    def record(self, node: n.Record) -> Iterator[Diagnostic]:
+        variant = self.program.variants.get(node.name)
+        if variant is None or variant.decl.shape != "struct":
+            return
+        given = {name for name, _ in node.fields}
+        for name, _ in variant.decl.fields:
+            if name not in given:
+                message = f"variant '{node.name}' missing field '{name}'"
+                fix = f"add `{name}: …` to `{node.name} {{ … }}`"
+                yield self._error("E205", message, node, fix)
+
+    # --- slots -----------------------------------------------------------------------------------
+
+    def member(self, node: n.Field | n.Method) -> Iterator[Diagnostic]:
+        found = self.resolution.slot(self.body, node.target)
+        if found is None:
+            yield from self._method(node)
+            return
+        slot = found[1]
+        self.settled.add(id(node.target))
+        got = len(node.args) if isinstance(node, n.Method) else 0
+        operation = OPERATIONS.get(node.name)
+        if operation is None:
+            near = nearest(node.name, OPERATIONS)
+            message = f"unknown method '{node.name}' on memory slot '{slot.name}'"
+            habit = _method_suggestion(node)
+            if habit is not None and habit.edits:
+                fix = habit.fix or ""
+                yield self._error("E204", message, node, fix, habit.message, habit.edits)
+                return
+            hint = f"did you mean '{near}'?" if near else None
+            fix = f"use one of {', '.join(OPERATIONS)} on slot '{slot.name}'"
+            if slot.type.name == "List":
+                hint = f"a slot of a List only grows, and is read as `{slot.name}.list`"
+                fix = "keep what is taken out again in a slot of type Map, under keys"
+            yield self._error("E204", message, node, fix, hint)
+        elif got < operation.arguments:
+            fix = f"call `{slot.name}.{node.name}` with {operation.arguments} argument(s)"
+            yield self._error("E203", operation.missing, node, fix)
+        elif got > operation.arguments:
+            found_here = argument_counts.operation_arity_error(
+                slot.name, node.name, operation, got, node
+            )
+            yield _with_suggestion(found_here, _method_suggestion(node))
+
+    def _method(self, node: n.Field | n.Method) -> Iterator[Diagnostic]:
+        """Methods of ordinary values; any field may be an entry of a Map."""
+        if isinstance(node, n.Field) or self.body.native:
+            return
+        name = node.name
+        if self._has_unknown_root(node):
+            return  # that has its message
+        if name in argument_counts.METHODS:
+            found = argument_counts.method_arity_error(name, len(node.args), node)
+            if found is not None:
+                yield _with_suggestion(found, _method_suggestion(node))
+            return
+        habit = _method_suggestion(node)
+        if habit is not None and habit.edits:
+            fix = habit.fix or ""
+            message = f"no value has a method '{name}'"
+            yield self._error("E204", message, node, fix, habit.message, habit.edits)
+            return
+        near = nearest(name, argument_counts.METHODS)
+        hint = f"did you mean '{near}'?" if near else None
+        fix = f"use one of {', '.join(argument_counts.METHODS)}, or define `on {name}(…)`"
+        edits: tuple[Edit, ...] = ()
+        if name in BUILTINS or name in self.handlers_below:
+            hint, fix = None, f"write `value |> {name}(…)`: functions are no methods"
+            edits = pipe_edits(node, name)
+        elif (here := foreign_function_names().get(name)) is not None:
+            hint, fix = f"here it is `{here}`", f"write `value |> {here}(…)`"
+            edits = pipe_edits(node, here)
+        yield self._error("E204", f"no value has a method '{name}'", node, fix, hint, edits)
+
+    def _has_unknown_root(self, node: n.Node) -> bool:
+        """Whether a chain begins with a name that means nothing: `console.log(x)`."""
+        while isinstance(node, n.Field | n.Method):
+            node = node.target
+        if not isinstance(node, n.Name) or self.resolution.is_variable(self.body, node):
+            return False
+        known = self.program.variants.keys() | self.context.slot_names
+        return node.name not in known
+
+    def _error(
+        self,
+        code: str,
+        message: str,
+        node: n.Node,
+        fix: str,
+        hint: str | None = None,
+        edits: tuple[Edit, ...] = (),
+    ) -> Diagnostic:
+        return Diagnostic(code, Severity.ERROR, message, node.span, hint=hint, fix=fix, edits=edits)
+
+
+def foreign_syntax_of(node: n.Node) -> SyntaxProblem | None:
+    """What a name is in another language; None inside of strings, and for names of its own."""
+    source, start = node.span.source, node.span.start
+    return foreign_syntax_at(source.text, start)
+
+
+def _with_suggestion(found: Diagnostic, habit: SyntaxProblem | None) -> Diagnostic:
+    """A finding, with the way out for those who call a function as in another language."""
+    if habit is None or not habit.edits:
+        return found
+    text = "" if found.span is None else found.span.source.text
+    edits = tuple(_minimal_edit(text, edit) for edit in habit.edits)
+    return replace(found, hint=habit.message, fix=habit.fix, edits=edits)
+
+
+def _common_prefix_length(one: str, other: str) -> int:
+    """How many characters two texts begin with alike."""
+    pairs = enumerate(zip(one, other, strict=False))
+    return next((k for k, (a, b) in pairs if a != b), min(len(one), len(other)))
+
+
+def _minimal_edit(text: str, edit: Edit) -> Edit:
+    """An edit without what it leaves as it is: other mistakes of the line keep their messages."""
+    old = text[edit.start : edit.end]
+    before = _common_prefix_length(old, edit.text)
+    after = _common_prefix_length(old[before:][::-1], edit.text[before:][::-1])
+    return Edit(edit.start + before, edit.end - after, edit.text[before : len(edit.text) - after])
+
+
+def _method_suggestion(node: n.Method | n.Field) -> SyntaxProblem | None:
+    """What a method is elsewhere: by its name, or by the text or list before it."""
+    text, end = node.span.source.text, node.target.span.end
+    found = foreign_syntax_at(text, text.find(".", end))
+    if found is None and isinstance(node.target, n.Str | n.ListLit):
+        return foreign_syntax_of(node)
+    return found
+
+
+def rename_edits(node: n.Node, name: str, meant: str) -> tuple[Edit, ...]:
+    """Puts another name in the place of that of a call."""
+    start = node.span.start
+    written = node.span.source.text.startswith(name, start)
+    return (Edit(start, start + len(name), meant),) if written else ()
+
+
+def pipe_edits(node: n.Method, function: str) -> tuple[Edit, ...]:
+    """`xs.map(f)` as `xs |> map(f)`."""
+    text, span, end = node.span.source.text, node.span, node.target.span.end
+    dot = text.find(".", end, span.end)
+    opener = text.find("(", dot, span.end)
+    if dot < 0 or opener < 0 or text[end:dot].strip():
+        return ()
+    alone = text[: span.start].rstrip()[-1:] in ("=", "(", "{", ",", "") or (
+        not text[text.rfind("\n", 0, span.start) + 1 : span.start].strip()
+    )
+    call = Edit(dot, opener, f" |> {function}")
+    if alone and text[span.end : span.end + 1] != ".":
+        return (call,)
+    return Edit(span.start, span.start, "("), call, Edit(span.end, span.end, ")")
+
+
+def _without_cascades(findings: Iterator[Diagnostic]) -> Iterator[Diagnostic]:
+    """The findings without echoes: what a habit's repair replaces has had its message."""
+    start = end = -1
+    bound: set[str] = set()
+    for finding in findings:
+        place = -1 if finding.span is None else finding.span.start
+        if start <= place < end or finding.message.rpartition(": ")[2] in bound:
+            continue
+        bound.update(name for edit in finding.edits for name in _LET.findall(edit.text))
+        yield finding
+        if finding.edits:
+            start = min(edit.start for edit in finding.edits)
+            end = max(edit.end for edit in finding.edits)
+
+
+def _hidden_by_try(near: str, finding: Diagnostic) -> Diagnostic:
+    return Diagnostic(
+        "A313",
+        Severity.WARNING,
+        f"inside `try`, this fails unseen: {finding.message}",
+        finding.span,
+        fix=f"write `{near}`",
+        counted=False,
+    )
+
+
+def variant_signature(decl: n.VariantDecl) -> str:
+    """How a variant is constructed: `B(Int, Int)`, `C { x: …, y: … }`."""
+    if decl.shape == "tuple":
+        return f"{decl.name}({', '.join(t.name for t in decl.types)})"
+    if decl.shape == "struct":
+        return f"{decl.name} {{ {', '.join(f'{name}: …' for name, _ in decl.fields)} }}"
+    return decl.name
+
+
+JUDGES: dict[type, Callable[..., Iterator[Diagnostic]]] = {
+    n.Name: NameChecker.name,
+    n.Assign: NameChecker.assign,
+    n.Pipe: NameChecker.pipe,
+    n.Call: NameChecker.call,
+    n.Emit: NameChecker.emit,
+    n.Record: NameChecker.record,
+    n.Field: NameChecker.member,
+    n.Method: NameChecker.member,
+}

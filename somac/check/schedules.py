@@ -1,0 +1,89 @@
+"""`every day at 02:00 in "Europe/Berlin"`: whether there are such times, such days and such a zone;
+`after 3d in awaiting_payment`: whether entities come into such a state.
+
+`run` and `serve` refuse what breaks these rules, too: it would never run, or stop the node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from ..frontend import nodes as n
+from ..frontend.diagnostics import Diagnostic
+from ..frontend.program import Program, sections
+from ..frontend.spelling import nearest
+from .context import CheckContext, error
+from .sum_types import states
+
+LONGEST_MONTH = 31
+
+
+def check_times(context: CheckContext) -> Iterator[Diagnostic]:
+    """The rules, as a pass."""
+    yield from time_errors(context.program)
+
+
+def time_errors(program: Program) -> tuple[Diagnostic, ...]:
+    """What is wrong with the times of a program; empty when nothing is."""
+    return tuple(finding for cell in program.all_cells for finding in _timers(cell))
+
+
+def _timers(cell: n.Cell) -> Iterator[Diagnostic]:
+    for timer in sections(cell, n.Every):
+        if timer.calendar is not None:
+            yield from _calendar(timer.calendar)
+    machines = sections(cell, n.Machine)
+    for after in sections(cell, n.After):
+        if after.state:
+            yield from _check_state_timeout(after, after.state, machines)
+
+
+def _check_state_timeout(
+    after: n.After, state: str, machines: Sequence[n.Machine]
+) -> Iterator[Diagnostic]:
+    having = [machine for machine in machines if state in states(machine)]
+    if not having:
+        known = [name for machine in machines for name in states(machine)]
+        near = nearest(state, known)
+        hint = f"did you mean '{near}'?" if near else "name a state of this cell's own machine"
+        yield error(
+            "E292", "other", f"no state machine of this cell has a state '{state}'", after, hint
+        )
+    elif len(having) > 1:
+        names = " and ".join(f"'{machine.name}'" for machine in having)
+        hint = "give it another name in one of them"
+        yield error("E292", "other", f"both {names} have a state '{state}'", after, hint)
+    elif having[0].initial == state:
+        yield error(
+            "E293",
+            "other",
+            f"nobody knows since when something is in the initial state '{state}'",
+            after,
+            f'add a state before it, and bring new ones in by transition(id, "{state}")',
+        )
+
+
+def _calendar(calendar: n.Calendar) -> Iterator[Diagnostic]:
+    for time in calendar.times:
+        hours, minutes = map(int, time.split(":"))
+        if hours > 23 or minutes > 59:
+            hint = "midnight is 00:00" if (hours, minutes) == (24, 0) else "from 00:00 to 23:59"
+            yield error("E291", "other", f"no clock shows {time}", calendar, hint)
+    if calendar.day and calendar.day != n.LAST_DAY and not 1 <= calendar.day <= LONGEST_MONTH:
+        yield error(
+            "E291",
+            "other",
+            f"no month has a day {calendar.day}",
+            calendar,
+            "write a day from 1 to 31, or `last`",
+        )
+    from somart.model.time_zones import (  # only here: most programs name no zone
+        UnknownZone,
+        zone_of,
+    )
+
+    try:
+        zone_of(calendar.zone)
+    except UnknownZone as unknown:
+        hint = 'zones have the names of the IANA database: "Europe/Berlin", "UTC"'
+        yield error("E290", "other", str(unknown), calendar, hint)

@@ -1,0 +1,48 @@
+"""What stands in the parentheses of a property: `ttl(30d)`, `capacity(500)`, `evict(lru)`.
+
+A value of another kind has no effect at run time, or that of the default.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from ..frontend import nodes as n
+from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.spelling import nearest
+from ..resolve.index_queries import INDEXED
+
+EVICTION = ("lru", "lfu", "fifo", "random")
+TIMES = ("ttl", "retain")
+COUNTS = ("capacity", "max_key_bytes", "max_value_bytes", "max_element_bytes", "max_instances")
+
+
+def wrong_value(prop: n.Property, owner: str) -> Diagnostic | None:
+    """The finding about the value of a built-in property; `owner` is its slot or machine."""
+    name, value = prop.name, prop.args[0] if prop.args else None
+    if name in TIMES and not isinstance(value, n.Duration | n.Int | n.Float):
+        return _wrong(prop, owner, "a time", f"{name}(30d)")
+    if name in COUNTS and not isinstance(value, n.Int | n.Float):
+        return _wrong(prop, owner, "a number", f"{name}(1000)")
+    if name == "evict" and value is not None:
+        word = value.value if isinstance(value, n.Str) else ""
+        if word not in EVICTION:
+            near = nearest(word, EVICTION) or EVICTION[0]
+            return _wrong(prop, owner, f"one of {', '.join(EVICTION)}", f"evict({near})")
+    if name == INDEXED and not (prop.args and all(isinstance(arg, n.Str) for arg in prop.args)):
+        wrong = _wrong(prop, owner, "names of fields", f"{name}(customer)")
+        return replace(wrong, severity=Severity.WARNING)  # it meant nothing once
+    if isinstance(value, n.Bool) and not value.value:
+        return _wrong(prop, owner, "no `false`: it would count as written", "")
+    return None
+
+
+def _wrong(prop: n.Property, owner: str, wanted: str, example: str) -> Diagnostic:
+    return Diagnostic(
+        "E106",
+        Severity.ERROR,
+        f"property '{prop.name}' on '{owner}' takes {wanted}",
+        prop.span,
+        "invalid_properties",
+        fix=f"write `{example}`" if example else f"leave out `{prop.name}`",
+    )

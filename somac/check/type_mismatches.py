@@ -1,0 +1,161 @@
+"""Advice A342 where the kind of a value tells: what works in other languages, and not here."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..frontend import nodes as n
+from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.text_edits import Edit
+from ..resolve.call_syntax import pipe_parts
+from ..resolve.name_resolution import BuiltinCall
+from .context import CheckContext
+from .type_inference import NUMBERS, LocalTypeInference
+from .unused_expressions import suggest_foreign_syntax
+
+_FIELDS = frozenset(["len", "length", "first", "last", "keys", "values"])
+_LETTERS = frozenset(["c", "ch", "char", "character", "letter", "digit"])
+_JUDGED = frozenset([n.Field, n.Unary, n.Binary, n.Block, n.For, n.While])
+_SIZED = ("String", "List", "Map")
+_NEW_VALUES = frozenset(["push", "with", "without", "merge", "sort", "sort_by", "reverse"])
+"""Builtins whose namesakes change their first argument elsewhere."""
+
+
+def check_type_misuse(context: CheckContext) -> Iterator[Diagnostic]:
+    """`"n: " + n` fails, `xs.size` is `()`, `push(xs, 1)` alone does nothing."""
+    for body in context.bodies:
+        if body.native:
+            continue
+        kinds = LocalTypeInference(context, body)
+        for node in context.nodes(body.root):
+            if type(node) not in _JUDGED:
+                continue
+            if isinstance(node, n.Field):
+                yield from _property(node, kinds)
+            elif isinstance(node, n.Unary) and node.op == "!":
+                yield from _check_negation(node, kinds)
+            elif isinstance(node, n.Binary) and node.op == "+":
+                yield from _number_in_concatenation(node, kinds)
+            elif isinstance(node, n.Block):
+                for statement in node.statements[:-1]:
+                    yield from _discarded_value(statement, kinds)
+            elif isinstance(node, n.For | n.While) and node.body.statements:
+                yield from _discarded_value(node.body.statements[-1], kinds)
+            if isinstance(node, n.For):
+                yield from _check_iteration(node, kinds)
+
+
+def _source_text(node: n.Node) -> str:
+    return node.span.source.text[node.span.start : node.span.end]
+
+
+def _suggest_replacement(node: n.Node, message: str, hint: str, text: str) -> Diagnostic:
+    """Advice to write a text in the place of a node."""
+    return Diagnostic(
+        "A342",
+        Severity.WARNING,
+        message,
+        node.span,
+        hint=hint,
+        fix=f"write `{text}`",
+        counted=False,
+        edits=(Edit(node.span.start, node.span.end, text),),
+    )
+
+
+def _property(node: n.Field, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
+    if node.name in _FIELDS:
+        return
+    kind = kinds.of(node.target)
+    text = kind.name == "String" and not kind.missing  # that of a slot may be JSON, with fields
+    if kind.name in ("List", *NUMBERS) or (text and (kind.declared or node.name == "size")):
+        article = "an" if kind.name == "Int" else "a"
+        message = f"{article} {kind.name} has no field '{node.name}': this is `()`"
+        place = node.span.source.text.find(".", node.target.span.end)
+        if node.name == "size" and kind.name in _SIZED:
+            whole = node.span.source.text[node.span.start : place]
+            yield _suggest_replacement(
+                node, message, "how many there are is `.len`", f"{whole}.len"
+            )
+        else:
+            yield from suggest_foreign_syntax(node, message, place)
+
+
+def _check_negation(node: n.Unary, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
+    """`!user`, `!!name`"""
+    value, sign = node.operand, "=="
+    if isinstance(value, n.Unary) and value.op == "!":
+        value, sign = value.operand, "!="
+    elif node.span.source.text[: node.span.start].endswith("!"):
+        return  # told with the one before it
+    kind = kinds.of(value)
+    asked = (
+        f"({_source_text(value)})" if isinstance(value, n.Pipe | n.Binary) else _source_text(value)
+    )
+    if kind.missing and (kind.name in (*_SIZED, *NUMBERS, "Bytes") or kind.declared is None):
+        message = "`!` takes a truth value: this fails when nothing is there"
+        hint = "whether something is there is asked with `== ()`"
+        yield _suggest_replacement(node, message, hint, f"{asked} {sign} ()")
+    elif kind.name in _SIZED:
+        hint = "what is empty has `len(x) == 0`"
+        message = "`!` takes a truth value: this fails"
+        yield _suggest_replacement(node, message, hint, f"len({_source_text(value)}) {sign} 0")
+
+
+def _number_in_concatenation(node: n.Binary, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
+    for number, other in ((node.right, node.left), (node.left, node.right)):
+        if kinds.of(number).name in NUMBERS and kinds.of(other).name == "String":
+            message = "a text and a number have no `+`: this fails when it is reached"
+            hint = "only texts are added to a text: write numbers into it, or `to_string(n)`"
+            yield _suggest_replacement(number, message, hint, f"to_string({_source_text(number)})")
+
+
+def _discarded_value(
+    statement: n.Stmt | n.Block | None, kinds: LocalTypeInference
+) -> Iterator[Diagnostic]:
+    """A statement whose value nobody takes, and what gives it that value."""
+    if isinstance(statement, n.Block) and statement.statements:
+        yield from _discarded_value(statement.statements[-1], kinds)
+    elif isinstance(statement, n.If):
+        yield from _discarded_value(statement.then, kinds)
+        yield from _discarded_value(statement.otherwise, kinds)
+    elif isinstance(statement, n.ExprStmt):
+        yield from _unused_result(statement.value, kinds)
+
+
+def _unused_result(value: n.Expr, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
+    """`push(xs, 1)`, as if it changed `xs`."""
+    call = pipe_parts(value) if isinstance(value, n.Pipe) else None
+    if isinstance(value, n.Call):
+        call = value, value.name, value.args
+    if call is None or call[1] not in _NEW_VALUES or not call[2]:
+        return
+    resolution, changed = kinds.context.resolution, call[2][0]
+    if (
+        isinstance(changed, n.Name)
+        and resolution.is_variable(kinds.body, changed)
+        and isinstance(resolution.call(kinds.body, *call), BuiltinCall)
+    ):
+        message = (
+            f"`{call[1]}` gives a new value, which nobody uses: `{changed.name}` stays as it is"
+        )
+        hint = "nothing can change a value: the variable gets the new one"
+        yield _suggest_replacement(value, message, hint, f"{changed.name} = {_source_text(value)}")
+
+
+def _check_iteration(loop: n.For, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
+    """`for k in m { m.get(k) }`, `for letter in word { … }`"""
+    whole = _source_text(loop.iterable)
+    if loop.name in _LETTERS and kinds.of(loop.iterable).name == "String":
+        message = f"`for` goes through the lines of a text: `{loop.name}` is no single character"
+        made = f"range(0, len({whole})) |> map(i => substring({whole}, i, i + 1))"
+        yield _suggest_replacement(
+            loop.iterable, message, "a character is `substring(text, i, i + 1)`", made
+        )
+    asked = (f"{whole}.get({loop.name})", f"{whole}[{loop.name}]")
+    if kinds.of(loop.iterable).name == "Map" and any(
+        map(_source_text(loop.body).__contains__, asked)
+    ):
+        message = f"`{loop.name}` is a Map with `key` and `value`, and no key of `{whole}`"
+        hint = "the keys of a Map are `m.keys`"
+        yield _suggest_replacement(loop.iterable, message, hint, f"{whole}.keys")

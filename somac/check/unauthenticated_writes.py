@@ -1,0 +1,77 @@
+"""Advice A314: handlers that anybody may call, and that write, in a program that asks who calls.
+
+A program without such words is open on purpose: behind a gateway, or on a machine of its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..frontend import nodes as n
+from ..frontend.diagnostics import Diagnostic
+from ..frontend.program import handlers_of
+from ..frontend.slot_operations import WRITES
+from ..resolve.access_control import PUBLIC, access_of, uses_authentication
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import calls, is_irrevocable
+from ..resolve.callgraph import CallGraph
+from ..resolve.jobs import job_only_handlers
+from ..resolve.name_resolution import BuiltinCall
+from .context import CheckContext, advice
+
+HOOKS = ("init", "start")
+_LEAVE_SOMETHING = {"transition", "next_id", "publish"}
+
+
+def check_unauthenticated_writes(context: CheckContext) -> Iterator[Diagnostic]:
+    """One advice for each handler that is open and writes."""
+    if not uses_authentication(context.program):
+        return
+    writing = _writing_bodies(context)
+    inner = job_only_handlers(context.program)
+    for cell in context.program.live:
+        for handler in handlers_of(cell).values():
+            hook = handler.name in HOOKS and not handler.params
+            decided = access_of(handler) is not None or PUBLIC in handler.annotations
+            hidden = handler.name.startswith("_") or id(handler.body) in inner
+            if hook or decided or hidden or id(handler.body) not in writing:
+                continue
+            yield advice(
+                "A314",
+                f"everybody may call handler '{handler.name}' of cell '{cell.name}', and it writes",
+                handler,
+                "say who may: `[user]`, `[role(…)]`, `[signed(…)]`, or `[public]` if that is meant",
+            )
+
+
+def _writing_bodies(context: CheckContext) -> set[int]:
+    """The bodies, by the ids of their roots, that may leave something behind, by whatever way."""
+    graph = CallGraph(context.program)
+    callers: dict[int, list[int]] = {}
+    for body in context.bodies:
+        for step in graph.steps(body):
+            callers.setdefault(id(step.callee.root), []).append(id(body.root))
+    found = [id(body.root) for body in context.bodies if _writes(context, body)]
+    known = set(found)
+    for root in found:
+        fresh = [caller for caller in callers.get(root, ()) if caller not in known]
+        known.update(fresh)
+        found += fresh
+    return known
+
+
+def _writes(context: CheckContext, body: Body) -> bool:
+    """Whether a body writes by itself."""
+    resolution = context.resolution
+    nodes = resolution.nodes(body)
+    for node in nodes:
+        if isinstance(node, n.Emit) or (isinstance(node, n.PythonCall) and not node.pure):
+            return True
+        target = node.target if isinstance(node, n.Method) and node.name in WRITES else None
+        if target is not None and resolution.slot(body, target) is not None:
+            return True
+    return any(
+        (name in _LEAVE_SOMETHING or is_irrevocable(name, args))
+        and isinstance(resolution.call(body, node, name, args), BuiltinCall)
+        for name, args, node in calls(nodes)
+    )

@@ -1,0 +1,129 @@
+"""Words in brackets that nothing reads: on state machines, handlers, tools, in `cell property`.
+
+A misspelt one is an error, since what it stands for does not happen. One that is like no known
+word may be a note of the author's: advice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from ..frontend import nodes as n
+from ..frontend.diagnostics import Diagnostic
+from ..frontend.program import Program, python_of, sections
+from ..frontend.spelling import misspelt, nearest
+from ..resolve.access_control import KINDS, NAMED, SIGNED, names_of
+from ..resolve.jobs import OUTSIDE
+from .context import CheckContext, advice, error
+from .duplicate_declarations import signatures
+from .slot_properties import PropertyTable, misspelt_property
+from .slot_property_arguments import wrong_value
+
+OF_HANDLERS = ("native", "record", "deterministic", OUTSIDE, *KINDS)
+OF_PYTHON = ("python", "pure", "process", "timeout")
+"""Those of handlers in Python besides, which the grammar has read."""
+OF_MACHINES = ("max_instances",)
+OF_TOOLS = ("capability",)
+
+
+def check_annotations(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
+    """Machines, handlers, then tools."""
+    for machine in sections(cell, n.Machine):
+        owner = f"state machine '{machine.name}'"
+        for prop in machine.properties:
+            yield from _unused_annotation(prop.name, OF_MACHINES, owner, prop)
+            if prop.name in OF_MACHINES and (found := wrong_value(prop, machine.name)):
+                yield found
+    for handler in sections(cell, n.Handler):
+        for note in handler.annotations:
+            yield from _check_handler_annotation(note, handler)
+        yield from _unknown_senders(handler, context)
+    for tool in signatures(cell, "tool"):
+        for word, _ in tool.capabilities:
+            yield from _unused_annotation(word, OF_TOOLS, f"tool '{tool.name}'", tool)
+
+
+def _unused_annotation(
+    word: str, known: Iterable[str], owner: str, node: n.Node
+) -> Iterator[Diagnostic]:
+    if word in known:
+        return
+    near = misspelt(word, known)
+    if near is not None:
+        yield misspelt_property(word, near, owner, node)
+        return
+    yield advice(
+        "A107",
+        f"'{word}' has no effect on {owner}",
+        node,
+        f"remove `{word}`; what counts here is {', '.join(known)}",
+    )
+
+
+def _check_handler_annotation(note: str, handler: n.Handler) -> Iterator[Diagnostic]:
+    """A word of a handler, perhaps with names: `[role]` would let nobody know whom, `[user(ann)]`
+    everybody who is known."""
+    word, names, _ = note.partition("(")
+    takes = word in NAMED
+    known = OF_HANDLERS if python_of(handler) is None else (*OF_HANDLERS, *OF_PYTHON)
+    if word in OF_PYTHON and word in known:
+        if word == "timeout" and not names:
+            message = f"'timeout' of handler '{handler.name}' takes a time"
+            yield error("E108", "invalid_properties", message, handler, "write `timeout(10s)`")
+        return
+    if word not in OF_HANDLERS and (not names or misspelt(word, OF_HANDLERS)):
+        yield from _unused_annotation(word, known, f"handler '{handler.name}'", handler)
+    elif word not in OF_HANDLERS:
+        message = f"'{word}(…)' means nothing on handler '{handler.name}'"
+        fix = f"write one of {', '.join(f'`{one}(…)`' for one in NAMED)}"
+        yield error("E108", "invalid_properties", message, handler, fix)
+    elif takes != bool(names):
+        message = f"'{word}' of handler '{handler.name}' takes {'names' if takes else 'no names'}"
+        fix = f"write `[{word}(…)]`" if takes else f"write `[{word}]`"
+        yield error("E108", "invalid_properties", message, handler, fix)
+
+
+def access_errors(program: Program) -> tuple[Diagnostic, ...]:
+    """Words that are to say who may call, and do not: without them the handlers would be open, so
+    commands that run a program refuse it."""
+    return tuple(
+        found
+        for cell in program.all_cells
+        for handler in sections(cell, n.Handler)
+        for note in handler.annotations
+        if "(" in note or note in KINDS or misspelt(note, OF_HANDLERS) in KINDS
+        for found in _check_handler_annotation(note, handler)
+    )
+
+
+def _unknown_senders(handler: n.Handler, context: CheckContext) -> Iterator[Diagnostic]:
+    for name in names_of(handler, SIGNED):
+        known = context.manifest.webhooks
+        if name not in known:
+            near = nearest(name, known)
+            fix = f'add `[webhooks.{name}]` with `secret = "env:NAME"` to soma.toml'
+            yield error(
+                "E109",
+                "invalid_properties",
+                f"handler '{handler.name}' is [signed({name})], and soma.toml has no"
+                f" [webhooks.{name}]",
+                handler,
+                f"write `signed({near})`" if near else fix,
+            )
+
+
+def check_definitions(context: CheckContext) -> Iterator[Diagnostic]:
+    """The properties that `cell property` and `cell backend` speak of."""
+    table = context.properties
+    for cell in context.program.all_cells:
+        for section in sections(cell, n.Rules):
+            for rule in section.rules:
+                if isinstance(rule, n.NameRule):
+                    yield from _rule(cell, rule, table)
+
+
+def _rule(cell: n.Cell, rule: n.NameRule, table: PropertyTable) -> Iterator[Diagnostic]:
+    for name in rule.names if rule.kind != "mutex_group" else ():
+        near = None if name in table.by_name else misspelt(name, table.by_name)
+        if near is not None:
+            yield misspelt_property(name, near, f"cell '{cell.name}'", rule)

@@ -1,0 +1,34 @@
+"""`auth new`: makes an API key, shows it once, and keeps what a node recognises it by."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from .terminal import print_error, print_stderr, print_stdout
+
+
+def new_key(user: str, roles: Sequence[str], keys: Path | None) -> int:
+    """Prints a fresh key on stdout. Its line goes to the file `keys`, or to stderr."""
+    from somart.http.auth import api_keys as known
+
+    wrong = next((name for name in (user, *roles) if known.NAME.fullmatch(name) is None), None)
+    if wrong is not None:
+        print_error(
+            f"'{wrong}' is no name: letters, digits and . _ @ - after the first, 64 at most"
+        )
+        return 1
+    shown, key = known.new_key(user, roles)
+    if keys is not None:
+        try:
+            known.add_to_file(keys, key)
+        except (OSError, ValueError) as error:
+            print_error(
+                f"cannot add a key to '{keys}': {getattr(error, 'strerror', None) or error}"
+            )
+            return 1
+    print_stdout(shown)
+    print_stderr("keep it where it is needed: it is not shown again")
+    if keys is None:
+        print_stderr(f"a node knows it by this line of [auth] keys: {key.line()}")
+    return 0

@@ -1,0 +1,147 @@
+"""`check` and `parse`: what is wrong with a program, without compiling it."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.load import LoadResult
+from ..frontend.program import Program
+from ..resolve.python_modules import python_calls
+from .process_setup import with_deep_stack
+from .result_cache import CheckOutput, cached_outcome, store_outcome
+from .terminal import progress, use_colour
+
+if TYPE_CHECKING:
+    from ..manifest import Manifest
+
+
+def check_program(path: str, as_json: bool = False) -> int:
+    """`soma check FILE [--json]` (spec 3 §4.4): findings on stdout; places and advice on stderr."""
+    form = f"{'json' if as_json else 'text'}{' colour' if use_colour() else ''}"
+    outcome = cached_outcome(path, form)
+    if outcome is None:
+        return with_deep_stack(partial(_check_uncached, path, as_json, form))
+    return _show(outcome)
+
+
+def _check_uncached(path: str, as_json: bool, form: str) -> int:
+    with progress("checking"):
+        outcome, sources = check_outcome(path, as_json)
+    if sources is not None:
+        store_outcome(path, form, sources, outcome)
+    return _show(outcome)
+
+
+def _show(outcome: CheckOutput) -> int:
+    """Prints in turns, so that a terminal shows each place below its finding."""
+    for out, err in outcome.parts:
+        sys.stdout.write(out)
+        sys.stdout.flush()
+        sys.stderr.write(err)
+        sys.stderr.flush()
+    return outcome.code
+
+
+def check_outcome(path: str, as_json: bool) -> tuple[CheckOutput, list[str] | None]:
+    """What checking a file prints, and the files that this depends on; None for too many."""
+    from ..check import check
+    from ..check.report import json_report
+    from ..frontend.load import load
+    from ..manifest import load_manifest
+
+    loaded = load(path)
+    if loaded.program is None:
+        found = with_suggestions(loaded)
+        return CheckOutput([["", _rendered(found)], ["", _explain_hint(found)]], 1), []
+    manifest, about_manifest = load_manifest(path)
+    wrong = [d for d in about_manifest if d.severity is Severity.ERROR]
+    doubtful = [d for d in about_manifest if d.severity is not Severity.ERROR]
+    findings = with_suggestions(loaded, check(loaded.program, manifest), manifest)
+    advice = [*doubtful, *(d for d in findings if is_advice(d))]
+    counted = [*wrong, *(d for d in findings if not is_advice(d))]
+    parts = [["", _rendered(advice)]]
+    parts += [[json_report(counted), ""]] if as_json else _report_with_locations(counted)
+    parts.append(["", _explain_hint([*counted, *advice])])
+    failed = any(d.severity is Severity.ERROR for d in counted)
+    return CheckOutput(parts, int(failed)), _read(loaded.program)
+
+
+def with_suggestions(
+    loaded: LoadResult, found: Sequence[Diagnostic] = (), manifest: Manifest | None = None
+) -> tuple[Diagnostic, ...]:
+    """The findings, with one message for each habit of another language."""
+    findings = (*loaded.diagnostics, *found)
+    if not any(finding.edits for finding in findings):
+        return findings  # without the repairs, which take a moment to load
+    from ..autofix import explain
+
+    return explain(loaded, found) if manifest is None else explain(loaded, found, manifest)
+
+
+def foreign_syntax_warnings(program: Program) -> list[Diagnostic]:
+    """What is written as in another language in a program that is run without a `check`."""
+    from ..check import check
+    from ..frontend.load import LoadResult
+    from ..manifest import Manifest
+
+    return [
+        d for d in with_suggestions(LoadResult(program, ()), check(program, Manifest())) if d.edits
+    ]
+
+
+def _read(program: Program) -> list[str] | None:
+    """The files of a program. One with handlers in Python depends on what is installed, too."""
+    if any(True for _ in python_calls(program)):
+        return None
+    return [source.path for source in program.sources]
+
+
+def _rendered(diagnostics: Sequence[Diagnostic]) -> str:
+    from ..frontend.diagnostic_renderer import render
+
+    return "".join(f"{render(d, colour=use_colour())}\n" for d in diagnostics)
+
+
+def _explain_hint(found: Sequence[Diagnostic]) -> str:
+    """Where to read more about the findings: the spec's lines have no room for codes."""
+    shown = [d for d in found if d.span is not None and d.severity is not Severity.NOTE]
+    codes = list(dict.fromkeys(d.code for d in shown))
+    if not codes:
+        return ""
+    others = f" (also {', '.join(codes[1:])})" if len(codes) > 1 else ""
+    return f"more: soma explain {codes[0]}{others}\n"
+
+
+def _report_with_locations(counted: Sequence[Diagnostic]) -> list[list[str]]:
+    """The text report in pieces, each with the place of its error or warning for stderr."""
+    from ..check.report import text_parts
+    from ..frontend.diagnostic_renderer import render_location
+
+    parts = []
+    for text, finding in text_parts(counted):
+        place = ""
+        if finding is not None and finding.severity is not Severity.NOTE:
+            place = render_location(finding, colour=use_colour())
+        parts.append([text, f"{place}\n" if place else ""])
+    return parts
+
+
+def is_advice(diagnostic: Diagnostic) -> bool:
+    """Whether a finding is only advice (codes A…): on stderr, outside the tally (decision 007)."""
+    return diagnostic.code.startswith("A")
+
+
+def parse_files(paths: Sequence[str]) -> int:
+    """`soma parse FILE…`: one line per file, `ok PATH` or `error PATH: message`."""
+    from ..frontend.load import load
+
+    failed = False
+    for path in paths:
+        errors = [d for d in load(path).diagnostics if d.severity is Severity.ERROR]
+        failed = failed or bool(errors)
+        print(f"error {path}: {errors[0].message}" if errors else f"ok {path}", flush=True)
+    return int(failed)

@@ -1,0 +1,146 @@
+"""`cluster status`, `cluster remove` and `cluster leave`: over the bus of a running node."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from .bus_client import NodeEndpoint, with_bus
+from .terminal import print_error, print_stdout
+
+if TYPE_CHECKING:
+    from somart.cluster.bus.channel import Channel
+    from somart.protocols.wire.messages import Message
+
+ANSWER_SECONDS = 10.0
+LEAVE_SECONDS = 200.0
+"""A node that leaves gives its vote back, lets its clients finish, and hands its data over: each of
+these has a bound of its own (`somart/cluster/decommission.py`)."""
+_HEAD = ("node", "status", "bus", "ring", "share", "unsent", "lag", "last sync")
+
+
+def show_status(door: NodeEndpoint, as_json: bool) -> int:
+    """Prints the cluster as the node at that bus or HTTP address sees it."""
+    from somart.protocols.wire.messages import Status
+
+    answers: list[Status] = []
+
+    async def use(channel: Channel) -> None:
+        await send_request(channel, None, Status, answers)
+
+    code = with_bus(door, "status", use)
+    if code or not answers:
+        return report_no_response(door, code)
+    if as_json:
+        print_stdout(answers[0].json)
+    else:
+        _print_status(json.loads(answers[0].json))
+    return 0
+
+
+def run_admin_command(door: NodeEndpoint, name: str, member: str = "") -> int:
+    """Has a node carry out a command of an operator; prints what has become of it."""
+    from somart.protocols.wire.messages import Command, Done
+
+    answers: list[Done] = []
+    seconds = LEAVE_SECONDS if name in ("leave", "recover") else ANSWER_SECONDS
+
+    async def use(channel: Channel) -> None:
+        await send_request(channel, Command(name, member), Done, answers, seconds)
+
+    code = with_bus(door, "admin", use)
+    if code or not answers:
+        return report_no_response(door, code)
+    done = answers[0]
+    if done.refused:
+        print_error(done.text)
+        return 1
+    print_stdout(done.text)
+    return 0
+
+
+async def send_request(
+    channel: Channel,
+    question: Message | None,
+    kind: type[Any],
+    answers: list[Any],
+    seconds: float = ANSWER_SECONDS,
+) -> None:
+    """Waits for the first message of a kind, the end of the link, or long enough."""
+    import trio
+
+    async def receive(batch: Sequence[tuple[Message, int]]) -> None:
+        answers.extend(message for message, _ in batch if isinstance(message, kind))
+        if answers:
+            channel.finish()
+
+    if question is not None:
+        channel.send(question)
+    with trio.move_on_after(seconds):
+        await channel.run(receive)
+
+
+def report_no_response(door: NodeEndpoint, code: int) -> int:
+    """Says that nobody has answered, unless that has been said; gives the exit code."""
+    if not code:
+        print_error(f"no answer from {door.address}")
+    return code or 1
+
+
+# --- printing ------------------------------------------------------------------------------------
+
+
+def health_summary(status: Mapping[str, Any]) -> str:
+    """What matters first: whether writes are taken, and how many more nodes may fail."""
+    members = status["members"]
+    alive = sum(member["status"] == "alive" for member in members)
+    consensus = status.get("consensus")
+    if consensus:
+        here, voters = consensus["present"], len(consensus["voters"])
+        count = f"{here} of {voters}"
+        if here < voters // 2 + 1:
+            return f"{count}: writes are refused, a majority is missing"
+        if not status["leader"]:
+            return f"{count}: writes are refused until there is a leader"
+        spare = consensus["tolerates"]
+        return f"{count}: writes are taken, {spare or 'no'} more may fail"
+    if len(members) == 1:
+        return "one node, alone"
+    missing = ", and reach the others later" if alive < len(members) else ""
+    return f"{alive} of {len(members)}: writes are taken{missing}"
+
+
+def _print_status(status: Mapping[str, Any]) -> None:
+    print_stdout(health_summary(status))
+    term = "" if status.get("term") is None else f", term {status['term']}"
+    print_stdout(
+        f"node {status['node']}: {status['phase']}{'' if status['ready'] else ', catching up'}"
+    )
+    if status.get("cluster"):
+        print_stdout(f"cluster {status['cluster']}")
+    print_stdout(f"leader {status['leader'] or 'unknown'}{term}")
+    consensus = status.get("consensus")
+    if consensus:
+        print_stdout(f"consensus {consensus['summary']}, revision {consensus['revision']}")
+    print_stdout("")
+    rows = [_HEAD, *(_row(member) for member in status["members"])]
+    widths = [max(len(row[column]) for row in rows) for column in range(len(_HEAD))]
+    for row in rows:
+        shown = "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True))
+        print_stdout(shown.rstrip())
+
+
+def _row(member: Mapping[str, Any]) -> tuple[str, ...]:
+    lag, synced = member.get("lag_ms"), member.get("last_sync")
+    return (
+        member["id"],
+        member["status"],
+        member["address"],
+        member["ring"],
+        f"{member['share']:.1%}",
+        str(member.get("outbox", "")),
+        "" if lag is None else f"{lag} ms",
+        "" if synced is None else f"{max(0, int(time.time() - synced / 1000))} s ago",
+    )

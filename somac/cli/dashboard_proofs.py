@@ -1,0 +1,30 @@
+"""What the checker has found out about a program that is served, for its dashboard (§8.5)."""
+
+from __future__ import annotations
+
+from somart.model.program_spec import CellEvidence
+
+from ..check.memory_budget import declared_bytes, handler_peaks, peak_of
+from ..describe import promise_texts
+from ..frontend import nodes as n
+from ..frontend.program import Program
+from ..resolve.name_resolution import Resolution, resolve
+
+
+def evidence_of(program: Program) -> dict[str, CellEvidence]:
+    """Per top-level cell: its memory peak, its budget and its promises."""
+    return {cell.name: _evidence(cell, resolve(program)) for cell in program.live}
+
+
+def _evidence(cell: n.Cell, resolution: Resolution) -> CellEvidence:
+    peak = peak_of(cell, resolution)
+    return CellEvidence(
+        slots=peak.slots,
+        handler=peak.handler,
+        state=peak.state,
+        runtime=peak.runtime,
+        declared=declared_bytes(cell),
+        unbounded=tuple(peak.reasons),
+        handlers=handler_peaks(cell, resolution),
+        promises=tuple(promise_texts(cell)),
+    )

@@ -1,0 +1,37 @@
+"""`deploy`: files to run a program in containers, on Kubernetes or under systemd."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from .compile_pipeline import read_runnable
+from .terminal import print_error, print_stdout
+
+
+def deploy(kind: str, path: str, out: str | None, force: bool) -> int:
+    """Writes the files beside the program, or in `out`. Exits with 1 when it has to leave one."""
+    from ..deploy import KINDS, WriteOutcome, deployment_spec, files_for, write_generated
+
+    if kind not in KINDS:
+        print_error(f"'{kind}' is no platform: {', '.join(KINDS)}")
+        return 2
+    unit = read_runnable(path)
+    if unit is None:
+        return 1
+    facts = deployment_spec(unit.program, unit.manifest, unit.path.stem, unit.path.name)
+    folder = Path(out) if out is not None else unit.path.parent
+    kept = 0
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        for name, text in files_for(kind, facts).items():
+            outcome = write_generated(folder / name, text, force)
+            print_stdout(f"{outcome.value:9} {folder / name}")
+            kept += outcome is WriteOutcome.KEPT
+    except OSError as error:
+        print_error(f"cannot write '{error.filename}': {error.strerror}")
+        return 1
+    if kept:
+        print_error(
+            f"{kept} edited {'file was' if kept == 1 else 'files were'} kept: --force replaces"
+        )
+    return 1 if kept else 0

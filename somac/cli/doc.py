@@ -1,0 +1,26 @@
+"""`doc`: the pages of a program."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from .compile_pipeline import read
+from .terminal import print_error, print_stdout
+
+
+def document_program(path: str, out: Path) -> int:
+    """`soma doc FILE -o DIR`: writes a page that a browser opens without a server."""
+    from ..docgen.program_page import program_page
+    from ..docgen.static_site import write_site
+
+    unit = read(path)
+    if unit is None:
+        return 1
+    about = unit.manifest.package
+    try:
+        write_site([program_page(unit.program, about.name)], out)
+    except OSError as error:
+        print_error(f"cannot write '{error.filename}': {error.strerror}")
+        return 1
+    print_stdout(f"{out / 'index.html'}")
+    return 0

@@ -1,0 +1,76 @@
+"""`fix`: repairs in place of what needs no judgement, then a fresh check (spec 3 §10)."""
+
+from __future__ import annotations
+
+import json
+from functools import partial
+from pathlib import Path
+
+from ..autofix import Fix, apply_edits, find_fixes, repair_foreign_syntax
+from ..frontend.load import load, load_text, os_message, read_source
+from .atomic_write import write_in_place
+from .check import check_program
+from .process_setup import with_deep_stack
+from .terminal import print_error, print_stdout, report_diagnostics
+
+
+def fix_program(path: str, as_json: bool) -> int:
+    """`soma fix FILE [--json]`: 0 even when errors remain, 1 when the file cannot be mended."""
+    return with_deep_stack(partial(_fix, path, as_json))
+
+
+def _fix(path: str, as_json: bool) -> int:
+    try:
+        text = read_source(Path(path))
+    except OSError as error:
+        print_error(f"cannot read '{path}': {os_message(error)}")
+        return 1
+    habits, text = repair_foreign_syntax(text, path)
+    loaded = load_text(text, path)
+    if report_diagnostics(loaded.diagnostics) or loaded.program is None:
+        return 1
+    fixes = find_fixes(loaded.program)
+    fixed = apply_edits(text, (e for f in fixes for e in f.edits))
+    fixes = (*habits, *fixes)
+    if fixes:
+        if load_text(fixed, path).program is None:
+            print_error(f"the fixes would leave '{path}' unreadable: nothing was changed")
+            return 1
+        try:
+            write_in_place(Path(path), fixed)
+        except OSError as error:
+            print_error(f"cannot write '{path}': {os_message(error)}")
+            return 1
+    if as_json:
+        print_stdout(json_report(fixes, path))
+    else:
+        _print_fixes(fixes, path)
+    return 0
+
+
+def _print_fixes(fixes: tuple[Fix, ...], path: str) -> None:
+    for fix in fixes:
+        print_stdout(f"✓ {fix.message}")
+    if fixes:
+        print_stdout(f"✓ {len(fixes)} fix(es) applied, re-checking...")
+    else:
+        print_stdout("✓ nothing to fix, checking...")
+    check_program(path)
+
+
+def json_report(fixes: tuple[Fix, ...], path: str) -> str:
+    """What was fixed and what is left, pretty, keys ascending."""
+    from ..check import check
+    from ..check.report import json_report as check_report
+    from ..manifest import load_manifest
+    from .check import is_advice
+
+    program = load(path).program
+    left = check(program, load_manifest(path)[0]) if program is not None else ()
+    remaining = json.loads(check_report([d for d in left if not is_advice(d)]))
+    report = {
+        "applied": len(fixes),
+        "fixes": [{"kind": f.kind, "line": f.line, "message": f.message} for f in fixes],
+        "remaining": remaining,
+    }
+    return json.dumps(report, indent=2, ensure_ascii=False)

@@ -1,0 +1,92 @@
+"""`fmt`: programs in the one style, in place."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+from ..formatter import format_text
+from ..frontend.load import os_message, read_source
+from .atomic_write import write_in_place
+from .process_setup import with_deep_stack
+from .terminal import print_error, print_stdout, report_diagnostics
+
+STDIN = "-"
+
+
+def format_paths(paths: list[str], check: bool) -> int:
+    """`soma fmt [PATH]... [--check]`: 1 when a file has an error, or would change in a check."""
+    return with_deep_stack(partial(_format_paths, paths, check))
+
+
+def _format_paths(paths: list[str], check: bool) -> int:
+    failed = False
+    for path in paths:
+        if path == STDIN:
+            failed = not _format_input(check) or failed
+            continue
+        files = list(_files(Path(path)))
+        if not files:
+            print_error(f"no .cell file in '{path}'")
+            failed = True
+        for file in files:
+            failed = not _format_file(file, check) or failed
+    return int(failed)
+
+
+def _files(path: Path) -> Iterator[Path]:
+    """The file, or the programs of a folder. Hidden folders hold what others have made."""
+    if not path.is_dir():
+        yield path
+        return
+    for file in sorted(path.rglob("*.cell")):
+        inside = file.relative_to(path).parts
+        if file.is_file() and not any(part.startswith(".") for part in inside):
+            yield file
+
+
+def _format_file(path: Path, check: bool) -> bool:
+    """Formats one file; whether all is well with it."""
+    try:
+        text = read_source(path)
+    except OSError as error:
+        print_error(f"cannot read '{path}': {os_message(error)}")
+        return False
+    formatted = _formatted(text, str(path))
+    if formatted is None or formatted == text:
+        return formatted is not None
+    if check:
+        print_stdout(f"{path} is not formatted")
+        return False
+    try:
+        write_in_place(path, formatted)
+    except OSError as error:
+        print_error(f"cannot write '{path}': {os_message(error)}")
+        return False
+    print_stdout(f"✓ formatted {path}")
+    return True
+
+
+def _format_input(check: bool) -> bool:
+    """Formats standard input to standard output."""
+    text = sys.stdin.buffer.read().decode("utf-8", "surrogateescape")
+    formatted = _formatted(text, "<stdin>")
+    if formatted is None:
+        return False
+    if check:
+        if formatted != text:
+            print_stdout("<stdin> is not formatted")
+        return formatted == text
+    sys.stdout.flush()
+    sys.stdout.buffer.write(formatted.encode("utf-8", "surrogateescape"))
+    sys.stdout.buffer.flush()
+    return True
+
+
+def _formatted(text: str, path: str) -> str | None:
+    """The formatted text; None, with a message, when it is no program."""
+    result = format_text(text, path)
+    report_diagnostics(result.diagnostics)
+    return result.text

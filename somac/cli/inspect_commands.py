@@ -1,0 +1,102 @@
+"""Commands that only show: `ast tokens describe props explain`."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+
+from .compile_pipeline import read
+from .terminal import print_error, print_stdout, report_diagnostics
+
+_PLACE = re.compile(r"(?P<path>.+\.cell)(?::(?P<line>[0-9]+))?", re.IGNORECASE)
+
+
+def show_tree(path: str) -> int:
+    """`soma ast FILE`: the syntax tree, as indented text."""
+    from ..frontend.ast_dump import dump
+    from ..frontend.load import load
+
+    loaded = load(path)
+    if report_diagnostics(loaded.diagnostics) or loaded.program is None:
+        return 1
+    for cell in loaded.program.cells:
+        print_stdout(dump(cell))
+    return 0
+
+
+def show_description(path: str) -> int:
+    """`soma describe FILE`: cells, handlers, slots and machines as JSON (spec 3 §10)."""
+    from ..describe import describe
+
+    unit = read(path)
+    if unit is None:
+        return 1
+    print_stdout(json.dumps(describe(unit.program), indent=2, ensure_ascii=False))
+    return 0
+
+
+def show_properties() -> int:
+    """`soma props`: the memory properties and their rules (spec 3 §1.2)."""
+    from ..describe import props_text
+
+    print_stdout(props_text())
+    return 0
+
+
+def explain_code(code: str) -> int:
+    """`soma explain E012`: what a diagnostic means, with a wrong and a right example; `soma explain
+    split`: what a builtin does; `soma explain app.cell:41`: how that line reads memory."""
+    from ..check.codes import CODES as CHECK_CODES
+    from ..frontend.codes import CODES
+    from ..frontend.spelling import nearest
+    from ..reference.entries import entries
+    from ..reference.page import format_entry
+
+    if (place := _PLACE.fullmatch(code)) is not None:
+        return _explain_reads(place["path"], place["line"])
+    known = {**CODES, **CHECK_CODES}
+    info = known.get(code.upper())
+    if info is None and code in entries():
+        print_stdout(format_entry(entries()[code]))
+        return 0
+    if info is None:
+        like = nearest(code.upper(), known) or nearest(code, entries())
+        what = "diagnostic" if code[-1:].isdigit() else "builtin"
+        print_error(f"there is no {what} '{code}'" + (f" (did you mean '{like}'?)" if like else ""))
+        return 1
+    print_stdout(f"{info.code}: {info.title}\n\n{info.explanation}")
+    for title, example in (("Wrong", info.wrong), ("Right", info.right)):
+        if example:
+            body = "\n".join(f"    {line}".rstrip() for line in example.strip("\n").split("\n"))
+            print_stdout(f"\n{title}:\n\n{body}")
+    return 0
+
+
+def _explain_reads(path: str, line: str | None) -> int:
+    """`soma explain app.cell:41`: how a line, or the whole file, reads the slots."""
+    from ..query_plans import plans_text
+
+    unit = read(path)
+    if unit is None:
+        return 1
+    text = plans_text(unit.program, None if line is None else int(line))
+    print_stdout(text or "reads no slot but by single keys")
+    return 0
+
+
+def show_tokens(path: str) -> int:
+    """`soma tokens FILE`: one token per line with its place and kind; for debugging."""
+    from ..frontend.lexer import scan
+    from ..frontend.load import os_message, read_source
+    from ..frontend.source import Source
+
+    try:
+        source = Source(path, read_source(Path(path)))
+    except OSError as error:
+        print_error(f"cannot read '{path}': {os_message(error)}")
+        return 1
+    for token in scan(source.text).tokens:
+        line, column = source.position(token.start)
+        print_stdout(f"{line}:{column} {token.kind} {source.text[token.start : token.end]}")
+    return 0

@@ -1,0 +1,59 @@
+"""`calls list`, `calls retry` and `calls drop`: what a person does about stored calls."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any
+
+from somart.base.log_escaping import printable
+
+from .bus_client import MISUSE, NodeEndpoint, with_bus
+from .cluster import report_no_response, run_admin_command, send_request
+from .terminal import print_error, print_stdout
+
+if TYPE_CHECKING:
+    from somart.cluster.bus.channel import Channel
+
+
+def show_jobs(door: NodeEndpoint, as_json: bool) -> int:
+    """Prints the stored calls of the node at that bus or HTTP address."""
+    from somart.jobs.job_admin import LIST
+    from somart.protocols.wire.messages import Command, Status
+
+    answers: list[Status] = []
+
+    async def use(channel: Channel) -> None:
+        await send_request(channel, Command(LIST), Status, answers)
+
+    code = with_bus(door, "admin", use)
+    if code or not answers:
+        return report_no_response(door, code)
+    if as_json:
+        print_stdout(answers[0].json)
+        return 0
+    found = json.loads(answers[0].json)
+    print_stdout(f"{found['stopped']} for a person, {found['waiting']} on their way")
+    for call in found["calls"]:
+        _print(call)
+    return 0
+
+
+def retry_or_drop(door: NodeEndpoint, deed: str, key: str | None, all_of_them: bool) -> int:
+    """Has one call tried again or dropped, or all that wait for a person."""
+    from somart.jobs.job_admin import DROP, RETRY
+
+    if (key is None) != all_of_them:
+        print_error("name one KEY of `soma calls list`, or say --all")
+        return MISUSE
+    return run_admin_command(door, RETRY if deed == "retry" else DROP, key or "")
+
+
+def _print(call: Mapping[str, Any]) -> None:
+    due = datetime.fromtimestamp(call["due"] / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
+    when = "" if call["state"] != "waiting" else f", due {due}"
+    tried = f", {call['tried']} failed" if call["tried"] else ""
+    print_stdout(f"{call['key']}  {call['state']}{when}{tried}  {printable(call['call'])}")
+    if call["error"]:
+        print_stdout(f"    {printable(call['error'])}")

@@ -1,0 +1,241 @@
+"""`repl`: expressions, `let`, assignments and cells, until `:quit`.
+
+What is still open goes on in the next line. Each input becomes a handler of a small program made of
+the cells entered so far. The handler takes the session's variables as parameters and returns them
+with its result, so that a loop can change them; slots live in one engine for the whole session.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from ..frontend.diagnostics import Diagnostic
+from ..frontend.lexer import scan
+from ..frontend.load import load, load_text
+from ..frontend.source import Source, Span
+from ..frontend.spelling import nearest
+from ..manifest import Manifest
+from .check import foreign_syntax_warnings
+from .process_setup import with_deep_stack
+from .terminal import print_error, print_hint, print_stdout, report_diagnostics
+
+if TYPE_CHECKING:
+    from somart.backends.sqlite.engine import StandaloneEngine
+    from somart.model.program_spec import ProgramSpec
+
+BINDING = re.compile(r"\s*(?:let\s+)?([a-z_]\w*)\s*(=|[-+*/]=)(?![=>])", re.ASCII)
+CELL = re.compile(r"\s*cell\s+(?:[a-z]+\s+)?([A-Za-z_]\w*)")
+HANDLER = re.compile(r"\s*(?:on|def|function)\s+(\w+)\(")
+MEANT = {"help": ":help", "exit": ":quit", "quit": ":quit"}
+PROMPT = "soma> "
+MORE = "  ... "
+HELP = """\
+:load FILE   take over the cells of a program
+:quit        end (or Ctrl-D)
+An expression shows its value, `let x = …` keeps one, `on …` and `cell …` define.
+What is open goes on in the next line; an empty line ends it."""
+AROUND = re.compile(r"\b(?:_line|_line_end|_result|ReplSession)\b")  # what nobody has typed
+END = "_line_end"  # a parameter, whose value marks answers that no `return` and no `e?` cut short
+
+
+@dataclass
+class InteractiveSession:
+    """What was said so far."""
+
+    engine: StandaloneEngine
+    cells: dict[str, str] = field(default_factory=dict)
+    variables: dict[str, Any] = field(default_factory=dict)
+    habits: list[Diagnostic] = field(default_factory=list)  # of other languages, in the last input
+
+    def line(self, text: str) -> None:
+        """Carries out one input; its errors are printed and end nothing."""
+        if text.lstrip().startswith(":"):
+            self._command(*text.split(maxsplit=1))
+        elif match := CELL.match(text):
+            self._define(match[1], text)
+        elif match := HANDLER.match(text):
+            self._define(f"Typed_{match[1]}", text, f"cell Typed_{match[1]} {{\n{text}\n}}")
+        elif text.strip().removesuffix("()") in MEANT.keys() - self.names():
+            print_error(f"commands begin with a colon: {MEANT[text.strip().removesuffix('()')]}")
+        else:
+            self._evaluate(text)
+
+    def names(self) -> list[str]:
+        """What may be typed: variables, handlers and slots of the session, and builtins."""
+        from ..frontend.builtins import BUILTINS
+        from ..frontend.program import handlers_of, slots_of
+
+        program = load_text("\n".join(self.cells.values()), "repl").program
+        cells = () if program is None else program.live
+        own = [name for cell in cells for name in (*handlers_of(cell), *slots_of(cell))]
+        return sorted({*self.variables, *own, *(b.name for b in BUILTINS.values() if b.supported)})
+
+    def _command(self, command: str, rest: str = "") -> None:
+        if command == ":load" and rest:
+            self._load(rest.strip())
+        elif command == ":help":
+            print_stdout(HELP)
+        else:
+            near = nearest(command, (":help", ":load", ":quit"))
+            meant = f" (did you mean '{near}'?)" if near and near != command else ""
+            print_error(
+                f"{command} takes a FILE" if near == command else f"no command '{command}'{meant}"
+            )
+
+    def _load(self, path: str) -> None:
+        """Takes over the cells of a program, those that it imports, too."""
+        loaded = load(path)
+        if loaded.program is None:
+            report_diagnostics(loaded.diagnostics[:1])
+            return
+        kept = [cell for cell in loaded.program.cells if cell.kind != "test"]
+        for cell in kept:
+            self.cells[cell.name] = cell.span.source.text[cell.span.start : cell.span.end]
+        print_stdout(f"loaded {path}: {', '.join(cell.name for cell in kept)}")
+
+    def _define(self, name: str, text: str, cell: str = "") -> None:
+        before = dict(self.cells)
+        self.cells[name] = cell or text
+        if self._compile("on _line() { () }", text) is None:
+            self.cells = before
+        else:
+            report_diagnostics(self.habits)
+
+    def _evaluate(self, text: str) -> None:
+        names = list(self.variables)
+        binding = BINDING.match(text)
+        if binding and binding[1] not in names:
+            names.append(binding[1])
+        body = text if binding else f"let _result = match () {{ _ -> {{\n{text}\n }} }}"
+        result = "()" if binding else "_result"
+        params = ", ".join(f"{name}: Any" for name in (END, *self.variables))
+        answer = ", ".join([END, result, *names])
+        handler = f"on _line({params}) {{\n{body}\n [{answer}] }}"
+        spec = self._compile(handler, text)
+        if spec is not None:
+            self._call(spec, names)
+
+    def _compile(self, handler: str, line: str) -> ProgramSpec | None:
+        from ..codegen import generate, load_in_memory
+
+        source = "\n".join([*self.cells.values(), f"cell ReplSession {{ {handler} }}"])
+        loaded = load_text(source, "repl")
+        if loaded.program is None:
+            report_diagnostics([_relative_to_line(loaded.diagnostics[0], line)])
+            return None
+        first = source.rfind(line)
+        self.habits = [
+            _relative_to_line(found, line)
+            for found in foreign_syntax_warnings(loaded.program)
+            if found.span is not None and first <= found.span.start < first + len(line)
+        ]
+        return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+
+    def _call(self, spec: ProgramSpec, names: list[str]) -> None:
+        from somart.errors import SomaError
+        from somart.executor.app import App
+        from somart.values import text
+
+        app = (spec.app_class or App)(spec, self.engine)
+        try:
+            result = app.call("ReplSession", "_line", [END, *self.variables.values()])
+        except SomaError as error:
+            print_error(str(error))
+            for found in self.habits[:1]:
+                print_hint(found)
+            return
+        report_diagnostics(self.habits)
+        if isinstance(result, list) and result and result[0] == END:
+            _, result, *values = result
+            self.variables = dict(zip(names, values, strict=True))
+        if result is not None:
+            print_stdout(text(result))
+
+
+def _relative_to_line(found: Diagnostic, line: str) -> Diagnostic:
+    """A diagnostic of the program around a line, as one of the line alone."""
+    if found.span is None:
+        return found
+    shown = line.rstrip()
+    place = found.span.start - found.span.source.text.rindex(line)
+    message = found.message
+    if place >= len(shown):
+        message = re.sub(r"found '.'$", "found end of line", message)
+    place = min(max(place, 0), len(shown))
+    fix = None if AROUND.search(found.fix or "") else found.fix
+    return replace(found, message=message, fix=fix, span=Span(Source("line", shown), place, place))
+
+
+def repl() -> int:
+    """`soma repl`: reads input until `:quit` or its end."""
+    from somart.backends.sqlite.engine import StandaloneEngine
+
+    session = InteractiveSession(StandaloneEngine())
+    if sys.stdin.isatty():
+        _setup_readline(session)
+    while (text := _next_input()) is not None:
+        if text.strip() in (":quit", ":q"):
+            break
+        if text.strip():
+            code = with_deep_stack(partial(_execute, session, text))
+            if code:
+                return code
+        sys.stdout.flush()
+    return 0
+
+
+def _execute(session: InteractiveSession, text: str) -> int:
+    session.line(text)
+    return 0
+
+
+def _setup_readline(session: InteractiveSession) -> None:
+    """Gives `input` history, editing, and names after the tab key."""
+    import readline
+
+    found: list[str] = []
+
+    def complete(word: str, state: int) -> str | None:
+        if state == 0:
+            found[:] = [name for name in session.names() if name.startswith(word)]
+        return found[state] if state < len(found) else None
+
+    readline.set_completer(complete)
+    readline.set_completer_delims(' \t\n()[]{},.|>=+-*/!&?"')
+    readline.parse_and_bind("tab: complete")
+
+
+def _next_input() -> str | None:
+    """A line, and those after it until all that it opens is closed, or one is empty."""
+    lines = [_next_line(PROMPT)]
+    while (
+        lines[-1] is not None and lines[-1].strip() and _is_incomplete("\n".join(map(str, lines)))
+    ):
+        lines.append(_next_line(MORE))
+    if lines == [None]:
+        return None
+    return "\n".join(line.rstrip("\n") for line in lines if line is not None)
+
+
+def _is_incomplete(text: str) -> bool:
+    if text.lstrip().startswith(":"):
+        return False
+    scanned = scan(text)
+    words = [scanned.word(index) for index in range(len(scanned.tokens))]
+    return sum(word in ("(", "[", "{") for word in words) > sum(
+        word in (")", "]", "}") for word in words
+    )
+
+
+def _next_line(prompt: str) -> str | None:
+    try:
+        if sys.stdin.isatty():
+            return input(prompt)
+        line = sys.stdin.readline()
+        return line if line else None
+    except (EOFError, KeyboardInterrupt):
+        return None

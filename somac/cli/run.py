@@ -1,0 +1,184 @@
+"""`run` and `test`: programs compiled in memory, in a thread with a deep stack."""
+
+from __future__ import annotations
+
+import io
+import sys
+from collections.abc import Sequence
+from contextlib import nullcontext, redirect_stderr
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from .check import foreign_syntax_warnings
+from .compile_pipeline import compile_in_memory, read_runnable
+from .process_setup import INTERRUPTED, with_deep_stack
+from .terminal import print_error, print_hint, print_stderr
+
+if TYPE_CHECKING:
+    from somart.executor.app import App
+    from somart.executor.run_entry_point import EntryCall
+    from somart.model.error_location import Location
+    from somart.model.program_spec import ProgramSpec
+    from somart.node.cell_test_runner import TestResult
+
+    from ..frontend.program import Program
+    from .handler_selection import InteriorRun
+
+DATA_DIR = ".soma_data"
+LOG_SUFFIX = ".somalog"
+
+
+def run_program(
+    path: str, args: Sequence[str], signal: str | None = None, record: bool = False
+) -> int:
+    """`soma run FILE [ARGS…] [--signal H]` (core §4.1): calls a handler and prints its result."""
+    return with_deep_stack(partial(_run, path, list(args), signal, record))
+
+
+@dataclass(frozen=True)
+class CellTestOptions:
+    """What `soma test` runs, and how: `seed` repeats the samples of property tests, `only` stands
+    in the names of the cells that count, `junit` gets the results, too."""
+
+    path: str
+    seed: int | None = None
+    only: str = ""
+    junit: Path | None = None
+
+
+def test_program(tests: CellTestOptions) -> int:
+    """`soma test FILE` (core §4.3): runs the test cells, on slots in memory."""
+    return with_deep_stack(partial(_test, tests))
+
+
+def watch_tests(tests: CellTestOptions) -> int:
+    """The same again after each change of the program, until Ctrl-C."""
+    from .file_watcher import FileWatcher
+
+    while True:
+        with redirect_stderr(io.StringIO()):  # `_test` tells what is wrong
+            files = FileWatcher(tests.path, read_runnable(tests.path))
+        code = test_program(tests)
+        try:
+            while code != INTERRUPTED and not (changed := files.changed()):
+                pass
+        except KeyboardInterrupt:
+            return code
+        if code == INTERRUPTED:
+            return code
+        print_stderr(f"\n{changed} changed")
+
+
+def _run(path: str, args: list[str], signal: str | None, record: bool) -> int:
+    unit = read_runnable(path)
+    if unit is None:
+        return 1
+    spec = compile_in_memory(unit)
+    from .handler_selection import CallRejection, InteriorRun, choose_call, is_recorded
+
+    call = choose_call(unit.program, spec, args, signal)
+    if isinstance(call, CallRejection):
+        print_error(call.message)
+        for hint in call.hints:
+            print_stderr(f"  = hint: {hint}")
+        return call.code
+    if isinstance(call, InteriorRun):
+        return _run_interior(spec, call)
+    recorded = record or is_recorded(unit.program, call)
+    return _call(unit.program, spec, call, Path(path).with_suffix(LOG_SUFFIX) if recorded else None)
+
+
+def _run_interior(spec: ProgramSpec, tour: InteriorRun) -> int:
+    """`run` of a program with `interior` or `runtime` sections (core §5.2)."""
+    from somart.errors import SomaError
+    from somart.executor.interior_runner import run_interior
+
+    try:
+        with _open_app(spec) as app:
+            run_interior(app, tour.args, sys.stdout, sys.stderr)
+    except SomaError as error:
+        return fail(error, spec)
+    return 0
+
+
+def _test(tests: CellTestOptions) -> int:
+    from somart.errors import SomaError
+    from somart.node.cell_test_runner import run_tests
+
+    unit = read_runnable(tests.path)
+    if unit is None:
+        return 1
+    spec = compile_in_memory(unit)
+    try:
+        result = run_tests(spec, sys.stdout, sys.stderr, tests.seed, tests.only)
+    except SomaError as error:
+        return fail(error, spec)
+    if result is None:
+        return 1
+    return max(result.exit_code, _write_junit_report(result, tests.junit))
+
+
+def _write_junit_report(result: TestResult, junit: Path | None) -> int:
+    if junit is None:
+        return 0
+    from .junit import write_junit
+
+    try:
+        write_junit(result, junit)
+    except OSError as error:
+        print_error(f"cannot write '{junit}': {error.strerror}")
+        return 1
+    return 0
+
+
+def _call(program: Program, spec: ProgramSpec, entry: EntryCall, log: Path | None) -> int:
+    from somart.errors import SomaError
+    from somart.executor.interior_runner import call_at
+    from somart.model.error_location import locate
+    from somart.txn.replay_recording import Recording
+    from somart.values import text
+
+    tape = Recording()
+    try:
+        with _open_app(spec) as app, nullcontext() if log is None else tape.running():
+            result = call_at(app, entry.cell, entry.handler, entry.args)
+            print(text(result), flush=True)
+    except SomaError as error:
+        code = fail(error, spec)
+        _report_foreign_syntax(program, locate(error, spec.source_map))
+        return code
+    if log is None:
+        return 0
+    from .replay import append_entry
+
+    return append_entry(log, entry, result, tape)
+
+
+def _report_foreign_syntax(program: Program, place: Location | None) -> None:
+    """`None` and `and` are names that mean nothing: who runs them first is told what `check` would
+    have said of that line."""
+    if place is None or Path(place.file).name != Path(program.source.path).name:
+        return
+    for found in foreign_syntax_warnings(program):
+        if found.span is not None and found.span.line == place.line:
+            print_hint(found)
+
+
+def _open_app(spec: ProgramSpec) -> App:
+    from somart.backends.sqlite.engine import StandaloneEngine
+    from somart.executor.app import App
+
+    return (spec.app_class or App)(spec, StandaloneEngine(DATA_DIR))
+
+
+def fail(error: BaseException, spec: ProgramSpec) -> int:
+    """Tells of a run-time error with its place; the exit code."""
+    from somart.model.error_location import render_error
+
+    if isinstance(error.__cause__, BrokenPipeError):
+        raise error.__cause__
+    sys.stdout.flush()
+    sys.stderr.write(render_error(error, spec.source_map))
+    return 1

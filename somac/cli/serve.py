@@ -1,0 +1,48 @@
+"""`serve`: a node for a program compiled in memory; the options are those of a built node."""
+
+from __future__ import annotations
+
+import gc
+from argparse import ArgumentParser
+from collections.abc import Sequence
+from pathlib import Path
+
+from .source_discovery import stored_program
+
+
+def serve_parser() -> ArgumentParser:
+    """The options of a node, with the file and `--watch`."""
+    from somart.node.options import make_parser
+
+    parser = make_parser("soma serve", "Serve a program over HTTP until a signal ends it.")
+    about = "the .cell file (in a project: the entry of soma.toml)"
+    parser.add_argument("file", metavar="FILE", nargs="?", help=about)
+    parser.add_argument(
+        "-w", "--watch", action="store_true", help="start again whenever the file changes"
+    )
+    return parser
+
+
+def serve(words: Sequence[str]) -> int:
+    """`soma serve FILE [options]` (spec 3 §8): until a signal ends it. Misuse exits with 2."""
+    gc.disable()  # what is imported stays: the collector would go through it again and again
+    try:
+        from somart.node.options import options_of
+        from somart.node.process import serve_program
+
+        from .compile_cache import load_compiled
+    finally:
+        gc.enable()
+    parser = serve_parser()
+    found = parser.parse_args(list(words))
+    path = stored_program(found.file)
+    if found.watch:
+        from .serve_reload import serve_watching
+
+        return serve_watching(path, [word for word in words if word not in ("-w", "--watch")])
+    program = load_compiled(path)
+    if program is None:
+        return 1
+    spec = program.spec()
+    options = options_of(parser, found, Path(program.static).resolve(), spec.manifest)
+    return serve_program(spec, options)

@@ -1,0 +1,73 @@
+"""`serve --watch`: the program is served by a process of its own, and by another one after each
+change."""
+
+from __future__ import annotations
+
+import io
+import signal
+import subprocess
+import sys
+from collections.abc import Sequence
+from contextlib import redirect_stderr
+from types import FrameType
+
+from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.load import LoadResult
+from .check import with_suggestions
+from .compile_pipeline import CompilationUnit, read_runnable
+from .file_watcher import FileWatcher
+from .terminal import print_stderr, report_diagnostics
+
+MISUSE = 2  # exit code of a wrong command line
+
+
+def serve_watching(path: str, words: Sequence[str]) -> int:
+    """Serves in a process of its own. When a file of the program has changed, another takes its
+    place, if the new version can run: a slip while one writes must not end the service."""
+    command = [sys.executable, "-m", "somac", "serve", *words]
+    signal.signal(signal.SIGTERM, _interrupt)  # the process of its own must not outlive this one
+    with redirect_stderr(io.StringIO()):  # that process says what is wrong at first
+        first = read_runnable(path)
+    watch, known = FileWatcher(path, first), _errors(first)
+    child = subprocess.Popen(command)
+    try:
+        while child.poll() != MISUSE:
+            changed = watch.changed()
+            unit = read_runnable(path) if changed else None
+            errors = _errors(unit)
+            new = [error for text, error in errors.items() if text not in known]
+            if unit is not None and not (child.poll() is None and report_diagnostics(new)):
+                known = errors
+                print_stderr(f"{changed} changed: starting again")
+                watch = FileWatcher(path, unit)
+                _stop_child(child)
+                child = subprocess.Popen(command)
+            elif changed and child.poll() is None:
+                print_stderr(f"{changed} changed: the version before goes on serving")
+        return MISUSE
+    except KeyboardInterrupt:
+        return 0
+    finally:
+        _stop_child(child)
+
+
+def _errors(unit: CompilationUnit | None) -> dict[str, Diagnostic]:
+    """What `check` refuses, by its words. A program is served with such errors, so only new ones
+    hold a version back."""
+    from ..check import check
+
+    if unit is None:
+        return {}
+    found = with_suggestions(
+        LoadResult(unit.program, ()), check(unit.program, unit.manifest), unit.manifest
+    )
+    return {error.message: error for error in found if error.severity is Severity.ERROR}
+
+
+def _stop_child(child: subprocess.Popen[bytes]) -> None:
+    child.terminate()
+    child.wait()
+
+
+def _interrupt(_number: int, _frame: FrameType | None) -> None:
+    raise KeyboardInterrupt

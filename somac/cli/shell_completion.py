@@ -1,0 +1,90 @@
+"""What a shell proposes after the tab key."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from typer.core import TyperCommand
+
+from .source_discovery import MANIFEST, SUFFIX
+
+
+def cell_files(incomplete: str) -> list[str]:
+    """Programs whose path begins like that, and folders that may hold some."""
+    folder = Path(incomplete).parent if not incomplete.endswith("/") else Path(incomplete)
+    found = []
+    for path in _entries(folder):
+        name = f"{path}/" if path.is_dir() else str(path)
+        if name.startswith(incomplete) and (path.suffix == SUFFIX or path.is_dir()):
+            found.append(name)
+    return found
+
+
+class _CompletionItem(NamedTuple):
+    """What Typer reads of a proposal; its own class for that is not public."""
+
+    value: str
+    type: str = "plain"
+    help: str | None = None
+
+
+class ServeCommand(TyperCommand):
+    """`soma serve`, whose options are those of a node: Typer does not know them."""
+
+    def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
+        from .serve import serve_parser
+
+        options = re.findall(r"(?<=[ ,] )--[a-z][\w-]*", serve_parser().format_help())
+        named = sorted({option for option in options if option.startswith(incomplete)})
+        return [
+            *map(_CompletionItem, named if incomplete.startswith("-") else cell_files(incomplete))
+        ]
+
+
+def handlers(ctx: Any, incomplete: str) -> list[str]:
+    """The handlers of the program that the command line names; none if it cannot be read."""
+    return _handlers(ctx.params.get("file") or "", incomplete)
+
+
+def programs_or_handlers(incomplete: str) -> list[str]:
+    """The first word behind `run`: inside a project it may be a handler."""
+    from ..manifest import load_manifest
+
+    entry = load_manifest(MANIFEST)[0].package.entry if Path(MANIFEST).is_file() else ""
+    return [*_handlers(entry, incomplete), *cell_files(incomplete)]
+
+
+def explain_topics(incomplete: str) -> list[str]:
+    """The codes and builtins that `soma explain` knows."""
+    from ..check.codes import CODES as CHECK_CODES
+    from ..frontend.codes import CODES
+    from ..reference.entries import entries
+
+    return [word for word in (*CODES, *CHECK_CODES, *entries()) if word.startswith(incomplete)]
+
+
+def _handlers(path: str, incomplete: str) -> list[str]:
+    from ..frontend.load import load
+    from ..frontend.program import handlers_of
+
+    program = load(path).program
+    if program is None:
+        return []
+    names = {name: None for cell in program.live for name in handlers_of(cell)}
+    return [name for name in names if name.startswith(incomplete) and not name.startswith("_")]
+
+
+def starter_names(incomplete: str) -> list[str]:
+    """What `soma new --template` takes."""
+    from .new import starters
+
+    return [name for name in starters() if name.startswith(incomplete)]
+
+
+def _entries(folder: Path) -> list[Path]:
+    try:
+        return sorted(path for path in folder.iterdir() if not path.name.startswith("."))
+    except OSError:
+        return []

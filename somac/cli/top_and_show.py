@@ -1,0 +1,176 @@
+"""`top` and `show`: what the page under `/__soma/` tells, in a terminal."""
+
+from __future__ import annotations
+
+import json
+import sys
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Any
+from urllib.parse import quote
+
+from .process_setup import INTERRUPTED
+from .terminal import print_error, print_stdout
+
+REFRESH_SECONDS = 2.0
+_ANSWER_SECONDS = 10.0
+_CLEAR = "\x1b[H\x1b[J"
+_SHOWN = 15
+
+Json = Mapping[str, Any]
+
+
+def top(address: str, as_json: bool) -> int:
+    """`soma top HOST:PORT`: what a node does, freshly every 2 s in a terminal; once elsewhere."""
+    live = sys.stdout.isatty() and not as_json
+    while True:
+        state = _fetch(address, "state")
+        if state is None:
+            return 1
+        if as_json:
+            print_stdout(json.dumps(state, ensure_ascii=False))
+        else:
+            print_stdout((_CLEAR if live else "") + "\n".join(state_lines(state)))
+        if not live:
+            return 0
+        try:
+            time.sleep(REFRESH_SECONDS)
+        except KeyboardInterrupt:
+            return INTERRUPTED
+
+
+def show(address: str, entity: str, as_json: bool) -> int:
+    """`soma show HOST:PORT ENTITY`: where it is, how it came there, and where it may go."""
+    answer = _fetch(address, f"entity/{quote(entity, safe='')}")
+    if answer is None:
+        return 1
+    found = answer["found"]
+    if as_json:
+        print_stdout(json.dumps(answer, ensure_ascii=False))
+    elif found:
+        print_stdout("\n\n".join("\n".join(entity_lines(one)) for one in found))
+    else:
+        print_error(f"nobody knows '{entity}'")
+    return 0 if found else 1
+
+
+def _fetch(address: str, page: str) -> Any:
+    """The JSON of a page of the runtime; None when there is none, which has been said."""
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    try:
+        with opener.open(f"http://{address}/__soma/{page}", timeout=_ANSWER_SECONDS) as answer:
+            return json.load(answer)
+    except urllib.error.HTTPError as error:
+        error.close()
+        if error.code == 403:
+            print_error(
+                f"{address} shows this to its own machine only: ask there, or start it with"
+                " --dashboard-everywhere"
+            )
+        elif error.code == 404:
+            print_error(f"{address} knows no such page: is it a node of this version?")
+        else:
+            print_error(f"{address}: {error.code} {error.reason}")
+    except (OSError, ValueError) as error:
+        reason = getattr(error, "reason", error)
+        print_error(f"no answer from {address}: {reason} (it takes the HTTP address of a node)")
+    return None
+
+
+# --- a node --------------------------------------------------------------------------------------
+
+
+def state_lines(state: Json) -> Iterator[str]:
+    """What the page shows, the most urgent things first."""
+    verdict = state["verdict"]
+    yield f"{state['program']} on {state['node']}, {_format_time(state['now'])}"
+    yield f"{verdict['word']}: {verdict['text']}"
+    if state["attention"]:
+        yield "\nneeds attention"
+        yield from (f"  {_format_alert(item)}" for item in state["attention"][:_SHOWN])
+    calls = sorted(state["calls"], key=lambda one: (-one["failed"], -one["rate"]))
+    rows = [("calls", "per s", "p50", "p99", "refused", "failed"), *map(_call, calls[:_SHOWN])]
+    yield ""
+    yield from _table(rows)
+    if state["lifecycles"]:
+        yield ""
+    for life in state["lifecycles"]:
+        counts = ", ".join(f"{one['name']} {one['count']:,}" for one in life["states"])
+        yield f"{life['cell']}.{life['name']}: {counts}"
+    if len(state["nodes"]) > 1:
+        yield "\nnodes: " + ", ".join(f"{one['id']} {one['status']}" for one in state["nodes"])
+
+
+def _format_alert(item: Json) -> str:
+    since = f"since {_format_time(item['since'])}" if item.get("since") else "for some time"
+    match item["kind"]:
+        case "stuck":
+            some = ", ".join(one["id"] for one in item["entities"][:3])
+            where = f"{item['lifecycle']} '{item['state']}'"
+            return f"{item['count']} in {where} for longer than usual, {since}: {some}"
+        case "node":
+            return f"node {item['node']}: {item.get('unready') or item['status']}, {since}"
+        case "paused":
+            return f"{item['of']} {item['cell']}: {item['what']} paused by {item['by']}, {since}"
+        case kind:
+            at = f" at {item['at']}" if item.get("at") else ""
+            at += f" on {', '.join(item['nodes'])}" if item.get("nodes") else ""
+            what = "stored call " if kind == "call" else ""
+            name = f"{what}{item['cell']}.{item['handler']}{at}"
+            return f"{name}: {_errors(item['count'])}, {since}: {item['message']}"
+
+
+def _errors(count: int) -> str:
+    return "1 error" if count == 1 else f"{count} errors"
+
+
+def _call(call: Json) -> tuple[str, ...]:
+    return (
+        f"  {call['cell']}.{call['handler']}",
+        f"{call['rate']:.1f}",
+        _duration(call["p50"]),
+        _duration(call["p99"]),
+        str(call["refused"]),
+        str(call["failed"]),
+    )
+
+
+def _table(rows: Sequence[tuple[str, ...]]) -> Iterator[str]:
+    """The first column to the left, numbers to the right."""
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    for first, *numbers in rows:
+        shown = (text.rjust(width) for text, width in zip(numbers, widths[1:], strict=True))
+        yield "  ".join((first.ljust(widths[0]), *shown))
+
+
+def _duration(seconds: float) -> str:
+    return f"{seconds:.1f} s" if seconds >= 1 else f"{seconds * 1000:.1f} ms"
+
+
+def _format_time(milliseconds: int) -> str:
+    """A time of this machine; with the day, unless that is today."""
+    when, now = datetime.fromtimestamp(milliseconds / 1000), datetime.now()
+    return when.strftime("%H:%M:%S" if when.date() == now.date() else "%Y-%m-%d %H:%M:%S")
+
+
+# --- an entity -----------------------------------------------------------------------------------
+
+
+def entity_lines(found: Json) -> Iterator[str]:
+    """One lifecycle of an entity, or the data of a cell that has none."""
+    if "state" not in found:
+        yield f"{found['id']} in {found['cell']}"
+    else:
+        since = f" since {_format_time(found['since'])}" if found["since"] else ""
+        yield f"{found['id']}: {found['lifecycle']} '{found['state']}'{since}"
+        if found["may_go"]:
+            yield f"  may go to {', '.join(found['may_go'])}"
+        for step in found["history"]:
+            by = f" for {step['by']}" if step["by"] else ""
+            node = f" on {step['node']}" if step["node"] else ""
+            at = _format_time(step["at"])
+            yield f"  {at}  {step['state']}  {step['handler']}{by}{node}".rstrip()
+    yield from (f"  {name} = {value}" for name, value in found["data"].items())

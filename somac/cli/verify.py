@@ -1,0 +1,292 @@
+"""`verify`: what can be proved about a program (spec 3 §5).
+
+What other programs compare, on pipes and with `--json`, has the form of the reference. On a
+terminal a person gets a page (`paging`) instead. Either is kept, until something changes that it
+depends on.
+"""
+
+from __future__ import annotations
+
+import gc
+import os
+import sys
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from .process_setup import INTERRUPTED, with_deep_stack
+from .result_cache import load_cached, model_cache, store_cached
+from .terminal import print_error as report_error
+from .terminal import print_stderr, progress, report_diagnostics, use_colour
+
+if TYPE_CHECKING:
+    from ..frontend.diagnostics import Diagnostic
+    from ..frontend.program import Program
+    from ..verify.report import VerifyReport
+    from .verify_exploration import DeepExploration
+
+PAGE, TEXT, JSON = "page", "text", "json"
+
+
+class Wanted(NamedTuple):
+    """What was asked for on the command line. `explain` is the number of a problem, `tests` a
+    folder."""
+
+    as_json: bool = False
+    strict: bool = False
+    full: bool = False
+    explain: int | None = None
+    tests: str | None = None
+    deep: bool = False
+
+    @property
+    def form(self) -> str:
+        """What is shown: a page when a person reads."""
+        if self.as_json:
+            return JSON
+        if self.explain is not None or (sys.stdout.isatty() and not self.full):
+            return PAGE
+        return TEXT
+
+
+class VerifyOutput(NamedTuple):
+    """What is kept of a run: whether something failed, whether something is in doubt, and either a
+    page or what goes to stdout and stderr, in turns."""
+
+    failed: bool
+    doubted: bool
+    shown: Any
+
+    def code(self, strict: bool) -> int:
+        return int(self.failed or (strict and self.doubted))
+
+
+def verify_files(paths: Sequence[str], wanted: Wanted) -> int:
+    """`soma verify FILE… [--json] [--strict] [--full] [--explain N] [--emit-tests DIR] [--deep]`.
+
+    Gives 1 when something failed (or, if strict, is in doubt), or when no tests can be written.
+    """
+    if wanted.tests is not None and len(paths) > 1:
+        report_error("--emit-tests takes one file at a time")
+        return 1
+    form = wanted.form
+    if len(paths) == 1 and wanted.tests is None:
+        found = load_cached(paths[0], _key(form, wanted), whole=True)
+        if isinstance(found, list) and len(found) == 3:
+            return _show(VerifyOutput(*found), form, wanted)
+    if not wanted.deep:
+        return with_deep_stack(partial(_verify, paths, form, wanted))
+    from .verify_exploration import DeepExploration
+
+    night = DeepExploration()
+    with night.interruptible():
+        code = with_deep_stack(partial(_verify, paths, form, wanted, night))
+    if night.stopped:
+        print_stderr(f"interrupted after {night.progress_text}: what is said of data holds so far")
+    return code or INTERRUPTED * night.stopped
+
+
+def _key(form: str, wanted: Wanted) -> str:
+    """What a run is kept under: colours, and what `--strict` looks for, are part of all but the
+    page."""
+    words = ["verify", form, "deep" * wanted.deep]
+    if form != PAGE:
+        words += ["strict" * wanted.strict, "colour" * use_colour(), "tty" * sys.stdout.isatty()]
+    return " ".join([*words, "plain" * ("NO_COLOR" in os.environ)])
+
+
+def _verify(
+    paths: Sequence[str], form: str, wanted: Wanted, night: DeepExploration | None = None
+) -> int:
+    if night is None:
+        gc.disable()  # all is kept to the end, which is near: 25 % of the time of long machines
+    try:
+        with progress(night or "verifying"):
+            run = _VerifyRun(paths, quiet=form == PAGE, night=night)
+            report = run.report(wanted)
+    finally:
+        gc.freeze()  # or the next object would have all of it looked through
+        gc.enable()
+    if report is None:
+        return 1
+    found = VerifyOutput(not report.passed, report.has_warnings, run.shown(report, form))
+    if len(paths) == 1 and run.sources is not None and not (night and night.stopped):
+        store_cached(
+            paths[0],
+            _key(form, wanted),
+            run.sources,
+            [found.failed, found.doubted, found.shown],
+            True,
+        )
+    code = _show(found, form, wanted)
+    if wanted.tests is not None and not _emit(report, Path(paths[0]), Path(wanted.tests)):
+        return 1
+    return code
+
+
+def _show(found: VerifyOutput, form: str, wanted: Wanted) -> int:
+    if form == PAGE:
+        from .verify_summary import print_summary, summary_from_json
+
+        if not print_summary(summary_from_json(found.shown), wanted.explain):
+            return 1
+    else:
+        for out, err in found.shown:
+            sys.stdout.write(out)
+            sys.stdout.flush()
+            sys.stderr.write(err)
+            sys.stderr.flush()
+    return found.code(wanted.strict)
+
+
+class _VerifyRun:
+    """One look at some files. `quiet` ones say nothing besides their errors."""
+
+    def __init__(
+        self, paths: Sequence[str], quiet: bool, night: DeepExploration | None = None
+    ) -> None:
+        self.paths = paths
+        self.quiet = quiet
+        self.night = night
+        self.said: list[str] = []  # on stderr, before the report
+        self.mistakes: list[str] = []
+        self.sources: list[str] | None = None  # files that the outcome depends on, if that is all
+
+    def report(self, wanted: Wanted) -> VerifyReport | None:
+        """The report on the files; None when one of them, or the manifest, cannot be read."""
+        from dataclasses import replace  # slow to import, and no need for what was kept
+
+        from ..check import check
+        from ..frontend.diagnostics import Severity
+        from ..frontend.load import load
+        from ..manifest import load_manifest
+        from ..verify import verify
+        from .verify_exploration import with_exploration, with_unexplored
+
+        programs = []
+        for path in self.paths:
+            self.say(f"Verifying {path}...")
+            loaded = load(path)
+            if self.wrong(loaded.diagnostics) or loaded.program is None:
+                return None
+            programs.append(loaded.program)
+        manifest, about_manifest = load_manifest(self.paths[0])
+        if self.wrong([_as_error(found) for found in about_manifest]):
+            return None
+        runnable: list[Program] = []
+        broken: list[Program] = []  # these have been told of, and cannot be tried
+        for path, program in zip(self.paths, programs, strict=True):
+            errors = [d for d in check(program, manifest) if d.severity is Severity.ERROR]
+            if errors:  # verifying a program does not compile it (§5.1)
+                text = f"`soma check` finds {len(errors)} error{'s' if len(errors) > 1 else ''}"
+                self.say(f"{text} in {path}")
+                self.mistakes.append(f"{text} in {path}: {errors[0].message}")
+            (broken if errors else runnable).append(program)
+        with model_cache() as memory:
+            report = verify(programs, manifest, _runtime_supports, memory)
+        if not any(d.severity is Severity.ERROR for d in report.diagnostics):
+            curious = wanted.strict or self.quiet  # a page has the same numbers wherever it goes
+            report = with_exploration(report, runnable, manifest, curious, self.night)
+            report = with_unexplored(report, broken, manifest)
+        if self.wrong(report.diagnostics):
+            return None
+        self.sources = _sources(programs)
+        return replace(report, diagnostics=(*about_manifest, *report.diagnostics))
+
+    def say(self, text: str) -> None:
+        self.said.append(f"{text}\n")
+
+    def wrong(self, diagnostics: Sequence[Diagnostic]) -> bool:
+        """Whether there is an error among some diagnostics: then they are shown at once."""
+        from ..frontend.diagnostic_renderer import render
+        from ..frontend.diagnostics import Severity
+
+        if any(found.severity is Severity.ERROR for found in diagnostics):
+            sys.stderr.write("" if self.quiet else "".join(self.said))
+            return report_diagnostics(diagnostics)
+        self.said += [f"{render(found, colour=use_colour())}\n" for found in diagnostics]
+        return False
+
+    def shown(self, report: VerifyReport, form: str) -> Any:
+        """The page, or what goes to stdout and stderr in turns."""
+        if form == PAGE:
+            from ..verify.finding_messages import summarize_report
+            from .verify_summary import summary_from_report
+
+            return summary_from_report(summarize_report(report), self.mistakes)
+        return _parts(report, "".join(self.said), form == JSON)
+
+
+def _parts(report: VerifyReport, said: str, as_json: bool) -> list[list[str]]:
+    from ..verify import json_report, text_report
+
+    before = said + "".join(f"{line}\n" for line in text_report.headlines(report))
+    text = json_report.json_report(report) if as_json else ""
+    if report.is_empty:
+        return [["", before], [text, "No state machines found.\n"]]
+    if not as_json:
+        text = text_report.text_report(report, sys.stdout.isatty() and "NO_COLOR" not in os.environ)
+    parts = (
+        text_report.step_lines,
+        text_report.replica_lines,
+        text_report.note_lines,
+        text_report.summary_lines,
+    )
+    after = "".join(f"{line}\n" for lines in parts for line in lines(report))
+    return [["", before], [text, after]]
+
+
+def _sources(programs: Sequence[Program]) -> list[str] | None:
+    """The files of a program. One with handlers in Python depends on what is installed, too."""
+    from ..resolve.python_modules import python_calls
+
+    if any(True for program in programs for _ in python_calls(program)):
+        return None
+    return [source.path for program in programs for source in program.sources]
+
+
+def _as_error(finding: Diagnostic) -> Diagnostic:
+    """A manifest without a package name is a warning elsewhere, and an error here (§5.1)."""
+    from dataclasses import replace
+
+    from ..frontend.diagnostics import Severity
+
+    if finding.code != "W271":
+        return finding
+    message = "soma.toml has no [package] name"
+    return replace(finding, severity=Severity.ERROR, message=message)
+
+
+def _runtime_supports(capability: str) -> bool:
+    """Asks the runtime; programs without `scale` never do, and never import it."""
+    from somart.protocols.capabilities import delivers
+
+    return delivers(capability)
+
+
+def _emit(report: VerifyReport, source: Path, folder: Path) -> bool:
+    """Writes a test for each counter-example; tells and gives False when that cannot be."""
+    from ..verify.pytest_emitter import MARK, emitted_tests, skipped_counterexamples
+
+    seen_from_there = Path(os.path.relpath(source.resolve(), folder.resolve())).as_posix()
+    files = emitted_tests(report, seen_from_there)
+    if report.findings:
+        from ..explore.pytest_emitter import emitted_tests as tests_of_rules
+
+        files |= tests_of_rules(report.findings, seen_from_there)
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        for name, text in files.items():
+            path = folder / name
+            if path.exists() and MARK not in path.read_text("utf-8", "replace"):
+                report_error(f"cannot write '{path}': it is there, and not one of these tests")
+                return False
+            path.write_text(text, "utf-8")
+    except OSError as error:
+        report_error(f"cannot write tests to '{error.filename}': {error.strerror}")
+        return False
+    print_stderr(f"tests: {len(files)} written to {folder}")
+    for what in skipped_counterexamples(report):
+        print_stderr(f"tests: none for {what}")
+    return True

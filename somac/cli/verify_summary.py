@@ -1,0 +1,279 @@
+"""The page that `verify` shows on a terminal: what was demanded, what can go wrong, what is well.
+
+It is kept between runs as it is here, before it is laid out: nothing of the compiler is imported.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import textwrap
+from collections.abc import Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from .terminal import print_error
+
+if TYPE_CHECKING:
+    from ..verify.finding_messages import ReportSummary
+    from ..verify.findings import Finding
+
+MARKS = {"pass": ("✓", "32"), "warning": ("⚠", "33"), "fail": ("✗", "31")}
+WIDEST = 120  # columns: longer lines are hard to read
+NARROWEST = 40
+DEMANDS_MAX = 8  # that hold and are listed; those that do not always are
+CALLS_MAX = 5
+PROBLEMS_MAX = 7
+LINES_MAX = 25
+MACHINES_MAX = 3
+HARD = "\u00a0"  # a space at which no line ends
+
+
+class SummaryEntry(NamedTuple):
+    """A demand, or a problem, or both. `number` is that of the problem, 0 for none; `see` is that
+    of the problem that casts doubt on a demand."""
+
+    status: str
+    demand: str
+    sentence: str
+    place: str
+    code: str
+    steps: Sequence[str]
+    calls: Sequence[str]
+    extent: str = ""
+    number: int = 0
+    see: int = 0
+
+
+class VerifySummary(NamedTuple):
+    """All that is said of a program. `mistakes` tell that it does not compile."""
+
+    machines: Sequence[str]
+    entries: Sequence[SummaryEntry]
+    hints: Sequence[str]
+    fine: Sequence[str]
+    mistakes: Sequence[str] = ()
+
+    @property
+    def problems(self) -> list[SummaryEntry]:
+        return [entry for entry in self.entries if entry.number]
+
+
+def summary_from_json(data: list[Any]) -> VerifySummary:
+    """A page from JSON. Raises TypeError or ValueError when it is none."""
+    machines, entries, *others = data
+    return VerifySummary(machines, [SummaryEntry(*entry) for entry in entries], *others)
+
+
+def summary_from_report(told: ReportSummary, mistakes: Sequence[str] = ()) -> VerifySummary:
+    """The page that tells what a report told. A demand that another problem speaks of has no number
+    of its own, but that of the problem."""
+    spoken = {f.sentence for f in told.findings if f.status != "pass" and not f.demand}
+    numbers: dict[str, int] = {}
+    entries = []
+    for finding in told.findings:
+        entry = _entry(finding)
+        if entry.status != "pass" and not (entry.demand and finding.sentence in spoken):
+            entry = entry._replace(number=len(numbers) + 1)
+            numbers[finding.sentence] = entry.number
+        entries.append(entry)
+    entries = [
+        entry if entry.number else entry._replace(see=numbers.get(entry.sentence, 0))
+        for entry in entries
+    ]
+    return VerifySummary(told.machines, entries, told.hints, told.fine, mistakes)
+
+
+def _entry(finding: Finding) -> SummaryEntry:
+    place, code = "", ""
+    if finding.place is not None and finding.place.source.path:
+        place = f"{finding.place.source.path}:{finding.place.line}"
+        span = finding.place
+        code = span.source.text[span.start : span.end].partition("\n")[0].strip()
+    return SummaryEntry(
+        finding.status,
+        printable(finding.demand),
+        printable(finding.sentence),
+        place,
+        printable(code),
+        [printable(step) for step in finding.steps],
+        [printable(call) for call in finding.calls],
+        finding.extent,
+    )
+
+
+def printable(text: str) -> str:
+    """A text without what would steer a terminal."""
+    return "".join(c if c.isprintable() else "�" for c in text)
+
+
+class SummaryRenderer:
+    """Lays a page out for a terminal of some width."""
+
+    def __init__(self, width: int, colour: bool) -> None:
+        self.width = max(NARROWEST, min(width, WIDEST))
+        self.colour = colour
+
+    def lines(self, page: VerifySummary) -> list[str]:
+        """The page, with as many calls and problems as leave it on a screen: doubts go first."""
+        counts = range(PROBLEMS_MAX, PROBLEMS_MAX // 2, -1)
+        choices: list[tuple[tuple[str, ...], int]] = [(("fail", "warning"), PROBLEMS_MAX)]
+        choices += [(called, count) for called in (("fail",), ()) for count in counts]
+        choices += [((), count) for count in range(PROBLEMS_MAX // 2, 0, -1)]
+        for called, count in choices:
+            lines = list(self.render_selected(page, called, count))
+            if len(lines) <= LINES_MAX:
+                break
+        return lines
+
+    def render_selected(
+        self, page: VerifySummary, called: Sequence[str], count: int
+    ) -> Iterator[str]:
+        """The page with some problems, and the calls that lead to those of some status."""
+        for text in page.mistakes:
+            yield from self.marked("fail", text, "")
+        yield from self.machines(page.machines)
+        if not page.machines and not page.entries:
+            yield "There is no state machine and no rule, and so nothing to prove."
+            return
+        demands = [entry for entry in page.entries if entry.demand]
+        if demands:
+            yield from ("", self.paint("You demanded", "1"))
+            yield from self.demands(demands)
+        if page.problems:
+            yield from ("", self.paint("What can go wrong", "1"))
+            for entry in page.problems[:count]:
+                yield from self.problem(entry)
+                if entry.status in called:
+                    yield from self.calls(entry)
+            left = page.problems[count:]
+            if left:
+                yield f"  … and {len(left)} more: --explain {left[0].number}, or --full"
+        for text in page.hints:
+            yield from self.wrapped(text, "  → ")
+        yield ""
+        if page.fine:
+            yield self.fine(
+                "All else is well" if demands or page.problems else "All is well", page.fine
+            )
+        yield from self.verdict(page, demands)
+
+    def machines(self, machines: Sequence[str]) -> Iterator[str]:
+        for text in machines[:MACHINES_MAX]:
+            yield from self.wrapped(text, "")
+        if len(machines) > MACHINES_MAX:
+            yield f"… and {len(machines) - MACHINES_MAX} more state machines"
+
+    def demands(self, demands: Sequence[SummaryEntry]) -> Iterator[str]:
+        kept = [entry for entry in demands if entry.status == "pass"]
+        silent = {id(entry) for entry in kept[DEMANDS_MAX:]}
+        for entry in demands:
+            if id(entry) not in silent:
+                number = entry.number or entry.see
+                see = f" (see{HARD}{number})" if number else ""
+                looked = f", {entry.extent}" if entry.extent else ""
+                yield from self.marked(entry.status, entry.demand + looked, see)
+        if silent:
+            yield from self.marked("pass", f"and {len(silent)} more", "")
+
+    def problem(self, entry: SummaryEntry) -> Iterator[str]:
+        """Its number, what happens, and the line of the program."""
+        yield from self.marked(entry.status, entry.sentence, "", f"{entry.number} ")
+        indent = " " * (4 + len(str(entry.number)) + 1)
+        if entry.place:
+            room = self.width - len(indent) - len(entry.place) - 2
+            yield indent + self.paint(
+                f"{entry.place}  {truncate_line(entry.code, room)}".rstrip(), "2"
+            )
+
+    def calls(self, entry: SummaryEntry) -> Iterator[str]:
+        """The calls that lead to a problem, each whole, to be pasted."""
+        whole = len(entry.calls) <= CALLS_MAX + 1  # the last one takes no more room than its number
+        for call in entry.calls if whole else entry.calls[:CALLS_MAX]:
+            yield f"      {call}"
+        if not whole:
+            yield f"      … and {len(entry.calls) - CALLS_MAX} more: --explain {entry.number}"
+
+    def render_problem(self, entry: SummaryEntry) -> Iterator[str]:
+        """A problem with all its steps."""
+        yield from self.problem(entry)
+        if entry.demand:
+            yield from self.wrapped(f"You demanded: {entry.demand}", "      ")
+        yield ""
+        for text in (*entry.calls, *entry.steps):
+            yield f"      {text}"
+
+    def fine(self, head: str, what: Sequence[str]) -> str:
+        """One line: as much of what is well as there is room for."""
+        text = f"{head}."
+        for count in range(1, len(what) + 1):
+            longer = f"{head}: {', '.join(what[:count])}."
+            if len(longer) > self.width:
+                break
+            text = longer
+        return text
+
+    def verdict(self, page: VerifySummary, demands: Sequence[SummaryEntry]) -> Iterator[str]:
+        """The true counts, and where there is more."""
+        states = [entry.status for entry in page.entries if entry.demand or entry.number]
+        failures = states.count("fail")
+        kept = [entry.status for entry in demands].count("pass")
+        hold = "holds" if len(demands) == 1 else "hold"
+        parts = [f"{kept} of {pluralize(len(demands), 'demand')} {hold}"] if demands else []
+        doubts = [entry.status for entry in page.problems].count("warning")
+        parts += [pluralize(doubts, "doubt"), pluralize(failures, "failure")]
+        worst = "fail" if failures else "warning" if doubts or page.mistakes else "pass"
+        more = "--explain 1, --full" if page.problems else "--full"
+        yield from self.marked(worst, ", ".join(parts), f" (more: {more})", indent="")
+
+    # --- lines -----------------------------------------------------------------------------------
+
+    def marked(
+        self, status: str, text: str, behind: str, number: str = "", indent: str = "  "
+    ) -> Iterator[str]:
+        mark, code = MARKS[status]
+        first, *others = self.wrapped(text + behind, f"{indent}{number}{mark} ")
+        yield first.replace(mark, self.paint(mark, code), 1)
+        yield from others
+
+    def wrapped(self, text: str, head: str) -> list[str]:
+        """A text with something before its first line, and as much room before the others."""
+        lines = textwrap.wrap(
+            text.replace(" → ", f" →{HARD}"),
+            self.width,
+            initial_indent=head,
+            subsequent_indent=" " * len(head),
+            break_long_words=False,
+            break_on_hyphens=False,
+        )
+        return [line.replace(HARD, " ") for line in lines]
+
+    def paint(self, text: str, code: str) -> str:
+        return f"\x1b[{code}m{text}\x1b[0m" if self.colour else text
+
+
+def print_summary(page: VerifySummary, explain: int | None) -> bool:
+    """Prints a page, or one of its problems with all steps; False when there is no such problem."""
+    width = (sys.stdout.isatty() and os.get_terminal_size().columns) or WIDEST  # some tell 0
+    layout = SummaryRenderer(width, sys.stdout.isatty() and "NO_COLOR" not in os.environ)
+    lines: Iterable[str] = layout.lines(page)
+    if explain is not None:
+        asked = [entry for entry in page.problems if entry.number == explain]
+        if not asked:
+            there = f"there are {len(page.problems)}" if page.problems else "nothing goes wrong"
+            print_error(f"--explain {explain}: no problem has that number, {there}")
+            return False
+        lines = layout.render_problem(asked[0])
+    sys.stdout.write("".join(f"{line}\n" for line in lines))
+    return True
+
+
+def truncate_line(text: str, room: int) -> str:
+    """A line of source, cut at a space when it is too long."""
+    if len(text) <= room:
+        return text
+    kept = text[: max(room - 1, 0)].rpartition(" ")[0]
+    return f"{kept}…" if kept else ""
+
+
+def pluralize(number: int, what: str) -> str:
+    return f"{number} {what}{'' if number == 1 else 's'}"

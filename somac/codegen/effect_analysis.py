@@ -1,0 +1,208 @@
+"""What a routine may do: wait (then it is `async def`), write (then `try` needs a savepoint), reach
+outside (then it may wait for more than memory), change something (then nobody calls it by a guess).
+
+A fixpoint over the call graph; each answer holds for a whole subtree, lambdas included.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.builtins import HIGHER_ORDER
+from ..frontend.program import Program, sections
+from ..frontend.slot_operations import WRITES
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import is_irrevocable, pipe_parts
+from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, may_hold_lambda
+from .routines import Routine, Routines
+
+
+class Effect(NamedTuple):
+    """What evaluating something may do."""
+
+    waits: bool
+    writes: bool
+    outside: bool = False
+    """It may wait for time, the network or another program."""
+    changes: bool = False
+    """It may leave something behind: memory, a state, an id, a file, or what it sent. Asking a
+    server counts, too: nobody knows what it does. Printing does not."""
+
+
+NOTHING = Effect(False, False)
+_ACTING = {n.Call, n.Pipe, n.Field, n.Method, n.Emit, n.PythonCall, n.Later, n.Cancel, n.Name}
+_ONLY_WAIT = frozenset({"sleep", "hash_password", "check_password"})
+
+
+def union(effects: Iterable[Effect]) -> Effect:
+    """The effect of all of them together."""
+    waits = writes = outside = changes = False
+    for one in effects:
+        if one is NOTHING:
+            continue
+        waits, writes, outside = waits or one.waits, writes or one.writes, outside or one.outside
+        changes = changes or one.changes
+    return Effect(waits, writes, outside, changes)
+
+
+def effect_of(routine: Routine) -> Effect:
+    """What calling a routine may do, as far as it is known by now."""
+    return Effect(routine.is_async, routine.writes, routine.outside, routine.changes)
+
+
+class EffectAnalysis:
+    """Computes `is_async`, `writes`, `outside` and `changes` of every routine."""
+
+    def __init__(self, routines: Routines) -> None:
+        self.routines = routines
+        self.lambdas = NOTHING  # what the lambdas that are kept as values may do
+        self._known: dict[int, Effect] = {}
+        changed = True
+        while changed:
+            self._known.clear()
+            changed = self._round()
+        self._known.clear()
+
+    def _round(self) -> bool:
+        changed = False
+        for routine in self.routines:
+            effect = self.of(routine, routine.body)
+            if effect != effect_of(routine):
+                routine.is_async, routine.writes, routine.outside, routine.changes = effect
+                changed = True
+            lambdas = union((self.lambdas, self._stored_lambdas(routine)))
+            if lambdas != self.lambdas:
+                self.lambdas = lambdas
+                changed = True
+        return changed
+
+    def _stored_lambdas(self, routine: Routine) -> Effect:
+        """What the lambdas of a routine that are kept as values may do."""
+        if n.Lambda not in map(type, routine.nodes):
+            return NOTHING
+        direct = self._direct(routine)
+        return union(
+            self.of(routine, node.body)
+            for node in routine.nodes
+            if isinstance(node, n.Lambda) and id(node) not in direct
+        )
+
+    def _direct(self, routine: Routine) -> set[int]:
+        """Lambdas written as arguments of a call: the builtin knows that they wait."""
+        return {
+            id(argument)
+            for node in routine.nodes
+            if isinstance(node, n.Call) and node.name in HIGHER_ORDER
+            for argument in node.args
+        }
+
+    def of(self, routine: Routine, node: n.Node) -> Effect:
+        """The effect of evaluating a subtree."""
+        found = self._known.get(id(node))
+        if found is None:
+            nodes = walk(node, routine.scopes.runs)
+            found = self._known[id(node)] = union(self.single(routine, inner) for inner in nodes)
+        return found
+
+    def single(self, routine: Routine, node: n.Node) -> Effect:
+        """The effect of one node's own operation, without its operands."""
+        if type(node) not in _ACTING:
+            return NOTHING
+        if isinstance(node, n.Call):  # one after a pipe has one argument more than it knows of
+            piped = id(node) in routine.scopes.piped
+            return NOTHING if piped else self._call(routine, node, node.name, node.args)
+        if isinstance(node, n.Pipe):
+            parts = pipe_parts(node)
+            return NOTHING if parts is None else self._call(routine, *parts)
+        if isinstance(node, n.Field | n.Method):
+            return self._slot(routine, node)
+        if isinstance(node, n.Emit):
+            return self.emit(routine, node.name)
+        if isinstance(node, n.PythonCall):
+            return Effect(True, False, True, changes=not node.pure)
+        if isinstance(node, n.Later):
+            return Effect(self._uses_replicated_jobs(routine, node), True, changes=True)
+        if isinstance(node, n.Name) and routine.bare and routine.scopes.var(node) is None:
+            found = self.routines.resolution.bare_slot(routine.source, node.name)
+            return Effect(found is not None and self.routines.shares(*found), False)
+        return NOTHING
+
+    def _uses_replicated_jobs(self, routine: Routine, node: n.Later) -> bool:
+        """Whether stored calls lie in memory that nodes share. `cancel` looks into all of them."""
+        if isinstance(node, n.Cancel):
+            return any(sections(cell, n.Scale) for cell in self.routines.program.all_cells)
+        return bool(sections(routine.cell, n.Scale))
+
+    def _slot(self, routine: Routine, node: n.Field | n.Method) -> Effect:
+        found = self.routines.slot(routine, node.target)
+        if found is None:
+            return NOTHING
+        writes = node.name in WRITES
+        return Effect(self.routines.shares(*found), writes, changes=writes)
+
+    def _call(self, routine: Routine, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> Effect:
+        target = self.routines.call(routine, node, name, args)
+        if isinstance(target, HandlerCall):
+            return self._of_bodies((target.body,))
+        if isinstance(target, LocalCall):
+            return self.lambdas._replace(writes=True)
+        if isinstance(target, BuiltinCall):
+            return self._builtin(routine, target, name, args)
+        return NOTHING
+
+    def _of_bodies(self, bodies: Iterable[Body]) -> Effect:
+        """What running some bodies may do, as far as it is known by now."""
+        return union(effect_of(self.routines.of(body.root)) for body in bodies)
+
+    def _builtin(
+        self, routine: Routine, target: BuiltinCall, name: str, args: tuple[n.Expr, ...]
+    ) -> Effect:
+        effect = target.builtin.effect
+        if effect == "async":
+            return Effect(True, True, True, changes=name not in _ONLY_WAIT)
+        if effect == "session":
+            return Effect(False, True, changes=True)
+        if effect == "context":
+            return self.context(routine, name, args)
+        if is_irrevocable(name, args):
+            return Effect(False, False, changes=True)
+        written_here = any(isinstance(a, n.Lambda) for a in args[1:])
+        if name in HIGHER_ORDER and len(args) > 1 and not written_here:
+            called = may_hold_lambda(args)
+            return self.lambdas._replace(writes=called, changes=called and self.lambdas.changes)
+        return NOTHING
+
+    def single_builtin(
+        self, routine: Routine, target: BuiltinCall, name: str, args: tuple[n.Expr, ...]
+    ) -> bool:
+        """Whether a higher-order builtin has to await its lambda."""
+        if any(isinstance(a, n.Lambda) and self.of(routine, a.body)[0] for a in args):
+            return True
+        return self._builtin(routine, target, name, args)[0]
+
+    # --- operations of the cell ---
+
+    def context(self, routine: Routine, name: str, args: tuple[n.Expr, ...]) -> Effect:
+        """`transition`, `get_status`, `next_id`, `publish`, `delegate` …"""
+        reached = self._of_bodies(self.routines.graph.run_by_builtin(routine.source, name, args))
+        if name in ("transition", "get_status", "valid_transitions"):
+            owner = self.routines.resolution.machine_cell(routine.cell)
+            shared = owner is not None and bool(sections(owner, n.Scale))
+            moves = name == "transition"
+            return Effect(shared or reached.waits, moves, reached.outside, changes=moves)
+        return reached._replace(writes=True, changes=reached.changes or name != "delegate")
+
+    def emit(self, routine: Routine, signal: str) -> Effect:
+        """Every other cell that has the handler takes part."""
+        receivers = self.routines.resolution.receivers(routine.cell, signal)
+        return self._of_bodies(receivers)._replace(writes=True, changes=True)
+
+
+def may_change(program: Program, handler: n.Handler) -> bool:
+    """Whether a handler may leave something behind; False is a proof that it does not."""
+    routines = Routines(program)
+    EffectAnalysis(routines)
+    return routines.of(handler.body).changes

@@ -1,0 +1,158 @@
+"""Which lists and maps are seen by nobody else, so that `xs = push(xs, a)` may append in place.
+
+A variable qualifies for an update when every value it gets is made on the spot, and no use that
+lets the value out (returning ends the handler, so it counts as none) can come before the update.
+"""
+
+from __future__ import annotations
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children
+from ..resolve.call_syntax import calls
+from ..resolve.name_resolution import BuiltinCall
+from ..resolve.scopes import Var
+from .routines import Routine, Routines
+
+_MAKERS = frozenset({"list", "push", "map", "with", "range"})
+_READERS = frozenset(
+    [
+        "len",
+        "print",
+        "nth",
+        "join",
+        "contains",
+        "index_of",
+        "to_string",
+        "to_json",
+        "type_of",
+        "sum_by",
+        "avg_by",
+        "count_by",
+        "filter",
+        "map",
+        "find",
+        "any",
+        "all",
+        "count",
+        "reduce",
+        "with",
+        "group_by",
+        "sort",
+        "reverse",
+    ]
+)
+
+
+class EscapeAnalysis:
+    """Answers for one routine."""
+
+    def __init__(self, routines: Routines, routine: Routine) -> None:
+        self.routines = routines
+        self.routine = routine
+        self.escapes: dict[Var, list[n.Node]] = {}
+        self.shared: set[Var] = set()  # some value of it may be seen by others
+        self.updates: dict[Var, list[n.Assign]] = {}
+        self.starts_empty: set[Var] = set()
+        self._visit(routine.body, None)
+        self._find_empty_starts()
+
+    def allows(self, node: n.Assign) -> bool:
+        """Whether this update may be done in place."""
+        var = self.routine.scopes.var(node)
+        if var is None or var in self.shared or var.origin not in ("let", "assigned"):
+            return False
+        return all(not self._before(escape, node, var) for escape in self.escapes.get(var, ()))
+
+    def _before(self, escape: n.Node, update: n.Assign, var: Var) -> bool:
+        scopes = self.routine.scopes
+        around = set(scopes.loops[id(escape)]) & set(scopes.loops[id(update)])
+        if around - set(var.loops):
+            return True
+        return scopes.order[id(escape)] < scopes.order[id(update)]
+
+    def _find_empty_starts(self) -> None:
+        """Variables that only ever grow: `x = push(x, a)` on an unknown name starts as `[]`."""
+        writes: dict[Var, list[n.Node]] = {}
+        for node in self.routine.nodes:
+            var = self.routine.scopes.var(node)
+            if var is not None and isinstance(node, n.Assign | n.Let | n.For | n.Binding):
+                writes.setdefault(var, []).append(node)
+        for var, nodes in writes.items():
+            grows = all(
+                isinstance(w, n.Assign) and (self._update(w) or ("with",))[0] != "with"
+                for w in nodes
+            )
+            if var.origin == "assigned" and grows:
+                self.starts_empty.add(var)
+
+    # --- the walk: `parent` is what a name's value goes to ---
+
+    def _visit(self, node: n.Node, parent: n.Node | None) -> None:
+        scopes = self.routine.scopes
+        if isinstance(node, n.Name):
+            var = scopes.var(node)
+            if var is not None and not self._is_non_escaping(node, parent):
+                self.escapes.setdefault(var, []).append(node)
+            return
+        if isinstance(node, n.Lambda):
+            function = scopes.functions.get(id(node))
+            if function is None:
+                return  # in a hole that stays text
+            self.shared.update(function.captures)
+            self.shared.update(function.copies)
+        if isinstance(node, n.Let | n.Assign):
+            self._record_write(node)
+            if isinstance(node, n.Assign) and self._update(node) is not None:
+                self._visit_update(node)
+                return
+        for child in children(node):
+            self._visit(child, node)
+
+    def _visit_update(self, node: n.Assign) -> None:
+        form = self._update(node)
+        for argument in form[1] if form is not None else ():
+            self._visit(argument, node)
+
+    def _record_write(self, node: n.Let | n.Assign) -> None:
+        var = self.routine.scopes.var(node)
+        if var is None:
+            return
+        if isinstance(node, n.Assign) and self._update(node) is not None:
+            self.updates.setdefault(var, []).append(node)
+        elif not self._is_allocation(node.value) or (isinstance(node, n.Assign) and node.op != "="):
+            self.shared.add(var)
+
+    def _update(self, node: n.Assign) -> tuple[str, tuple[n.Expr, ...]] | None:
+        return self.routines.resolution.update(self.routine.source, node)
+
+    def _is_allocation(self, value: n.Expr) -> bool:
+        """Whether an expression gives a new list or map that nobody else holds."""
+        if isinstance(value, n.ListLit):
+            return True
+        name, args = self._builtin(value)
+        if isinstance(value, n.Pipe):
+            return name in ("push", "with", "filter") or (name == "map" and len(args) == 2)
+        return name in _MAKERS
+
+    def _is_non_escaping(self, node: n.Name, parent: n.Node | None) -> bool:
+        """Whether this use of a variable cannot let its list or map be held by others."""
+        if isinstance(parent, n.Call | n.Pipe):
+            if id(parent) in self.routine.scopes.piped:
+                return False  # what the pipe gives it comes first
+            name, args = self._builtin(parent)
+            return name in _READERS and (args[0] is node or name in ("print", "join"))
+        if isinstance(parent, n.Field | n.Method):
+            return parent.target is node
+        if isinstance(parent, n.Binary):
+            return parent.op != "??"
+        return isinstance(parent, n.Hole | n.Return | n.Unary | n.If | n.While)
+
+    def _builtin(self, node: n.Expr) -> tuple[str, tuple[n.Node, ...]]:
+        """The builtin that an expression calls, with its arguments; no name for anything else: a
+        handler may keep what it is given."""
+        found = next(calls((node,)), None)
+        if found is None:
+            return "", ()
+        name, args, callee = found
+        target = self.routines.call(self.routine, callee, name, args)
+        return (name, args) if isinstance(target, BuiltinCall) else ("", ())

@@ -1,0 +1,114 @@
+"""What a handler answers over HTTP, for those who call it: the type of its value, and the answers
+that `response`, `html`, `redirect` and `sse` make on the way."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+
+from ..frontend import nodes as n
+from ..frontend.program import sections
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import calls, literal_string
+from ..resolve.name_resolution import BuiltinCall
+from .collection_types import BOOL, FLOAT, INT, LIST, MAP, NAT, STRING
+from .routines import Routine
+from .type_inference import TypeInference
+
+ANY_STATUS = "default"
+_REFUSED = "409"
+_NAMED = {
+    INT: "Int",
+    NAT: "Int",
+    FLOAT: "Float",
+    STRING: "String",
+    BOOL: "Bool",
+    LIST: "List",
+    MAP: "Map",
+}
+
+
+class ResponseAnalysis:
+    """The answers of all handlers of a program."""
+
+    def __init__(self, kinds: TypeInference) -> None:
+        self._routines = kinds.routines
+        self._made = self._propagate()
+
+    def value(self, routine: Routine) -> n.TypeRef | None:
+        """The declared type of a handler's value, by itself or by its face; else what is proven of
+        it; None where nothing is known. What is proven wins over what was declared."""
+        proven = _NAMED.get(routine.result, "")
+        declared = _declared(routine)
+        known = declared is None or declared.name in _NAMED.values()
+        if proven and known and (declared is None or declared.name != proven):
+            return n.TypeRef(proven)
+        return declared
+
+    def of(self, routine: Routine) -> tuple[str, ...]:
+        """What may be answered besides the handler's value: a status, and a type where it is no
+        JSON: `404`, `200 text/html`; `default` where the status is computed."""
+        return tuple(sorted(self._made.get(id(routine.body), ())))
+
+    def _propagate(self) -> dict[int, set[str]]:
+        """The answers that each body makes, be it by others that it runs."""
+        graph = self._routines.graph
+        made = {id(body.root): set(self._direct_responses(body)) for body in graph.bodies}
+        if not any(made.values()):
+            return {}
+        callers: dict[int, list[int]] = {}
+        for body in graph.bodies:
+            for step in graph.steps(body):
+                callers.setdefault(id(step.callee.root), []).append(id(body.root))
+        pending = [root for root, found in made.items() if found]
+        while pending:
+            root = pending.pop()
+            for caller in callers.get(root, ()):
+                if not made[root] <= made[caller]:
+                    made[caller] |= made[root]
+                    pending.append(caller)
+        return made
+
+    def _direct_responses(self, body: Body) -> Iterator[str]:
+        resolution = self._routines.resolution
+        for node in resolution.nodes(body):
+            if isinstance(node, n.Require) and node.refusal is not None:
+                yield str(node.refusal.status)
+            elif isinstance(node, n.Require | n.Ensure):
+                yield _REFUSED
+        for name, args, node in calls(resolution.nodes(body)):
+            if name in _MAKERS and isinstance(resolution.call(body, node, name, args), BuiltinCall):
+                yield _MAKERS[name](args)
+
+
+def _declared(routine: Routine) -> n.TypeRef | None:
+    if routine.handler is not None and routine.handler.returns is not None:
+        return routine.handler.returns
+    for face in sections(routine.cell, n.Face):
+        for item in face.declarations:
+            if isinstance(item, n.Signature) and item.name == routine.name:
+                return item.returns
+    return None
+
+
+def _response(args: Sequence[n.Node]) -> str:
+    status = "200" if not args else str(args[0].value) if isinstance(args[0], n.Int) else ANY_STATUS
+    for name, value in zip(args[2::2], args[3::2], strict=False):
+        header = literal_string(name)
+        if header is None or header.lower() == "content-type":
+            kind = None if header is None else literal_string(value)
+            return f"{status} {'*/*' if kind is None else kind.partition(';')[0].strip()}"
+    return status
+
+
+def _html(args: Sequence[n.Node]) -> str:
+    return f"{_response(args[:1] if len(args) > 1 else ())} text/html"
+
+
+_MAKERS: Mapping[str, Callable[[Sequence[n.Node]], str]] = {
+    "response": _response,
+    "html": _html,
+    "markup": lambda args: "200 text/html",
+    "redirect": lambda args: "302",
+    "sse": lambda args: "200 text/event-stream",
+    "transition": lambda args: _REFUSED,
+}

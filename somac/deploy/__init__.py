@@ -1,0 +1,16 @@
+"""Files with which a program is run: an image, Compose, Kubernetes, systemd."""
+
+from __future__ import annotations
+
+from .manifests import KINDS, files_for
+from .overwrite_guard import WriteOutcome, write_generated
+from .settings import DeploymentSpec, deployment_spec
+
+__all__ = [
+    "KINDS",
+    "DeploymentSpec",
+    "WriteOutcome",
+    "deployment_spec",
+    "files_for",
+    "write_generated",
+]

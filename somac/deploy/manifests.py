@@ -1,0 +1,30 @@
+"""The files of each platform, made from templates."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+
+from ..codegen.templates import render
+from .settings import DeploymentSpec
+
+DOCKER, COMPOSE, KUBERNETES, SYSTEMD = "docker", "compose", "kubernetes", "systemd"
+KINDS = (DOCKER, COMPOSE, KUBERNETES, SYSTEMD)
+
+_IMAGE = {"Dockerfile": "Dockerfile", ".dockerignore": "dockerignore"}
+
+
+def files_for(kind: str, facts: DeploymentSpec) -> dict[str, str]:
+    """The text of each file by its name. Kubernetes and Compose run an image: its files come
+    along."""
+    if kind == SYSTEMD:
+        return {f"{facts.name}.service": _render_template("service", facts, [])}
+    first = 1 if kind == COMPOSE else 0  # a StatefulSet counts from 0
+    nodes = [f"{facts.name}-{first + index}" for index in range(facts.replicas)]
+    wanted = dict(_IMAGE)
+    if kind != DOCKER:
+        wanted[f"{kind}.yaml"] = f"{kind}.yaml"
+    return {name: _render_template(template, facts, nodes) for name, template in wanted.items()}
+
+
+def _render_template(template: str, facts: DeploymentSpec, nodes: list[str]) -> str:
+    return render(f"deploy/{template}.j2", **asdict(facts), stop=facts.stop, nodes=nodes)

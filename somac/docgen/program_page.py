@@ -1,0 +1,133 @@
+"""A program as a page: its types, and its cells with what they hold. Comments are Markdown."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from textwrap import indent
+
+from ..frontend import nodes as n
+from ..frontend.comments import comment_above
+from ..frontend.printer import expr_text, params_text, type_text
+from ..frontend.program import Program, handlers_of, sections, slots_of
+from ..resolve.handler_effects import effects
+from .state_diagram import render_diagram
+from .static_site import SitePage
+
+_BEHIND = re.compile(r"[ \t]*//(.*)")
+_MARKUP = re.compile(r"([\\`*_\[\]<>#|])")
+
+
+def program_page(program: Program, title: str) -> SitePage:
+    """The page of a program. Private handlers are left out, test cells too."""
+    machines = [machine for cell in program.live for machine in sections(cell, n.Machine)]
+    blocks = [f"# {_escape_markdown(title)}", _head(program)]
+    for cell in program.live:
+        blocks += _cell(program, cell, machines)
+    blocks += _types(program)
+    markdown = "\n\n".join(block for block in blocks if block)
+    return SitePage(
+        "index", title, markdown, images=False, drawings=tuple(map(render_diagram, machines))
+    )
+
+
+def _head(program: Program) -> str:
+    """The comment with which the main file begins."""
+    lines = []
+    for line in program.source.text.split("\n"):
+        if not line.startswith("//"):
+            break
+        lines.append(line.removeprefix("//").strip())
+    return "\n".join(lines)
+
+
+def _comment(node: n.Node) -> str:
+    return comment_above(node.span.source, node.span.start)
+
+
+def _cell(program: Program, cell: n.Cell, machines: list[n.Machine]) -> Iterator[str]:
+    yield f"## {_escape_markdown(cell.name)}"
+    if _comment(cell).split() != _head(program).split():
+        yield _comment(cell)
+    slots = [
+        (f"`{slot.name}`", f"`{type_text(slot.type)}`", _properties(slot), _in_cell(slot))
+        for slot in slots_of(cell).values()
+    ]
+    if slots:
+        yield "### Memory"
+        yield _table(("slot", "holds", "properties", "what for"), slots)
+    for machine in sections(cell, n.Machine):
+        yield from _machine(machine, machines.index(machine))
+    for handler in handlers_of(cell).values():
+        if not handler.name.startswith("_"):
+            yield from _handler(program, cell, handler)
+    timers = [part for part in cell.sections if isinstance(part, n.Every | n.After)]
+    if timers:
+        yield "### By the clock"
+    for timer in timers:
+        head = timer.span.source.text[timer.span.start : timer.body.span.start]
+        yield f"- `{' '.join(head.split())}` {_in_cell(timer)}"
+
+
+def _in_cell(node: n.Node) -> str:
+    """The comment above something that begins a line, or behind it, for one line of the page."""
+    text = node.span.source.text
+    if text[: node.span.start].rpartition("\n")[2].strip():
+        return ""
+    behind = _BEHIND.match(text, node.span.end)
+    return " ".join((behind[1] if behind else _comment(node)).split()).replace("|", "\\|")
+
+
+def _source_text(node: n.Node) -> str:
+    return node.span.source.text[node.span.start : node.span.end]
+
+
+def _machine(machine: n.Machine, number: int) -> Iterator[str]:
+    yield f"### Life of {_escape_markdown(machine.name)}"
+    yield _comment(machine)
+    yield f"drawing {number}"
+    yield f"It begins with `{machine.initial}`."
+    arrows = [
+        (
+            _escape_markdown(a.source),
+            _escape_markdown(a.target),
+            _escape_markdown(expr_text(a.guard)) if a.guard else "",
+        )
+        for a in machine.transitions
+    ]
+    yield _table(("from", "to", "only if"), arrows)
+
+
+def _table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    """A table without the columns in which nothing stands."""
+    filled = [k for k in range(len(heads)) if any(row[k] for row in rows)]
+    lines = [heads, ["---"] * len(heads), *rows] if rows else []
+    return "\n".join(f"| {' | '.join(line[k] for k in filled)} |" for line in lines)
+
+
+def _types(program: Program) -> Iterator[str]:
+    types = [cell for cell in program.cells if cell.kind == "type"]
+    if types:
+        yield "## Types"
+    for cell in types:
+        yield f"### {_escape_markdown(cell.name)}"
+        yield _comment(cell)
+        yield indent(_source_text(cell), "    ")
+
+
+def _properties(slot: n.Slot) -> str:
+    return ", ".join(f"`{_source_text(prop)}`" for prop in slot.properties)
+
+
+def _handler(program: Program, cell: n.Cell, handler: n.Handler) -> Iterator[str]:
+    yield f"### {_escape_markdown(handler.name)}"
+    returns = f" -> {type_text(handler.returns)}" if handler.returns is not None else ""
+    who = f" [{', '.join(handler.annotations)}]" if handler.annotations else ""
+    yield f"```soma\non {handler.name}({params_text(handler.params)}){returns}{who}\n```"
+    yield _comment(handler)
+    yield "\n".join(f"- {_escape_markdown(effect)}" for effect in effects(program, cell, handler))
+
+
+def _escape_markdown(text: str) -> str:
+    """Words of a program, which are no Markdown."""
+    return _MARKUP.sub(r"\\\1", text)

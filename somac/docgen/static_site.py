@@ -1,0 +1,189 @@
+"""Markdown files as a site that needs no server and no network: each page has the list of all
+pages and of its own sections, and a search over all sections."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from html import escape
+from importlib.resources import files
+from pathlib import Path
+from shutil import copyfile
+
+from markdown_it import MarkdownIt
+from markdown_it.token import Token
+
+HERE = files(__package__)
+_ANCHOR = re.compile(r"&lt;a id=&quot;([\w-]+)&quot;&gt;&lt;/a&gt;")
+"""The one element that Markdown has no form for: a place in the text that links lead to."""
+
+
+_PICTURE = re.compile(r"!\[[^\]]*\]\(([^):]+)\)")
+_LEADS = re.compile(r"[a-z]+:|#|[\w-]+\.html")
+_SECTION = re.compile(r'<h([23]) id="([^"]+)">(.*?)</h[23]>')
+_GROUP = re.compile(r"^\| \*\*(.+?)\*\* \|", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class SitePage:
+    """A page to be: `name` is that of its file, without an ending. One whose text comes from others
+    shows no `images`, which would be fetched from wherever they say. `folder` is that of its file,
+    and `group` the heading under which the list of pages has it. `drawings` are SVG: each takes the
+    place of a paragraph that says `drawing` and its number."""
+
+    name: str
+    title: str
+    markdown: str
+    images: bool = True
+    folder: Path | None = None
+    group: str = ""
+    drawings: tuple[str, ...] = ()
+
+
+def write_site(pages: Sequence[SitePage], out: Path) -> None:
+    """Writes an HTML file for each page, and what the search reads. Raises OSError."""
+    out.mkdir(parents=True, exist_ok=True)
+    sections: list[tuple[str, str, str]] = []
+    names = {page.name for page in pages}
+    for page in pages:
+        body, found = _render(page, names)
+        sections += found
+        (out / f"{page.name}.html").write_text(_html_document(page, pages, body), "utf-8")
+        _copy_images(page, out)
+    data = json.dumps(sections, ensure_ascii=False).replace("<", "\\u003c")
+    script = HERE.joinpath("site.js").read_text("utf-8")
+    (out / "search.js").write_text(f"const sections = {data};\n{script}", "utf-8")
+    (out / "site.css").write_text(HERE.joinpath("site.css").read_text("utf-8"), "utf-8")
+
+
+def _copy_images(page: SitePage, out: Path) -> None:
+    """Puts the pictures of a page where it looks for them."""
+    for name in _PICTURE.findall(page.markdown) if page.folder else ():
+        if (source := page.folder / name).is_file() and out.resolve() in (
+            target := (out / name).resolve()
+        ).parents:
+            target.parent.mkdir(parents=True, exist_ok=True)
+            copyfile(source, target)
+
+
+def _render(page: SitePage, names: set[str]) -> tuple[str, list[tuple[str, str, str]]]:
+    """The body of a page, and its sections: address, headings and text."""
+    markdown = MarkdownIt("commonmark", {"html": False}).enable("table")
+    if not page.images:
+        markdown.disable("image")
+    tokens = markdown.parse(page.markdown)
+    found: list[tuple[str, str, str]] = []
+    heading: list[int] | None = None  # its lines: they are no text of the section
+    anchors = Counter[str]()
+    for index, token in enumerate(tokens):
+        if token.type == "heading_open":
+            title, heading = _plain(tokens[index + 1]), token.map
+            anchor = _anchor(title)
+            anchors[anchor] += 1  # two cells may have handlers of one name
+            anchor += f"-{anchors[anchor] - 1}" * (anchors[anchor] > 1)
+            token.attrSet("id", anchor)
+            heads = page.title if title == page.title else f"{page.title}: {title}"
+            found.append((f"{page.name}.html#{anchor}", heads, ""))
+        elif found and token.type in ("inline", "fence") and token.map != heading:
+            address, heads, text = found[-1]
+            found[-1] = (address, heads, f"{text} {_plain(token)}".strip())
+        _rewrite_links(token.children or (), names)
+    body = markdown.renderer.render(tokens, markdown.options, {})
+    for number, drawn in enumerate(page.drawings):
+        body = body.replace(f"<p>drawing {number}</p>", drawn)
+    return _ANCHOR.sub(r'<a id="\1"></a>', body), found
+
+
+def _rewrite_links(tokens: Iterable[Token], names: set[str]) -> None:
+    """Links between files lead to pages; those to what the site does not have are plain text."""
+    element = "a"
+    for token in tokens:
+        if token.type == "link_open":
+            target = _target(str(token.attrGet("href")), names)
+            element = "a" if _LEADS.match(target) else "span"
+            token.attrs = {"href": target} if element == "a" else {}
+        if token.type in ("link_open", "link_close"):
+            token.tag = element
+
+
+def _plain(token: Token) -> str:
+    if not token.children:
+        return token.content
+    return "".join(child.content or " " * (child.type == "softbreak") for child in token.children)
+
+
+def _anchor(title: str) -> str:
+    """As forges make them: small letters, digits and hyphens."""
+    return re.sub(r"[^\w\- ]", "", title.lower()).strip().replace(" ", "-")
+
+
+def _target(link: str, names: set[str]) -> str:
+    """A link to a page of the site; others stay as they are."""
+    path, hash_, anchor = link.partition("#")
+    name = Path(path).stem
+    if path.endswith(".md") and name in names:
+        return f"{name}.html{hash_}{anchor}"
+    return link
+
+
+def _html_document(page: SitePage, pages: Sequence[SitePage], body: str) -> str:
+    links, group = "", ""
+    for other in pages:
+        links += f"<h2>{escape(other.group)}</h2>" if other.group != group else ""
+        group = other.group
+        here = " aria-current=page" if other is page else ""
+        links += f'<a href="{escape(other.name)}.html"{here}>{escape(other.title)}</a>'
+    return (
+        '<!doctype html><html lang="en"><meta charset="utf-8">'
+        '<meta name="viewport" content="width=device-width,initial-scale=1">'
+        f'<title>{escape(page.title)}</title><link rel="stylesheet" href="site.css"><body><nav>'
+        '<input type="search" placeholder="Search" aria-label="Search">'
+        f'<div id="found" role="status"></div><div id="pages">{links}</div></nav>'
+        f'<main>{body}</main>{_contents(body)}<script src="search.js"></script></body></html>\n'
+    )
+
+
+def _contents(body: str) -> str:
+    """Links to the sections of a page, for wide screens."""
+    parts = _SECTION.findall(body)
+    links = "".join(f'<a class=h{depth} href="#{to}">{title}</a>' for depth, to, title in parts)
+    heading = "<h2>On this page</h2>"
+    return f"<aside>{heading}{links}</aside>" if len(parts) > 1 else ""
+
+
+def _markdown_files(paths: Iterable[Path]) -> Iterator[Path]:
+    for path in paths:
+        yield from sorted(path.glob("*.md")) if path.is_dir() else [path]
+
+
+def read_pages(paths: Iterable[Path]) -> list[SitePage]:
+    """Pages of Markdown files, and of those in folders. A README becomes the first page, and the
+    others follow in the order, and in the groups, of its table of pages."""
+    pages = []
+    for file in _markdown_files(paths):
+        text = file.read_text("utf-8")
+        heading = re.search(r"^# (.+)$", text, re.MULTILINE)
+        name = "index" if file.stem == "README" else file.stem
+        pages.append(SitePage(name, heading[1] if heading else name, text, folder=file.parent))
+    places = _page_positions(next((p.markdown for p in pages if p.name == "index"), ""))
+    last = (len(places) + 1, "")
+    found = {p.name: (0, "") if p.name == "index" else places.get(p.name, last) for p in pages}
+    return [
+        replace(page, group=found[page.name][1])
+        for page in sorted(pages, key=lambda page: found[page.name][0])
+    ]
+
+
+def _page_positions(readme: str) -> dict[str, tuple[int, str]]:
+    """For each page that a table of the README names: its place there, and the group above it."""
+    found: dict[str, tuple[int, str]] = {}
+    group = ""
+    for row in re.findall(r"^\| .*$", readme, re.MULTILINE):
+        if heading := _GROUP.match(row):
+            group = heading[1]
+        for name in re.findall(r"\]\((?:[\w-]+/)*([\w-]+)\.md\)", row):
+            found.setdefault(name, (len(found) + 1, group))
+    return found

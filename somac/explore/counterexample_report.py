@@ -1,0 +1,182 @@
+"""What a search has found, as findings of the report: sentences, and lines for a shell."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+
+from somart.model.error_location import locate
+from somart.model.program_spec import SourceMap
+
+from ..frontend.program import Program, handlers_of
+from ..verify.findings import Finding
+from .program_state import NEW
+from .properties import StateProperty
+from .results import CombinedResults
+from .search import FailedCall, SearchResult, Violation
+from .trace_step import TraceEvent
+
+_NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
+_STOPPED = ("", "up to its `each`", "up to the end of the first step of its `each`")
+
+
+class TracedFinding(Finding):
+    """A finding that knows the way there as data, so that a test can go it again."""
+
+    way: tuple[TraceEvent, ...] = ()
+
+
+class FindingFormatter:
+    """Puts findings into words. `path` is the program's, as the user wrote it.
+    `forgotten` names the memory that a way needs and that no process leaves to the next."""
+
+    def __init__(
+        self, program: Program, sources: SourceMap, forgotten: Callable[[Violation], list[str]]
+    ) -> None:
+        self._forgotten = forgotten
+        self._path = program.source.path
+        self._sources = sources
+        self._owners: Mapping[str, str] = {
+            name: cell.name for cell in reversed(program.live) for name in handlers_of(cell)
+        }
+
+    def all(
+        self, seen: CombinedResults, demands: Sequence[StateProperty]
+    ) -> Iterator[TracedFinding]:
+        """What was demanded, in its order, then the calls that fail."""
+        yield from (self._property_finding(demand, seen) for demand in demands)
+        found = seen.alone
+        unknown = [one for one in found.failing if one.unknown]
+        known = {one.key[:3] for one in found.failing if not one.unknown}
+        yield from (self._failure_finding(one) for one in found.failing if not one.unknown)
+        unknown = [one for one in unknown if one.key[:3] not in known]
+        if unknown:
+            yield self._unknown_id_finding(unknown)
+
+    def _unknown_id_finding(self, failing: list[FailedCall]) -> TracedFinding:
+        """One finding for all handlers that do not expect an id that nobody has created."""
+        names = dict.fromkeys(f"`{one.steps[-1].handler}`" for one in failing)
+        first = failing[0]
+        verb = "fails" if len(names) == 1 else "fail"
+        sentence = (
+            f"{', '.join(names)} {verb} with an error of the program for an unknown id, where"
+            f" `require … else 404` would tell the caller: {first.error.message}"
+        )
+        calls = tuple(self.lines(first.steps))
+        return TracedFinding("warning", sentence, calls=calls, counted=False, way=first.steps)
+
+    def _property_finding(self, demand: StateProperty, seen: CombinedResults) -> TracedFinding:
+        if demand.mistake:
+            return TracedFinding(
+                "warning", f"not tried: {demand.mistake}", demand.name, demand.place
+            )
+        broken = seen.broken.get(demand.name)
+        if broken is not None:
+            return self._trace_finding(demand, broken)
+        looked = describe_coverage(seen.alone)
+        if demand.wish:
+            sure = seen.alone.whole or (seen.closed and not seen.alone.guessed)
+            status = "fail" if sure else "warning"
+            return TracedFinding(status, f"nothing leads there {looked}", demand.name, demand.place)
+        for part in seen.missed:
+            if demand.reads is None or demand.reads & part.written:
+                line = f"{part.place.source.path}:{part.place.line}"
+                sentence = f"no call that was tried gets through {line}, which may break it"
+                steps = (f"Without that line it holds {looked}.",)
+                return TracedFinding(
+                    "warning", sentence, demand.name, part.place, steps, counted=False
+                )
+        if seen.nodes is not None:
+            looked += f"; on two nodes {describe_coverage(seen.nodes)}"
+        return TracedFinding("pass", f"holds {looked}", demand.name, demand.place, extent=looked)
+
+    def _trace_finding(self, demand: StateProperty, broken: Violation) -> TracedFinding:
+        steps = broken.steps
+        calls = tuple(self.lines(steps))
+        if len(steps) > 1 and (names := self._forgotten(broken)):
+            calls += (f"# in one process (`soma serve`): each `run` forgets {', '.join(names)}",)
+        if demand.wish:
+            sentence = f"{count(len(steps), 'step')} lead{'s' if len(steps) == 1 else ''} there"
+            return TracedFinding(
+                "pass", sentence, demand.name, demand.place, calls=calls, way=steps
+            )
+        after = f"after {count(len(steps), 'step')}" if steps else "from the start"
+        sentence = f"{broken.why} {after}"
+        if any(step.stopped for step in steps):
+            sentence += ": an `each` lets others see, and change, what is half done"
+        elif broken.needs_fault:
+            sentence += ": a restart forgets what is not [persistent]"
+        status = "warning" if broken.needs_fault else "fail"
+        return TracedFinding(status, sentence, demand.name, demand.place, calls=calls, way=steps)
+
+    def stuck(self, machine: str, state: str, steps: tuple[TraceEvent, ...]) -> TracedFinding:
+        """Values that were not tried may lead on, so it is no reason to refuse a program."""
+        after = count(len(steps), "step")
+        sentence = f"a stays '{state}' after {after}: no call that was tried leads it on from there"
+        calls = tuple(self.lines(steps))
+        return TracedFinding(
+            "warning", sentence, calls=calls, counted=False, stuck=(machine, state)
+        )
+
+    def _failure_finding(self, one: FailedCall) -> TracedFinding:
+        """Nobody has asked whether these can happen, so they are no reason to refuse a program."""
+        last = one.steps[-1]
+        call = f"`{last.short}`" if last.handler else last.told.replace(" runs", "")
+        if one.refused:
+            why = one.error.message.removeprefix("require failed: ")
+            sentence = f"{call} can be refused: {why}"
+        else:
+            place = locate(one.error, self._sources)
+            where = f" at {place.file}:{place.line}" if place is not None else ""
+            sentence = f"{call} can fail with an error of the program{where}: {one.error.message}"
+        calls = tuple(self.lines(one.steps))
+        return TracedFinding(
+            "warning", sentence, calls=calls, counted=not one.refused, way=one.steps
+        )
+
+    # --- lines for a shell -----------------------------------------------------------------------
+
+    def lines(self, steps: Iterable[TraceEvent]) -> Iterator[str]:
+        """One for each step; what no command does is a comment."""
+        for step in steps:
+            made = [arg for arg in step.args if isinstance(arg, str) and arg.startswith(NEW)]
+            remarks = [
+                f"as {step.user}" * bool(step.user),
+                f"on {step.node}" * bool(step.node and not step.told.startswith(step.node)),
+                *(f"for {name}, write what `uuid` has given" for name in made),
+                _STOPPED[step.stopped],
+                "and what it asks outside fails" * step.bad,
+            ]
+            remark = " ".join(filter(None, remarks))
+            yield f"{self._line(step)}  # {remark}" if remark else self._line(step)
+
+    def _line(self, step: TraceEvent) -> str:
+        if not step.handler:
+            return f"# {step.told}"
+        if self._owners.get(step.handler) != step.cell:
+            return f"# {step.short} of {step.cell}"  # `run` finds the other one
+        words = [step.handler, *map(_format_value, step.args)]
+        dashes = ["--"] if any(word.startswith("-") for word in words) else []
+        return shlex.join(["soma", "run", self._path, *dashes, *words])
+
+
+def describe_coverage(found: SearchResult) -> str:
+    """How far a search has looked."""
+    states = "the one state" if found.states == 1 else f"all {found.states:,} states"
+    if found.whole:
+        ids = f"ids {', '.join(found.ids[:-1])} and {found.ids[-1]}"
+        tried = f"the values tried and {ids}" if found.sampled or found.guessed else ids
+        are = "is" if found.states == 1 else "are"
+        return f"in {states} that there {are} with {tried}: proved for these"
+    return f"in {states} that {count(found.depth, 'step')} reach{'es' * (found.depth == 1)}"
+
+
+def count(number: int, noun: str) -> str:
+    """`six steps`."""
+    word = _NUMBERS[number] if number < len(_NUMBERS) else f"{number:,}"
+    return f"{word} {noun}{'' if number == 1 else 's'}"
+
+
+def _format_value(value: object) -> str:
+    return value if isinstance(value, str) else json.dumps(value, default=str)

@@ -1,0 +1,97 @@
+"""What befalls a program besides calls: it is restarted, or seen between the steps of an `each`.
+
+A demand that only these break is a doubt, as it is for the properties of lifecycles.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from somart.storage.table import Table
+from somart.txn.slot_properties import rules_of
+from somart.txn.transaction import CURRENT
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.program import Program
+from .actions import ActionGenerator
+from .input_values import ValueGenerator
+from .program_state import Action, ActionResult, Look, ModelWorld, State
+from .trace_step import RESTART, TraceEvent
+
+STOPS = (1, 2)
+"""After how many transactions a handler with an `each` is stopped: before its steps, and after the
+first one."""
+
+
+def volatile_tables(world: ModelWorld) -> dict[Table, str]:
+    """The tables that a restart empties, with the name of their slot or machine. What a cell shares
+    with other nodes comes back from these."""
+    app = world.app
+    names: dict[str, str] = {}
+    for cell in app.cells.values():
+        own = [
+            slot.name
+            for slot in cell.soma_slots.values()
+            if not (slot.shared or rules_of(slot.props).persistent)
+        ]
+        names |= {f"{cell.soma_path}.{name}": name for name in own}
+        for machine in cell.soma_machines.values():
+            if not (machine.shared or app.persistent):
+                names[f"{cell.soma_path}.#machine.{machine.name}"] = machine.name
+        if not (app.is_persistent(cell) or cell.soma_scale):
+            names[f"{cell.soma_path}.#next_id"] = ""
+    return {
+        table: name
+        for table in world.tables
+        for start, name in names.items()
+        if table.name == start or table.name.startswith((f"{start}.#", f"{start}#"))
+    }
+
+
+def has_each_loop(program: Program) -> bool:
+    """Whether a program has an `each`."""
+    return any(isinstance(node, n.Each) for cell in program.live for node in walk(cell))
+
+
+class FaultInjector(ActionGenerator):
+    """All that can happen in a state, with the mishaps."""
+
+    def __init__(self, world: ModelWorld, program: Program, values: ValueGenerator) -> None:
+        super().__init__(world, program, values)
+        self._forgotten = volatile_tables(world)
+        self._stepping = {one.info.name for one in self.entrances if one.info.steps}
+        self._stepping |= {""} if has_each_loop(program) else set()  # timers have no name
+
+    def all(self, state: State) -> Iterator[Action]:
+        """What can happen next; the mishaps last."""
+        usual = list(super().all(state))
+        yield from usual
+        for deed in usual:
+            if deed.happening.handler in self._stepping and not deed.happening.wait:
+                yield from (self._interrupted_action(deed, after) for after in STOPS)
+        if self._forgotten:
+            yield self.restart()
+
+    def _interrupted_action(self, deed: Action, after: int) -> Action:
+        def do(bad: bool, look: Look) -> ActionResult:
+            self.world.stop_after = after
+            try:
+                return deed.do(bad, look)
+            finally:
+                self.world.stop_after = 0
+
+        return Action(replace(deed.happening, stopped=after), do)
+
+    def restart(self) -> Action:
+        """The process ends, and another one begins."""
+        world = self.world
+
+        def forget() -> None:
+            for number in world.state:
+                table, key, _ = world.facts[number]
+                if table in self._forgotten:
+                    CURRENT.get().write(table, key, None)
+
+        return Action(TraceEvent(RESTART), lambda bad, look: world.run(forget, (), bad, look))

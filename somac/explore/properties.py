@@ -1,0 +1,386 @@
+"""What is demanded of data and of several entities, as tests of a state.
+
+A rule of a cell, or of `[verify.rules]` in soma.toml, becomes a handler that only the explorer
+knows: so it is compiled like all others, and reads what they read.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from inspect import isawaitable
+from typing import TYPE_CHECKING, Any
+
+from somart.errors import FAILURES, as_soma_error
+from somart.storage.table import Table, TableEntry
+from somart.txn.slot import drive
+from somart.txn.transaction import CURRENT
+from somart.values import text
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.lazy_dataclass import Frozen
+from ..frontend.parser import parse
+from ..frontend.program import Program, sections, slots_of
+from ..frontend.source import Source, Span
+from ..frontend.spelling import nearest
+from ..manifest import DATA_KEYS, Manifest, span_of_key
+from ..resolve.call_syntax import literal_string
+from .input_values import TEXTS
+
+if TYPE_CHECKING:
+    from somart.model.cell import Cell
+    from somart.txn.state_machine import Machine
+
+    from .program_state import ModelWorld
+
+HIDDEN = "_soma_rule_"
+"""Begins the names of the handlers that rules become."""
+STATES = "#states"
+"""Stands for all lifecycles among the names of slots."""
+_OF_STATES = frozenset({"get_status", "valid_transitions"})
+_BY_KEY = _OF_STATES | {"get", "has"}
+_ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
+Test = Callable[[Sequence[str]], str]
+
+
+class StateProperty(Frozen):
+    """One thing demanded. `broken` is called within a transaction, with the ids that there are, and
+    says why the demand does not hold; empty if it does. A `wish` is to come true at some time.
+    `reads` are the slots that it depends on, None if that is not known. `mistake` says why it is
+    about nothing."""
+
+    kind: str
+    name: str
+    broken: Test
+    place: Span | None = None
+    wish: bool = False
+    reads: frozenset[str] | None = frozenset({STATES})
+    mistake: str = ""
+
+
+# --- rules as handlers ---------------------------------------------------------------------------
+
+
+def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diagnostic]]:
+    """The program with the rules of soma.toml in their cells, and what is wrong with these."""
+    wrong: list[Diagnostic] = []
+    added: dict[int, list[n.DataRule]] = {}
+    rules = manifest.verify.get("rules")
+    if any(one.name == "rules" for cell in program.all_cells for one in sections(cell, n.Machine)):
+        rules = _string_entries(rules)  # the rest is the section of that machine
+    if not isinstance(rules, Mapping | None):
+        wrong.append(_rule_error("rules", 'write it as a table: [verify.rules] name = "EXPR"'))
+    for name, written in (rules if isinstance(rules, Mapping) else {}).items():
+        rule = _parse_rule(name, written, manifest.source)
+        if isinstance(rule, Diagnostic):
+            wrong.append(rule)
+            continue
+        cell = _owner(program, rule)
+        if cell is not None:
+            added.setdefault(id(cell), []).append(rule)
+    if not added:
+        return program, wrong
+    cells = tuple(
+        replace(cell, sections=(*cell.sections, *added.get(id(cell), ()))) for cell in program.cells
+    )
+    return Program(program.source, program.sources, cells, program.protocols), wrong
+
+
+def _string_entries(table: object) -> dict[str, str]:
+    items = table.items() if isinstance(table, Mapping) else ()
+    return {name: value for name, value in items if isinstance(value, str)}
+
+
+def _rule_error(name: str, why: str) -> Diagnostic:
+    return Diagnostic("E280", Severity.ERROR, f"soma.toml: the rule `{name}`: {why}")
+
+
+def _parse_rule(name: str, written: object, manifest: Source | None) -> n.DataRule | Diagnostic:
+    if not isinstance(written, str):
+        return _rule_error(name, "write its expression in quotes")
+    source = Source(f"soma.toml: {name}", f'cell Rules {{ rule "rule" {written}\n}}')
+    parsed = parse(source)
+    found = parsed.module.cells[0].sections if parsed.module is not None else ()
+    if len(found) == 1 and isinstance(found[0], n.DataRule):
+        return replace(
+            found[0], name=name, span=_line("verify.rules", name, manifest) or found[0].span
+        )
+    why = parsed.diagnostics[0].message if parsed.diagnostics else "it is no expression"
+    return _rule_error(name, why)
+
+
+def _line(section: str, name: str, manifest: Source | None) -> Span | None:
+    """Where a key stands in soma.toml."""
+    if manifest is None:
+        return None
+    key = span_of_key(manifest, section, name)
+    end = manifest.text.find("\n", key.start)
+    return Span(manifest, key.start, len(manifest.text) if end < 0 else end)
+
+
+def _owner(program: Program, rule: n.DataRule) -> n.Cell | None:
+    """The cell whose slots a rule names, or else whose machine it asks for a state."""
+    names = {node.name for node in walk(rule) if isinstance(node, n.Name)}
+    asks = any(isinstance(node, n.Call) and node.name == "get_status" for node in walk(rule))
+
+    def fit(cell: n.Cell) -> tuple[bool, int]:
+        moves = bool(sections(cell, n.Machine))
+        return asks and moves, len(names & slots_of(cell).keys())
+
+    return max(program.live, key=fit, default=None)
+
+
+def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:
+    """The program with a handler for each rule, and the rules by the names of these."""
+    rules: dict[str, n.DataRule] = {}
+
+    def handler(rule: n.DataRule) -> n.Handler:
+        name = f"{HIDDEN}{len(rules) + 1}"
+        rules[name] = rule
+        param = n.Param("_id", n.TypeRef("String"))
+        body = n.Block((n.ExprStmt(rule.value, span=rule.value.span),), span=rule.span)
+        return n.Handler(name, (param,), (), body, span=rule.span)
+
+    def section(part: Any) -> Any:
+        if isinstance(part, n.DataRule):
+            return handler(part)
+        if isinstance(part, n.Interior):
+            return replace(part, cells=tuple(map(cell, part.cells)))
+        return part
+
+    def cell(one: n.Cell) -> n.Cell:
+        return replace(one, sections=tuple(map(section, one.sections)))
+
+    cells = tuple(map(cell, program.cells))
+    return Program(program.source, program.sources, cells, program.protocols), rules
+
+
+# --- demands as tests ----------------------------------------------------------------------------
+
+
+class StateProperties:
+    """Everything that a program and its manifest demand, on a program that runs."""
+
+    def __init__(
+        self, world: ModelWorld, rules: Mapping[str, n.DataRule], manifest: Manifest
+    ) -> None:
+        self._world = world
+        self._machines = [machine for c in world.app.cells.values() for machine in c.soma_bound]
+        self._wanted = manifest.verify
+        self._source = manifest.source
+        self.all: list[StateProperty] = [*self._rules(rules), *self._state_properties()]
+
+    def _rules(self, rules: Mapping[str, n.DataRule]) -> Iterator[StateProperty]:
+        for cell in self._world.app.cells.values():
+            for name in cell.soma_handlers:
+                if name in rules:
+                    found = cell.soma_find(name)
+                    assert found is not None
+                    rule = rules[name]
+                    test, reads = _test(found[1], _extra_ids(rule)), self._reads(rule)
+                    mistake = self._unknown_status_error(rule, cell)
+                    yield StateProperty(
+                        "rule", rule.name, test, rule.span, reads=reads, mistake=mistake
+                    )
+
+    def _unknown_status_error(self, rule: n.DataRule, cell: Cell) -> str:
+        """What to say when a rule asks `get_status` for a state that it cannot give."""
+        asked = (cell.soma_bound or self._world.app.only_machine)[:1]
+        for state in _statuses(rule) if asked else ():
+            if state not in asked[0].decl.states:
+                return self._unknown_state_error(state) or (
+                    f"`get_status` asks the machine '{asked[0].decl.name}', which has no state"
+                    f" '{state}'; `together` speaks of several machines"
+                )
+        return ""
+
+    def _reads(self, rule: n.DataRule) -> frozenset[str] | None:
+        nodes = list(walk(rule.value))
+        called = {node.name for node in nodes if isinstance(node, n.Call)}
+        names = {node.name for node in nodes if isinstance(node, n.Name | n.Field)}
+        handlers = {name for cell in self._world.app.cells.values() for name in cell.soma_handlers}
+        if "delegate" in called or called & handlers:
+            return None
+        return frozenset(names | ({STATES} if called & _OF_STATES else set()))
+
+    def _state_properties(self) -> Iterator[StateProperty]:
+        names = {machine.decl.name for machine in self._machines}
+        wanted = {key: self._wanted.get(key) for key in DATA_KEYS - names}
+        together = wanted.get("together") or {}
+        if not isinstance(together, Mapping) or not all(map(_names_states, together.values())):
+            mistake = 'write `together = { shipped = "paid" }`, or a list of states for "paid"'
+            yield self._make_property("together", "together", lambda _: "", mistake)
+            together = {}
+        for state, others in together.items():
+            also = [others] if isinstance(others, str) else list(others)
+            title = f"{state} together with {' or '.join(also)}"
+            test = self._coexistence_test(state, also)
+            yield self._make_property(
+                "together", title, test, self._unknown_state_error(state, *also)
+            )
+        for state in wanted.get("at_most_one") or ():
+            title = f"at most one {state}"
+            yield self._make_property(
+                "at_most_one", title, self._uniqueness_test(state), self._unknown_state_error(state)
+            )
+        for arrow in wanted.get("once") or ():
+            yield self._once_property(arrow)
+        for state in wanted.get("possible") or ():
+            title = f"{state} is possible"
+            yield self._make_property(
+                "possible", title, self._reachability_test(state), self._unknown_state_error(state)
+            )
+
+    def _make_property(self, kind: str, title: str, test: Test, mistake: str) -> StateProperty:
+        place = _line("verify", kind, self._source)
+        return StateProperty(kind, title, test, place, kind == "possible", mistake=mistake)
+
+    def _machines_with(self, state: str) -> list[Machine]:
+        return [machine for machine in self._machines if state in machine.decl.states]
+
+    def _unknown_state_error(self, *states: str) -> str:
+        """What to say of the first of some states that no machine has."""
+        for state in states:
+            if not self._machines_with(state):
+                near = nearest(state, [s for m in self._machines for s in m.decl.states])
+                hint = f" (did you mean '{near}'?)" if near else ""
+                return f"no machine has the state '{state}'{hint}"
+        return ""
+
+    def _coexistence_test(self, state: str, others: list[str]) -> Test:
+        machines = self._machines_with(state)
+        partners = list(dict.fromkeys(m for other in others for m in self._machines_with(other)))
+
+        def broken(ids: Sequence[str]) -> str:
+            for one in ids:
+                if all(machine.status(one) != state for machine in machines):
+                    continue
+                for partner in partners:
+                    if (status := partner.status(one)) not in others:
+                        return f"{one} is '{state}', and its {partner.decl.name} is '{status}'"
+            return ""
+
+        return broken
+
+    def _uniqueness_test(self, state: str) -> Test:
+        machines = self._machines_with(state)
+
+        def broken(ids: Sequence[str]) -> str:
+            for machine in machines:
+                if state == machine.decl.initial:
+                    return f"every {machine.decl.name} is '{state}'"
+                there = [one for one in ids if machine.status(one) == state]
+                if len(there) > 1:
+                    return f"{there[0]} and {there[1]} are '{state}'"
+            return ""
+
+        return broken
+
+    def _once_property(self, arrow: str) -> StateProperty:
+        found = _ARROW.fullmatch(arrow)
+        source, target = found.groups() if found else ("*", arrow)
+        title, taken = f"{source} -> {target} once" if found else f"{arrow} once", self._world.taken
+        machines = [
+            machine
+            for machine in self._machines
+            for one in machine.decl.arrows
+            if one.target == target and (one.source in (source, "*") or source == "*")
+        ]
+        for machine in dict.fromkeys(machines):
+            _count_transitions(machine, source, target, taken)
+
+        def broken(_: Sequence[str]) -> str:
+            twice = CURRENT.get().read(taken, f"{source} -> {target}")
+            return "" if twice is None else f"{twice.value} goes to '{target}' twice"
+
+        mistake = self._unknown_state_error(*(state for state in (source, target) if state != "*"))
+        if found is None:
+            mistake = f"'{arrow}' is no arrow: write it as \"from -> to\""
+        elif not (mistake or machines):
+            mistake = f"no machine has the arrow {source} -> {target}"
+        return self._make_property("once", title, broken, mistake)
+
+    def _reachability_test(self, state: str) -> Test:
+        machines = self._machines_with(state)
+
+        def broken(ids: Sequence[str]) -> str:
+            there = any(machine.status(one) == state for machine in machines for one in ids)
+            return "" if there else "not yet"
+
+        return broken
+
+
+def _names_states(value: object) -> bool:
+    states = value if isinstance(value, list) else [value]
+    return bool(states) and all(isinstance(state, str) for state in states)
+
+
+def _count_transitions(machine: Machine, source: str, target: str, taken: Table) -> None:
+    """Has a machine note in `taken` who takes an arrow, and under the arrow alone who does so
+    again. Each transition counts, also one of several in a call; `try` takes it back with them."""
+    at_once, waiting = machine.transition, machine.transition_async
+    arrow = f"{source} -> {target}"
+
+    def noted(moved: dict[str, Any]) -> dict[str, Any]:
+        if moved["to"] == target and source in (moved["from"], "*"):
+            transaction, key = CURRENT.get(), f"{machine.table.name} {arrow} {moved['id']}"
+            if transaction.read(taken, key) is not None:
+                transaction.write(taken, arrow, TableEntry(moved["id"]))
+            transaction.write(taken, key, TableEntry(True))
+        return moved
+
+    def transition(instance: Any, to: Any) -> dict[str, Any]:
+        return noted(at_once(instance, to))
+
+    async def transition_async(instance: Any, to: Any) -> dict[str, Any]:
+        return noted(await waiting(instance, to))
+
+    vars(machine).update(transition=transition, transition_async=transition_async)
+
+
+def _statuses(rule: n.DataRule) -> Iterator[str]:
+    """The literals that a rule compares a state with."""
+    for node in walk(rule.value):
+        match node:
+            case n.Binary("==" | "!=", n.Call("get_status", _), n.Str() as state) | n.Binary(
+                "==" | "!=", n.Str() as state, n.Call("get_status", _)
+            ):
+                yield from filter(None, [literal_string(state)])
+
+
+def _extra_ids(rule: n.DataRule) -> tuple[str, ...] | None:
+    """What `_id` stands for besides keys; None when a rule does not name it. One that looks for it
+    among values is about the texts that clients send, too."""
+    nodes = list(walk(rule.value))
+    uses = [node for node in nodes if isinstance(node, n.Name) and node.name == "_id"]
+    calls = (node for node in nodes if isinstance(node, n.Call | n.Method))
+    keys = {id(call.args[0]) for call in calls if call.args and call.name in _BY_KEY}
+    if not uses:
+        return None
+    return () if all(id(use) in keys for use in uses) else TEXTS
+
+
+def _test(rule: Callable[[str], Any], others: tuple[str, ...] | None) -> Test:
+    def broken(ids: Sequence[str]) -> str:
+        for one in ("",) if others is None else (*ids, *others):
+            try:
+                holds = rule(one)
+                if isawaitable(holds):
+                    holds = drive(holds, "a rule")
+            except FAILURES as error:
+                return f"the rule itself fails{_entity_suffix(one)}: {as_soma_error(error)}"
+            if holds is False:
+                return f"the rule is false{_entity_suffix(one)}"
+            if holds is not True:
+                value = "()" if holds is None else text(holds)
+                return f"the rule is neither true nor false but {value}{_entity_suffix(one)}"
+        return ""
+
+    return broken
+
+
+def _entity_suffix(one: str) -> str:
+    return f" for {one}" if one else ""

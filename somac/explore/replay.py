@@ -1,0 +1,49 @@
+"""Goes a way again that has broken a demand: the tests of `verify --emit-tests` call this."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+from ..frontend.load import load
+from ..manifest import load_manifest
+from .explorer import ProgramExplorer
+from .external_stubs import sandboxed
+from .fault_injection import FaultInjector
+from .input_values import IDS, ValueGenerator
+from .properties import with_rules
+from .replicas import NODES
+from .trace_runner import replay_violation
+
+_ON_NODES = re.compile(rf" on ({'|'.join(NODES)})(, [^()]*)?$")
+
+
+def broken_after(source: Path, demand: str, steps: Sequence[str]) -> str:
+    """Why a demand of a program does not hold after some steps of its own handlers, on memory that
+    nobody else has; empty when it holds. A step that the program refuses changes nothing. Steps
+    that name their nodes are taken on two of them.
+
+    Raises ValueError when the program cannot be read, demands no such thing, or knows no such step.
+    """
+    program, (manifest, _) = load(source).program, load_manifest(source)
+    if program is None:
+        raise ValueError(f"cannot read {source}")
+    program, _ = with_rules(program, manifest)
+    place = ProgramExplorer(program, manifest)
+    wanted = next((one for one in place.demands.all if one.name == demand), None)
+    if wanted is None:
+        raise ValueError(f"{source} does not demand: {demand}")
+    if any(map(_ON_NODES.search, steps)):
+        place.world.close()
+        with place.nodes(2, {demand}) as nodes:
+            nodes.deeds.allow(steps)
+            return nodes.violation_after(steps)
+    world = place.world
+    deeds = FaultInjector(world, program, ValueGenerator(place.hints, count=len(IDS)))
+    deeds.allow(steps)
+    try:
+        with sandboxed(world.luck):
+            return replay_violation(wanted, steps, world, deeds)
+    finally:
+        world.close()

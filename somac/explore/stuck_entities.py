@@ -1,0 +1,71 @@
+"""Entities that data keep where they are, though a handler is there to lead them on.
+
+A lifecycle is judged by the steps that handlers may take. Whether they ever can depends on data: a
+`require` that is never met, an `after` that has run already. Where a program has few states, all of
+them are looked at for that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
+from somart.errors import FINAL
+from somart.txn.state_machine import Machine
+
+from ..verify.kripke import Kripke
+from .actions import ActionGenerator
+from .program_state import ENDLESS, ModelWorld, State
+from .trace_step import TraceEvent
+
+STATES_MAX = 200
+"""A program that has more is left alone: a way on may lie behind them."""
+
+
+class StateGraph:
+    """All states of a program with the steps between them, the nearest first; or too many."""
+
+    def __init__(self, world: ModelWorld, deeds: ActionGenerator) -> None:
+        self._world = world
+        self.states: list[State] = [frozenset()]
+        self._numbers = {self.states[0]: 0}
+        self._ways: list[tuple[TraceEvent, ...]] = [()]
+        self._successors: list[list[int]] = []
+        self.whole = all(self._expand(at, deeds) for at, _ in enumerate(self.states))
+        self.whole &= deeds.complete
+
+    def _expand(self, at: int, deeds: ActionGenerator) -> bool:
+        """Takes all steps from a state. False when there is no telling where they may lead."""
+        world, targets = self._world, []
+        world.load_state(self.states[at])
+        for deed in list(deeds.all(world.state)):
+            for bad in (False, True):
+                reached, error, _ = deed.do(bad, lambda _: None)
+                if error is not None and (error.kind == FINAL or error.message == ENDLESS):
+                    return False
+                if reached not in self._numbers:
+                    self._numbers[reached] = len(self.states)
+                    self.states.append(reached)
+                    self._ways.append((*self._ways[at], replace(deed.happening, bad=bad)))
+                targets.append(self._numbers[reached])
+                if not world.luck.asked:
+                    break
+        self._successors.append(targets)
+        return len(self.states) <= STATES_MAX
+
+    def stuck(
+        self, machine: Machine, entity: str, rests: Collection[str]
+    ) -> Iterator[tuple[str, tuple[TraceEvent, ...]]]:
+        """The states of a machine that an entity may stay in for good and is not meant to, each
+        with the shortest way."""
+        graph = Kripke([""] * len(self.states), self._successors)
+        shown = [self._status(state, machine, entity) for state in self.states]
+        for name in dict.fromkeys(shown):
+            if name is not None and name not in rests:
+                free = graph.backward(at for at, other in enumerate(shown) if other != name)
+                if 0 in free:
+                    yield name, self._ways[free.index(0)]
+
+    def _status(self, state: State, machine: Machine, entity: str) -> str | None:
+        facts = (self._world.facts[number] for number in state)
+        return next((f.entry.value for f in facts if f[:2] == (machine.table, entity)), None)

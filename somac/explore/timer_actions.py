@@ -1,0 +1,301 @@
+"""What happens to a program by itself: timers, stored calls, and time that passes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from somart.jobs.state_timeouts import StateTimeout
+from somart.model.program_spec import TimerInfo
+from somart.model.retry_policy import FAILED
+from somart.storage.table import Key, Table, TableEntry
+from somart.txn.job_outbox import ANSWER, CALL, Job, decode_job, error_of
+from somart.txn.transaction import CURRENT
+
+from ..frontend import nodes as n
+from ..frontend.lazy_dataclass import Frozen
+from ..frontend.program import Program
+from ..resolve import resolve
+from .program_state import BEGINNING, Action, ActionResult, Look, ModelWorld
+from .trace_step import TraceEvent
+
+if TYPE_CHECKING:
+    from somart.model.cell import Cell
+
+WAITS_MAX = 3
+LONG = 400 * 86_400_000 - 1000
+"""What passes for a program that reckons with the clock in plain numbers."""
+_CLOCKS = ("now", "now_ms", "today")
+_TIMED = {n.Call, n.Property, n.Option, n.Duration}
+
+
+class _TimerBlock(Frozen):
+    """An `every` or an `after`."""
+
+    cell: Cell
+    info: TimerInfo
+    key: str
+
+    def due(self, now: int) -> int:
+        """When it was due for the last time; 0: not yet."""
+        if self.info.kind == "every":
+            latest = self.info.latest_due(now)
+            return latest if latest > BEGINNING else 0
+        time = BEGINNING + self.info.milliseconds
+        return time if time <= now else 0
+
+    def next_due(self, now: int) -> int | None:
+        """When it is due after now."""
+        if self.info.kind == "every":
+            return self.info.due_after(now)
+        time = BEGINNING + self.info.milliseconds
+        return time if time > now else None
+
+
+class TimeActions:
+    """Timers, stored calls, and the passing of time."""
+
+    def __init__(self, world: ModelWorld, program: Program) -> None:
+        self._world = world
+        app, live = world.app, set(world.app.spec.live)
+        timers = [(c, i) for c in app.top_level if type(c) in live for i in c.soma_timers]
+        self._blocks = [
+            _TimerBlock(c, i, f"ran {at}") for at, (c, i) in enumerate(timers) if not i.state
+        ]
+        stays = [(f"{at}", c, i) for at, (c, i) in enumerate(timers) if i.state]
+        self._stays = [(StateTimeout(app, c, i, key), c, i) for key, c, i in stays]
+        written = resolve(program).written
+        nodes = [
+            node for cell in program.all_cells for node in written(cell) if type(node) in _TIMED
+        ]
+        self._spans = sorted({node.milliseconds for node in nodes if isinstance(node, n.Duration)})
+        """The spans of time that the program speaks of, in ms."""
+        if not self._spans and _depends_on_time(nodes) and _uses_time_arithmetic(program):
+            self._spans = [LONG]
+        self.counts = _depends_on_time(nodes) or bool(self._stays)
+        """Whether it matters to the program what time it is."""
+
+    def all(self) -> Iterator[Action]:
+        """What happens by itself."""
+        stored = list(self.stored())
+        yield from stored
+        if not self.counts:
+            yield from (self._tick(block, 1) for block in self._blocks if self._ready(block))
+            return
+        now = self._world.now
+        due = [self._tick(block, time) for block in self._blocks if (time := self._due(block, now))]
+        for stay, cell, info in self._stays:
+            due += [
+                self._state_timeout_action(stay, cell, info, one.instance)
+                for one in sorted(stay.waiting())
+                if one.at <= now
+            ]
+        yield from due
+        if not due and not stored:
+            yield from map(self._advance_time_action, self._next_times(now))
+
+    # --- timers ----------------------------------------------------------------------------------
+
+    def _last_run(self, block: _TimerBlock) -> int:
+        entry = self._world.clock.entry(block.key)
+        return 0 if entry is None else int(entry.value)
+
+    def _ready(self, block: _TimerBlock) -> bool:
+        return block.info.kind == "every" or not self._last_run(block)
+
+    def _due(self, block: _TimerBlock, now: int) -> int:
+        time = block.due(now)
+        return time if time > self._last_run(block) else 0
+
+    def _tick(self, block: _TimerBlock, time: int) -> Action:
+        world = self._world
+        body = getattr(block.cell, block.info.method)
+        notes = self.counts or block.info.kind != "every"
+
+        def note() -> None:
+            if notes:
+                CURRENT.get().write(world.clock, block.key, TableEntry(time))
+
+        def run() -> Any:
+            note()
+            return body()
+
+        def do(bad: bool, look: Look) -> ActionResult:
+            found = world.run(run, (), bad, look)
+            if found.error is None:
+                return found
+            return world.run(note, (), bad, look)._replace(error=found.error)
+
+        rhythm = block.info.calendar or format_duration(block.info.milliseconds)
+        told = f"`{block.info.kind} {rhythm}` of {block.cell.soma_name} runs"
+        return Action(TraceEvent(told), do)
+
+    def _state_timeout_action(
+        self, stay: StateTimeout, cell: Cell, info: TimerInfo, instance: str
+    ) -> Action:
+        world = self._world
+        body = getattr(cell, info.method)
+
+        def run() -> Any:
+            return body(instance) if stay.begin(instance) else None
+
+        def do(bad: bool, look: Look) -> ActionResult:
+            return world.run(run, (), bad, look)
+
+        told = f"`after {format_duration(info.milliseconds)} in {info.state}` runs for {instance}"
+        return Action(TraceEvent(told), do)
+
+    # --- time ------------------------------------------------------------------------------------
+
+    def _next_times(self, now: int) -> list[int]:
+        """To when time may pass: what comes next of each kind, and the spans that the program
+        speaks of, but never over something that waits for its time."""
+        world = self._world
+        waits = [one.at for stay, _, _ in self._stays for one in stay.waiting()]
+        once = [block.next_due(now) for block in self._blocks if block.info.kind != "every"]
+        waits += [time for time in once if time is not None]
+        waits += [call.due for _, _, _, call in self._calls() if call.due > now]
+        waits += [world.facts[number].entry.expires for number in world.state]
+        first = min((time for time in waits if time > now), default=None)
+        ticks = [block.next_due(now) for block in self._blocks if block.info.kind == "every"]
+        found = [first, *ticks, *(now + span + 1000 for span in self._spans)]
+        times = {min(time, first or time) for time in found if time is not None}
+        return sorted(times)[:WAITS_MAX]
+
+    def _advance_time_action(self, until: int) -> Action:
+        world = self._world
+        span = until - world.now
+
+        def do(bad: bool, look: Look) -> ActionResult:
+            start = world.state
+            try:
+                self._catch_up(until, bad)
+                world.load_state(world.at(until))
+                return world.run(_noop, (), bad, look)
+            finally:
+                world.load_state(start)
+
+        return Action(TraceEvent(f"{format_duration(span)} pass", wait=span), do)
+
+    def _catch_up(self, until: int, bad: bool) -> None:
+        """Every `every` that is due before `until` has run by then, once."""
+        world = self._world
+        for block in self._blocks:
+            due = block.due(until - 1)
+            if block.info.kind == "every" and due > self._last_run(block) and due > world.now:
+                world.load_state(world.at(due))
+                world.load_state(self._tick(block, due).do(bad, _noop).state)
+
+    # --- stored calls ----------------------------------------------------------------------------
+
+    def _calls(self) -> Iterator[tuple[Table, Key, TableEntry, Job]]:
+        for table in self._world.app.outboxes.values():
+            for key, entry in table.items():
+                call = decode_job(entry.value)
+                if not call.stopped:
+                    yield table, key, entry, call
+
+    def stored(self) -> Iterator[Action]:
+        """The stored calls that are due."""
+        now = self._world.now
+        for table, key, _, call in self._calls():
+            if call.due <= now or not self.counts:
+                yield self._job_action(table, key, call)
+
+    def _job_action(self, table: Table, key: Key, call: Job) -> Action:
+        world = self._world
+        cell = world.app.cells[call.cell]
+
+        def put(row: Job | None) -> None:
+            CURRENT.get().write(table, key, None if row is None else TableEntry(row.row()))
+
+        def run() -> Any:
+            found = cell.soma_find(call.runs)
+            if found is None or (call.cancelled and call.stage == CALL):
+                return put(None)
+            args = [*call.args] if call.stage == CALL else [*call.args, call.told]
+            put(None)
+            return found[1](*args)
+
+        def ask() -> Any:
+            found = cell.soma_find(call.runs)
+            return None if found is None else found[1](*call.args)
+
+        def failed(why: str) -> Callable[[], None]:
+            heard = cell.soma_find(call.handler + FAILED) is not None
+            last = replace(call, tried=max(call.policy.tries - 1, 0))
+            return lambda: put(last.failed({"error": why}, world.now, 0.0, heard))
+
+        def do(bad: bool, look: Look) -> ActionResult:
+            info = (cell.soma_find(call.runs) or (None,))[0]
+            if call.stage == CALL and info is not None and info.outside and not call.cancelled:
+                answers: list[Any] = []
+                asked = world.run(lambda: _record_result(ask(), answers), (), bad)
+                why = asked.error or (answers and error_of(answers[0]))
+                after: Callable[[], None] = failed(str(why or "no answer"))
+                if not bad and not why:
+                    answered = replace(call, stage=ANSWER, tried=0, error="", told=answers[0])
+                    after = partial(put, answered)
+                outcome = world.run(after, (), bad, look)
+                world.luck.asked = True  # it could as well have gone the other way
+                return outcome
+            outcome = world.run(run, (), bad, look)
+            if outcome.error is None or not call.policy.tries:
+                return outcome
+            return world.run(failed(str(outcome.error)), (), bad, look)._replace(error=None)
+
+        told = ", ".join(map(str, call.args))
+        return Action(TraceEvent(f"the stored call of {call.runs}({told}) runs"), do)
+
+
+def _record_result(result: Any, answers: list[Any]) -> Any:
+    """Keeps what an outside handler yields."""
+    from inspect import isawaitable
+
+    async def wait() -> None:
+        answers.append(await result)
+
+    if isawaitable(result):
+        return wait()
+    answers.append(result)
+    return None
+
+
+def _noop(*_: object) -> None:
+    return
+
+
+def _depends_on_time(nodes: Iterable[n.Node]) -> bool:
+    """Whether what a program does may depend on the time."""
+    for node in nodes:
+        match node:
+            case n.Call(name, _) if name in _CLOCKS:
+                return True
+            case n.Property(name, _) if name in ("ttl", "retain"):
+                return True
+            case n.Option(word, _) if word in ("in", "at"):
+                return True
+    return False
+
+
+def _uses_time_arithmetic(program: Program) -> bool:
+    """Whether a program compares the time with something, or takes something from it."""
+    nodes = [node for cell in program.live for node in resolve(program).written(cell)]
+
+    def is_clock(node: n.Node) -> bool:
+        return isinstance(node, n.Call) and node.name in _CLOCKS
+
+    names = {node.name for node in nodes if isinstance(node, n.Let) and is_clock(node.value)}
+    tests = (one for one in nodes if isinstance(one, n.Binary) and one.op not in ("+", "??"))
+    sides = (side for test in tests for side in (test.left, test.right))
+    return any(is_clock(one) or (isinstance(one, n.Name) and one.name in names) for one in sides)
+
+
+def format_duration(milliseconds: int) -> str:
+    """A span of time in a few words."""
+    for size, unit in ((86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")):
+        if milliseconds >= size and milliseconds % size == 0:
+            return f"{milliseconds // size} {unit}"
+    return f"{milliseconds / 1000:g} s"

@@ -1,0 +1,56 @@
+"""Goes a known way again, step by step."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from .actions import ActionGenerator
+from .program_state import Action, ModelWorld, State
+from .properties import StateProperty
+from .search import Violation
+
+
+def replay_violation(
+    demand: StateProperty, steps: Sequence[str], world: ModelWorld, deeds: ActionGenerator
+) -> str:
+    """Why a demand does not hold after steps with these titles; empty when it holds. A step that
+    the program refuses changes nothing. Raises ValueError for one that cannot happen there."""
+    why = ""
+
+    def look(state: State) -> None:
+        nonlocal why
+        why = demand.broken(deeds.ids(state))
+
+    world.load_state(frozenset())
+    world.run(_noop, look=look)
+    for step in steps:
+        deed, bad = _find_action(deeds, world.state, step)
+        world.load_state(deed.do(bad, look).state)
+    return why
+
+
+def _noop() -> None:
+    return
+
+
+def _find_action(deeds: ActionGenerator, state: State, step: str) -> tuple[Action, bool]:
+    for deed in deeds.all(state):
+        for bad in (False, True):
+            if replace(deed.happening, bad=bad).title == step:
+                return deed, bad
+    raise ValueError(f"this cannot happen here: {step}")
+
+
+def minimize_trace(broken: Violation, world: ModelWorld, deeds: ActionGenerator) -> Violation:
+    """The same without the steps that it does not take."""
+    steps = list(broken.steps)
+    for at in reversed(range(len(steps))):
+        fewer = steps[:at] + steps[at + 1 :]
+        try:
+            why = replay_violation(broken.demand, [step.title for step in fewer], world, deeds)
+        except ValueError:
+            continue
+        if bool(why) is not broken.demand.wish:
+            steps, broken = fewer, Violation(broken.demand, why, tuple(fewer))
+    return broken

@@ -1,0 +1,147 @@
+"""The parts of handlers that change memory, and a program that tells which of them have run.
+
+Small data do not get everywhere: no value that is tried may pass `if total > 40`. A demand that
+was not broken says nothing of what stands behind such a test, so the explorer has to know of it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import child_fields, walk
+from ..frontend.lazy_dataclass import Frozen
+from ..frontend.program import LIVE_KINDS, Program
+from ..frontend.slot_operations import WRITES
+from ..frontend.source import Span
+from ..resolve import CallGraph
+from ..resolve.bodies import Body
+from .external_stubs import PASSED
+from .properties import STATES
+
+Written = frozenset[str]
+"""Names of slots, and STATES for lifecycles."""
+_LEAVES = n.Return | n.Break | n.Continue | n.Propagate
+_STATEMENTS = ("handler", "every", "after", "effect")
+
+
+class CoverageBlock(Frozen):
+    """Statements that run together, or not at all. They have a say in what is `written`."""
+
+    place: Span
+    written: Written
+
+
+def instrument_coverage(program: Program) -> tuple[Program, list[CoverageBlock]]:
+    """The program with `print(PASSED, number)` at the beginning of each part, and the parts."""
+    marker = _Instrumenter(program)
+    cells = tuple(marker.within(cell) for cell in program.cells)
+    return Program(program.source, program.sources, cells, program.protocols), marker.parts
+
+
+class _Instrumenter:
+    def __init__(self, program: Program) -> None:
+        self._graph = graph = CallGraph(program)
+        bodies = [body for body in graph.bodies if body.cell.kind in LIVE_KINDS]
+        self._runs = {id(b.root): [step.callee for step in graph.steps(b)] for b in bodies}
+        self._bodies = {id(body.root): body for body in self._running(program, bodies)}
+        self._writes = {root: self._written(b, b.root) for root, b in self._bodies.items()}
+        self.parts: list[CoverageBlock] = []
+
+    def _running(self, program: Program, bodies: list[Body]) -> Iterator[Body]:
+        """Those that clients, timers and stored calls can bring about."""
+        nodes = (node for body in bodies for node in walk(body.root))
+        stored = tuple({node.name for node in nodes if isinstance(node, n.Later)})
+        top = {id(cell) for cell in program.live}
+
+        def begins(body: Body) -> bool:
+            if body.kind != "handler":
+                return body.kind in ("every", "after") and id(body.cell) in top
+            public = id(body.cell) in top and not body.name.startswith("_")
+            return public or body.name.startswith(stored)
+
+        found = self._with_callees(list(filter(begins, bodies)))
+        return (body for body in found if body.kind in _STATEMENTS and not body.native)
+
+    def _with_callees(self, bodies: list[Body]) -> list[Body]:
+        found = {id(body.root): body for body in bodies}
+        todo = list(found.values())
+        while todo:
+            for callee in self._runs.get(id(todo.pop().root), ()):
+                if id(callee.root) not in found:
+                    found[id(callee.root)] = callee
+                    todo.append(callee)
+        return list(found.values())
+
+    def _written(self, body: Body, part: n.Node) -> Written:
+        """What a part of a body may write, itself or by what it runs."""
+        steps = (step for node in walk(part) for step in self._graph.edges_at(body, node))
+        others = self._with_callees([step.callee for step in steps])
+        roots = (part, *(other.root for other in others))
+        return frozenset(name for root in roots for name in _writes(root))
+
+    def _dependent_writes(self, body: Body) -> Written:
+        """What may be written with a value that a body has computed."""
+        own = self._writes[id(body.root)]
+        callers = (
+            writes
+            for root, writes in self._writes.items()
+            if any(callee.root is body.root for callee in self._runs[root])
+        )
+        return own or own.union(*callers)
+
+    # --- the new tree ----------------------------------------------------------------------------
+
+    def within(self, node: Any, body: Body | None = None, fed: bool = False) -> Any:
+        """A node with the marks below it. `fed`: its value is used."""
+        if type(node) is tuple:
+            return tuple(self.within(item, body, fed) for item in node)
+        if not isinstance(node, n.Node) or isinstance(node, n.Lambda | n.Str):
+            return node
+        if body is None and id(node) in self._bodies:
+            body = self._bodies[id(node)]
+            fed = not self._writes[id(node)]  # it is called for its value
+        if body is not None:
+            match node:
+                case n.Block():
+                    return self._block(node, body, fed)
+                case n.Arm(_, _, value) if not isinstance(value, n.Block):
+                    block = n.Block((n.ExprStmt(value, span=value.span),), span=value.span)
+                    return replace(node, body=self._block(block, body, fed))
+                case n.Let() | n.Assign() | n.Call() | n.Method():
+                    fed = True
+        names = child_fields(type(node))
+        changed = {name: self.within(getattr(node, name), body, fed) for name in names}
+        return replace(node, **changed) if changed else node
+
+    def _block(self, block: n.Block, body: Body, fed: bool) -> n.Block:
+        """A part begins with the block, and behind each statement that may leave it."""
+        statements: list[n.Stmt] = []
+        begins = True
+        for at, statement in enumerate(block.statements):
+            if begins:
+                statements += self._mark(n.Block(block.statements[at:]), body, fed)
+            statements.append(self.within(statement, body, fed))
+            begins = any(isinstance(node, _LEAVES) for node in walk(statement))
+        return replace(block, statements=tuple(statements))
+
+    def _mark(self, part: n.Block, body: Body, fed: bool) -> Iterator[n.Stmt]:
+        written = self._written(body, part)
+        if fed or any(isinstance(node, n.Assign) for node in walk(part)):
+            written |= self._dependent_writes(body)
+        if written:
+            span = part.statements[0].span
+            args = (n.Str(PASSED, (PASSED,), span=span), n.Int(len(self.parts), span=span))
+            self.parts.append(CoverageBlock(span, written))
+            yield n.ExprStmt(n.Call("print", args, span=span), span=span)
+
+
+def _writes(root: n.Node) -> Iterator[str]:
+    for node in walk(root):
+        match node:
+            case n.Method(n.Name(slot) | n.Field(_, slot), name, _) if name in WRITES:
+                yield slot
+            case n.Call("transition", _):
+                yield STATES

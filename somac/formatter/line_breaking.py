@@ -1,0 +1,428 @@
+"""Breaks what does not fit into a line, or holds more than a line should.
+
+Whatever fits stays on one line. What does not is broken at its loosest place: a chain of operators
+before each of them, a list behind each item; a last argument that has brackets of its own opens
+those instead. The author decides in three places: a `{` with a line end behind it stays open, so
+does a list with a comma behind its last item, and a pipeline with a line for each step.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator
+from itertools import accumulate, pairwise
+
+from ..frontend.lexer import OPENERS
+from .spacing import Spacing
+from .token_roles import TokenRoles
+from .tokens import FormatTokens
+from .writer import LineWriter
+
+WIDTH = 100
+_LEVELS = {
+    "else": -1,  # of a `require`
+    "|>": 0,
+    "||": 1,
+    "&&": 2,
+    "??": 3,
+    **dict.fromkeys(("==", "!=", "<", ">", "<=", ">="), 4),
+    **dict.fromkeys("+-", 5),
+    **dict.fromkeys("*/%", 6),
+}
+_TIGHTER = 3  # from here on the brackets of the last value are opened first, if it has any
+_LEADING = frozenset(["return", "ensure", "require", "assert", "invariant", "promise"])
+_ASSIGNING = frozenset(["=", "+=", "-=", "*=", "/="])
+_HEADS = frozenset(["if", "while", "match"])
+_OPEN = OPENERS.keys() | {"|>"}  # that may have to stay open
+_FEW = 2  # items before a last one that may open its brackets in their line
+
+
+def lay_out(pieces: FormatTokens, marks: TokenRoles) -> tuple[str, bool]:
+    """The formatted text, and whether it is final: formatting it again changes nothing."""
+    layout = _LineBreaker(pieces, marks, Spacing(pieces, marks))
+    layout.program()
+    return pieces.newline.join(layout.out.lines), layout.out.settled
+
+
+class _LineBreaker:
+    """A range [first, end) is written where the last one ended; `tail` is how many characters must
+    have room behind it. New lines are indented from `depth` on."""
+
+    def __init__(self, pieces: FormatTokens, marks: TokenRoles, spacing: Spacing) -> None:
+        self.pieces, self.marks, self.spacing = pieces, marks, spacing
+        self.words, self.partner = pieces.words, pieces.partner
+        self.blank, self.comma = spacing.blank, pieces.comma
+        self.out = LineWriter()
+        self.texts = [
+            f"{' ' * blank}{word}{',' * comma}"
+            for blank, word, comma in zip(self.blank, pieces.words, self.comma, strict=True)
+        ]
+        self.remarked = [
+            i for i, words in enumerate(zip(pieces.lead, pieces.rear, strict=True)) if any(words)
+        ]
+        if any(index and pieces.rear[index - 1] and pieces.lead[index] for index in self.remarked):
+            self.out.settled = False  # side by side, two comments are seen as one
+        for index in self.remarked:
+            lead, rear, comma = pieces.lead[index], pieces.rear[index], "," * self.comma[index]
+            self.texts[index] = f"{' ' * self.blank[index]}{lead}{self.words[index]}{rear}{comma}"
+        self.width = [0, *accumulate(map(len, self.texts))]
+        # How often, up to a piece, a line has to begin, and a bracket to stay open.
+        ended = ["", *pieces.trails]
+        begins = [
+            trail != "" or above != () for trail, above in zip(ended, pieces.above, strict=False)
+        ]
+        stays = [word in _OPEN and self._stays_open(i) for i, word in enumerate(self.words)]
+        self.breaks = [0, *accumulate(begins)]
+        self.open = [0, *accumulate(stays)]
+
+    def _stays_open(self, index: int) -> bool:
+        word = self.words[index]
+        if word == "|>":
+            return self.pieces.fresh[index]
+        if index in self.spacing.opened:
+            return True
+        several = word == "{" and index not in self.marks.lists and index not in self.marks.rows
+        return several and len(self.entries(index + 1, self.partner[index])) > 1
+
+    # --- ranges ------------------------------------------------------------------------------
+
+    def outside(self, first: int, end: int) -> Iterator[int]:
+        """The pieces of a range that are not inside its brackets."""
+        partner, index = self.partner, first
+        while index < end:
+            yield index
+            index = max(index, partner[index]) + 1
+
+    def entries(self, first: int, end: int) -> list[int]:
+        """The declarations, statements or arms of a range that begin outside of its brackets."""
+        known = self.marks.entries
+        return [i for i in self.outside(first, end) if i == first or i in known]
+
+    def joined(self, first: int, end: int) -> bool:
+        """Whether no line has to end inside a range because of a comment."""
+        return first >= end or self.breaks[end] == self.breaks[first + 1]
+
+    def fits(self, first: int, end: int, tail: int) -> bool:
+        """Whether a range can stand here in one line."""
+        return (
+            self.out.column + self.width[end] - self.width[first] + tail <= WIDTH
+            and self.open[end] == self.open[first]
+            and self.joined(first, end)
+        )
+
+    def items(self, opener: int) -> list[tuple[int, int]]:
+        """The ranges between the commas of a list."""
+        first, end = opener + 1, self.partner[opener]
+        ends = [max(i, self.partner[i]) + 1 for i in self.outside(first, end)]
+        commas = [i for i in ends if self.comma[i - 1]]
+        return list(pairwise([first, *commas, end]))
+
+    # --- one line ----------------------------------------------------------------------------
+
+    def plain(self, first: int, end: int) -> None:
+        """Writes a range without breaking it. Comments inside wait for the end of the line."""
+        if first >= end:
+            return
+        for comment in self.pieces.above[first]:
+            self.out.above(comment.text)
+        self.pieces.above[first] = ()
+        if end - first > 1 and not (self.joined(first, end) and self.in_order(first, end)):
+            for index in range(first, end):
+                self.plain(index, index + 1)
+        else:
+            if not self.in_order(first, end):
+                self._postpone(first)
+            text = "".join(self.texts[first:end])
+            self.out.add(text[1:] if self.out.at_start and self.blank[first] else text)
+            if trail := self.pieces.trails[end - 1]:
+                self.out.remark(trail)
+
+    def in_order(self, first: int, end: int) -> bool:
+        """Whether no comment inside a range would overtake one that waits for the line's end."""
+        if not (self.out.waiting and self.remarked):
+            return True
+        place = bisect_left(self.remarked, first)
+        return place == len(self.remarked) or self.remarked[place] >= end
+
+    def _postpone(self, index: int) -> None:
+        """Block comments of a piece wait, too."""
+        lead, rear = self.pieces.lead[index].rstrip(), self.pieces.rear[index].lstrip()
+        for comment in filter(None, (lead, rear)):
+            self.out.remark(comment)
+        self.texts[index] = f"{' ' * self.blank[index]}{self.words[index]}{',' * self.comma[index]}"
+
+    def lead(self, index: int, depth: int, *, first: bool) -> None:
+        """Begins the line of a piece, with the comments and blank lines above it."""
+        above = self.pieces.above[index]
+        self.pieces.above[index] = ()
+        self.out.start_line(depth)
+        for place, comment in enumerate(above):
+            if comment.apart and (place or not first):
+                self.out.blank_line()
+            self.out.above(comment.text)
+        if self.pieces.apart[index] and (above or not first):
+            self.out.blank_line()
+
+    # --- declarations and statements ---------------------------------------------------------
+
+    def program(self) -> None:
+        """A cell that takes several lines stands apart; what has one line may have neighbours."""
+        end = len(self.words) - 1
+        items = list(pairwise([*self.entries(0, end), end]))
+        before = True
+        for first, stop in items:
+            self.out.start_line(0)
+            short = self.fits(first, stop, 0)
+            if not (short and before):
+                self.out.blank_line()
+            before = short
+            self.entry(first, stop, 0, first=first == 0)
+        self.lead(end, 0, first=False)
+        self.out.finish()
+
+    def entry(self, start: int, end: int, depth: int, *, first: bool) -> None:
+        """A declaration, a statement or an arm, beginning a line."""
+        self.lead(start, depth, first=first)
+        if self.fits(start, end, 0):
+            self.plain(start, end)
+            return
+        value = start
+        if start in self.marks.arms:
+            arrow = next(i for i in self.outside(start, end) if self.words[i] == "->")
+            self.value(start, arrow, depth, len(" -> {"))
+            start, value = arrow, arrow + 1
+        elif start not in self.marks.constructs:
+            value = self._value_of(start, end)
+        self.plain(start, value)
+        self.value(value, end, depth, 0)
+
+    def _value_of(self, start: int, end: int) -> int:
+        """Where the value of a statement begins that assigns, returns or demands it."""
+        word = self.words[start]
+        if word in _LEADING and not self.spacing.opens_arguments(start + 1):
+            return start + 1
+        place = start + (2 if word == "let" else 1)
+        return place + 1 if place < end and self.words[place] in _ASSIGNING else start
+
+    # --- values ------------------------------------------------------------------------------
+
+    def value(self, first: int, end: int, depth: int, tail: int) -> None:
+        """An expression, or what is left of a declaration."""
+        if first >= end or self.fits(first, end, tail):
+            self.plain(first, end)
+            return
+        name = first
+        while name < end - 3 and self.words[name] in ("!", "-"):
+            name += 1
+        if end - name > 2 and self._is_lambda(name, end):
+            self.plain(first, name + 2)
+            self.value(name + 2, end, depth, tail)
+            return
+        operators = self.operators(first, end)
+        if not operators or self._opens_last(first, operators, end, tail):
+            self.operand(first, end, depth, tail)
+            return
+        for start, stop in pairwise([first, *operators, end]):
+            if start == first:
+                self.value(first, stop, depth, 0)
+                continue
+            self.out.start_line(depth + 1)
+            self.plain(start, start + 1)
+            self.value(start + 1, stop, depth + 1, tail if stop == end else 0)
+
+    def _is_lambda(self, first: int, end: int) -> bool:
+        """Whether a range is a lambda and nothing else: one with a block ends behind it."""
+        if self.words[first + 1] != "=>":
+            return False
+        return first + 2 not in self.marks.bodies or self.partner[first + 2] == end - 1
+
+    def operators(self, first: int, end: int) -> list[int]:
+        """The loosest operators of an expression, outside of all brackets and constructs."""
+        found: dict[int, list[int]] = {}
+        index = first
+        while index < end:
+            if self.words[index] == "=>" and index + 1 not in self.marks.bodies:
+                break  # what follows belongs to the lambda
+            if index in self.marks.constructs:
+                index = self.marks.constructs[index]
+                continue
+            word = self.words[index]
+            if index > first and (word == "else" or self.spacing.is_infix(index)):
+                found.setdefault(_LEVELS[word], []).append(index)
+            index = max(index, self.partner[index]) + 1
+        if not found:
+            return []
+        loosest = found[min(found)]
+        return loosest[1:] if self._is_new_line_minus(first, loosest[0]) else loosest
+
+    def _is_new_line_minus(self, first: int, operator: int) -> bool:
+        """A `-` that begins a line behind a call begins a statement, too: it stays in its line."""
+        called = first in self.marks.statements and self.spacing.opens_arguments(first + 1)
+        return called and self.words[operator] == "-" and self.partner[first + 1] == operator - 1
+
+    def _opens_last(self, first: int, operators: list[int], end: int, tail: int) -> bool:
+        """Whether the brackets of the last value are opened, not the chain it stands in."""
+        last = operators[-1]
+        if self.pieces.fresh[last] and self.words[last] == "|>":
+            return False
+        level = _LEVELS[self.words[last]]
+        if level > _TIGHTER + 1 or 0 < level < _TIGHTER or level < 0 or len(operators) > 1:
+            return False
+        opener = self._last_opener(last + 1, end)
+        if opener is None or not self.fits(first, opener, 1):
+            return False
+        if level == 0:  # a single pipe: only for blocks, which need lines of their own anyway
+            return self.open[end] != self.open[opener]
+        return True
+
+    def _last_opener(self, first: int, end: int) -> int | None:
+        """The bracket that closes at the end of a range, if it is the only one and holds much."""
+        openers = [i for i in self.outside(first, end) if self.words[i] in OPENERS]
+        if len(openers) != 1 or self.partner[openers[0]] != end - 1 or end - openers[0] <= 3:
+            return None
+        return openers[0]
+
+    def operand(self, first: int, end: int, depth: int, tail: int) -> None:
+        """Pieces in a row; brackets are opened from the left until the rest fits."""
+        while not self.fits(first, end, tail):
+            stop = next((i for i in self.outside(first, end) if self._may_break(i)), end)
+            if stop == end:
+                break
+            self.plain(first, stop)
+            if stop in self.marks.constructs:
+                first = self.marks.constructs[stop]
+                self.construct(stop, first, depth, tail if first == end else 0)
+                continue
+            first = self.partner[stop] + 1
+            following = next((i for i in self.outside(first, end) if self._may_break(i)), end)
+            rest = tail if following == end else 1
+            if self.fits(stop, following, rest):
+                self.plain(stop, first)
+            else:
+                self.bracket(stop, depth, tail if first == end else 0)
+        self.plain(first, end)
+
+    def _may_break(self, index: int) -> bool:
+        filled = self.words[index] in OPENERS and (
+            self.partner[index] > index + 1 or not self.joined(index, index + 2)
+        )
+        return filled or index in self.marks.constructs
+
+    def construct(self, first: int, end: int, depth: int, tail: int) -> None:
+        """`if`, `for`, `match` and their like: when it is too much for a line, all blocks open."""
+        if self.fits(first, end, tail):
+            self.plain(first, end)
+            return
+        for brace in self._bodies(first, end):
+            self._head(first, brace, depth)
+            self.bracket(brace, depth, 0)
+            first = self.partner[brace] + 1
+        self.plain(first, end)
+
+    def _bodies(self, first: int, end: int) -> list[int]:
+        """The blocks of a construct, not those of others in its heads."""
+        found, index = [], first + 1
+        while index < end:
+            if index in self.marks.constructs and self.words[index - 1] != "else":
+                index = self.marks.constructs[index]
+                continue
+            if index in self.marks.bodies and self.words[index - 1] != "=>":
+                found.append(index)
+            index = max(index, self.partner[index]) + 1
+        return found
+
+    def _head(self, first: int, brace: int, depth: int) -> None:
+        """What stands before the block; a block whose head is broken begins its own line."""
+        value = first + (self.words[first] == "else")
+        value += self.words[value] in _HEADS
+        if self.words[value] in ("for", "each"):
+            value = next(i for i in self.outside(value, brace) if self.words[i] == "in") + 1
+        self.plain(first, value)
+        lines = len(self.out.lines)
+        self.value(value, brace, depth, len(" {"))
+        if len(self.out.lines) > lines and not self.out.closes:
+            self.out.start_line(depth)
+
+    # --- brackets ----------------------------------------------------------------------------
+
+    def bracket(self, opener: int, depth: int, tail: int) -> None:
+        """A bracket on several lines."""
+        closer = self.partner[opener]
+        if closer == opener + 1 and self.joined(opener, closer + 1):
+            self.plain(opener, closer + 1)
+            return
+        if self.spacing.holds_items(opener):
+            self.item_lines(opener, depth, tail)
+            return
+        self.plain(opener, opener + 1)
+        if self.words[opener] == "{":
+            self.block(opener, depth + 1)
+        else:
+            self.lead(opener + 1, depth + 1, first=True)
+            self.value(opener + 1, closer, depth + 1, 0)
+        self.close(closer, depth)
+
+    def close(self, closer: int, depth: int) -> None:
+        """The closing bracket on its own line; comments above it belong to what it closes."""
+        if self.pieces.above[closer]:
+            self.pieces.apart[closer] = False
+            self.lead(closer, depth + 1, first=closer == self.partner[closer] + 1)
+        self.out.start_line(depth)
+        self.plain(closer, closer + 1)
+
+    def block(self, opener: int, depth: int) -> None:
+        """The entries of a `{ }`, each on a line; commas between them are for single lines."""
+        end = self.partner[opener]
+        if opener + 1 == end:
+            return
+        for first, stop in pairwise([*self.entries(opener + 1, end), end]):
+            if opener in self.marks.rows and self.comma[stop - 1]:
+                self.texts[stop - 1] = self.texts[stop - 1][:-1]
+            self.entry(first, stop, depth, first=first == opener + 1)
+
+    def item_lines(self, opener: int, depth: int, tail: int) -> None:
+        """Items between brackets: the last one opens its own, or each has its line."""
+        closer = self.partner[opener]
+        items = self.items(opener)
+        if self._hugs(opener, items):
+            last = items[-1][0]
+            self.plain(opener, last)
+            self.value(last, closer, depth, tail + 1)
+            self.plain(closer, closer + 1)
+            return
+        self.plain(opener, opener + 1)
+        for first, end in self._rows(opener, items):
+            self.lead(first, depth + 1, first=True)
+            self.value(first, end, depth + 1, 1)
+        if self.words[closer - 1] != ".." and closer > opener + 2:
+            self.out.add(",")
+        self.close(closer, depth)
+
+    def _hugs(self, opener: int, items: list[tuple[int, int]]) -> bool:
+        """Whether the last item opens its brackets in the line of the others."""
+        first, end = items[-1]
+        if opener in self.spacing.opened or not self.joined(opener, first + 1) or first == end:
+            return False
+        if not self.joined(end - 1, end + 1) or not self.fits(opener, first, 1):
+            return False
+        if self.words[first + 1] == "=>":
+            first += 2
+            if first in self.marks.bodies:
+                return True
+        if self.marks.constructs.get(first) == end:
+            return True
+        inner = self._last_opener(first, end)
+        simple = all(self.words[i] not in OPENERS for i in range(opener + 1, items[-1][0]))
+        few = simple and len(items) <= _FEW + 1 and self.words[opener] == "("
+        return few and inner is not None and not self.operators(first, end)
+
+    def _rows(self, opener: int, items: list[tuple[int, int]]) -> list[tuple[int, int]]:
+        """The items by lines: `map` and `with` take keys and values in pairs."""
+        name = self.words[opener - 1] if opener else ""
+        piped = opener > 1 and self.words[opener - 2] == "|>"
+        alone = name == "with" and not piped
+        paired = (name == "map" and not piped) or name == "with"
+        if not paired or (len(items) - alone) % 2 or self.words[opener] != "(":
+            return items
+        rows = [(items[i][0], items[i + 1][1]) for i in range(alone, len(items), 2)]
+        return items[:alone] + rows

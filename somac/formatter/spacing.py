@@ -1,0 +1,115 @@
+"""How pieces stand in one line: the blanks between them, and the commas that were left out."""
+
+from __future__ import annotations
+
+from ..frontend.lexer import CLOSERS, OPENERS, RESERVED
+from .token_roles import TokenRoles
+from .tokens import FormatTokens
+
+_INFIX = frozenset(["|>", "||", "&&", "??", "==", "!=", "<", ">", "<=", ">=", *"+-*/%"])
+_SIGNS = _INFIX | frozenset(["=", "+=", "-=", "*=", "/=", "->", "=>", "!", ".", "..", ":"])
+_NO_VALUES = _SIGNS | OPENERS.keys() | (RESERVED - {"true", "false"})
+_NO_ITEMS = (_SIGNS - {"!"}) | CLOSERS.keys() | frozenset(["?", "else", "per", ""])
+_CLOSE_BEFORE = frozenset([")", "]", ".", "..", ":", "?"])
+_CLOSE_AFTER = frozenset(["(", "[", ".", ".."])
+
+
+class Spacing:
+    """The pieces of a program as they stand in one line."""
+
+    def __init__(self, pieces: FormatTokens, marks: TokenRoles) -> None:
+        self.words, self.marks = pieces.words, marks
+        self.rear, self.lead = pieces.rear, pieces.lead
+        self.parent = pieces.parent
+        self.opened = _expanded_brackets(pieces)
+        self.comma = pieces.comma
+        self._put_commas()
+        self.blank = [self._space_before(i) for i in range(len(self.words))]
+
+    def ends_value(self, index: int) -> bool:
+        """Whether a value may end with a piece, so that a `-` behind it takes away."""
+        if index in self.marks.types:
+            return self.words[index] == ">"
+        return self.words[index] not in _NO_VALUES and index not in self.marks.words
+
+    def is_infix(self, index: int) -> bool:
+        """Whether it is an operator between two values."""
+        word = self.words[index]
+        apart = index in self.marks.types or index in self.marks.entries
+        return word in _INFIX and not apart and self.ends_value(index - 1)
+
+    def opens_arguments(self, index: int) -> bool:
+        """Whether a `(` belongs to the name before it: a call, parameters, a variant."""
+        if index == 0 or self.words[index] != "(":
+            return False
+        return self.words[index - 1][0] not in _NOT_IN_NAMES and self.ends_value(index - 1)
+
+    def holds_items(self, index: int) -> bool:
+        """Whether a bracket has items with commas between them."""
+        if self.words[index] == "{":
+            return index in self.marks.lists
+        return self.words[index] == "[" or self.opens_arguments(index)
+
+    def _put_commas(self) -> None:
+        """Commas stand between all items, and behind none."""
+        comma, parent, words, marks = self.comma, self.parent, self.words, self.marks
+        for index in range(1, len(words)):
+            around, word = parent[index], words[index]
+            if word in CLOSERS:
+                comma[index - 1] = False
+            elif around < 0 or comma[index - 1] or around == index - 1:
+                continue
+            elif around in marks.rows:
+                comma[index - 1] = index in marks.entries
+            elif (
+                word not in _NO_ITEMS
+                and self.ends_value(index - 1)
+                and (words[around] != "{" or around in marks.lists)
+            ):
+                comma[index - 1] = self._begins_item(index)
+
+    def _begins_item(self, index: int) -> bool:
+        word = self.words[index]
+        if word == "{":
+            return self.words[index - 1] == "}" and index not in self.marks.bodies
+        return word != "(" or not self.opens_arguments(index)
+
+    def _space_before(self, index: int) -> bool:
+        """Whether a blank stands before a piece."""
+        if index == 0:
+            return False
+        if index in self.marks.tight:  # `/` and `/*` would be something else
+            return bool(self.rear[index - 1] or self.lead[index])
+        if self.comma[index - 1]:
+            return True
+        word, before = self.words[index], self.words[index - 1]
+        if word == before == "?":
+            return True
+        if word in _CLOSE_BEFORE or (before in _CLOSE_AFTER and word != "}"):
+            return False
+        if before == ":" == self.words[index - 2]:
+            return False
+        if index in self.marks.types or (index - 1 in self.marks.types and before == "<"):
+            return False
+        if before == "!" or (before == "-" and not self.is_infix(index - 1)):
+            return False
+        if word == "}" and before == "{":  # a comment may stand between them
+            return bool(self.rear[index - 1] or self.lead[index])
+        return not self.opens_arguments(index)
+
+
+_NOT_IN_NAMES = frozenset('"0123456789)]}?>')
+
+
+def _expanded_brackets(pieces: FormatTokens) -> set[int]:
+    """The brackets that the author wants open: a line ends behind a `{`, a comma before a `)`."""
+    found = set()
+    for index, word in enumerate(pieces.words):
+        size = pieces.partner[index] - index - 1
+        if word == "{":
+            opened = size > 0 and pieces.fresh[index + 1]
+        else:
+            opened = word in OPENERS and size > 1 and pieces.comma[index + size]
+        if opened:
+            found.add(index)
+    return found

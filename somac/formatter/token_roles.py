@@ -1,0 +1,251 @@
+"""What the syntax tree knows about the pieces of a program, as sets of their positions.
+
+Brackets and operators speak for themselves. Where a statement begins, which `<` opens the arguments
+of a type and which `{ }` holds a list can only be told from the tree.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children
+from .tokens import FormatTokens
+
+
+@dataclass
+class TokenRoles:
+    """Positions of pieces."""
+
+    entries: set[int] = field(default_factory=set)  # begin a declaration, a statement or an arm
+    arms: set[int] = field(default_factory=set)  # begin an arm of a `match`
+    statements: set[int] = field(default_factory=set)  # begin a statement that is an expression
+    lists: set[int] = field(default_factory=set)  # a `{` whose items have commas between them
+    rows: set[int] = field(default_factory=set)  # a `{` with commas only while it is on one line
+    bodies: set[int] = field(default_factory=set)  # a `{` behind the head of a construct
+    constructs: dict[int, int] = field(default_factory=dict)  # `if`, `match` …, and their ends
+    types: set[int] = field(default_factory=set)  # `<` and `>` around types
+    words: set[int] = field(default_factory=set)  # names that are words of the language here
+    tight: set[int] = field(default_factory=set)  # as close to the piece before as in the source
+
+
+class UncoveredToken(Exception):
+    """The tree says nothing about a part of the text."""
+
+
+def assign_roles(module: n.Module, pieces: FormatTokens) -> TokenRoles:
+    """The marks of a module that was parsed from the text of the pieces. Raises Unseen."""
+    marker = _RoleAssigner(pieces)
+    marker.module(module)
+    return marker.marks
+
+
+class _RoleAssigner:
+    def __init__(self, pieces: FormatTokens) -> None:
+        self.pieces = pieces
+        self.words = pieces.words
+        self.marks = TokenRoles()
+        self.at = {start: index for index, start in enumerate(pieces.starts)}
+        self.after = {end: index + 1 for index, end in enumerate(pieces.ends)}
+        self.visitors = {
+            n.Block: self.block,
+            n.IfExpr: self.construct,
+            n.If: self.construct,
+            n.For: self.construct,
+            n.While: self.construct,
+            n.Each: self.construct,
+            n.Match: self.match,
+            n.Record: self.record,
+            n.MapPattern: self.record,
+            n.VariantPattern: self.record,
+            n.VariantDecl: self.record,
+            n.ExprStmt: self.statement,
+            n.TypeRef: self.type,
+            n.Option: self.option,
+            n.Cell: self.cell,
+            n.Protocol: self.protocol,
+            n.Memory: self.memory,
+            n.Machine: self.machine,
+            n.Transition: self.transition,
+            n.Face: self.section,
+            n.Interior: self.section,
+            n.Runtime: self.section,
+            n.Rules: self.rules,
+            n.Scale: self.row,
+            n.Cost: self.cost,
+            n.Variants: self.row,
+            n.Given: self.given,
+            n.Every: self.every,
+            n.PropertyTest: self.property_test,
+            n.Assert: self.head,
+            n.Promise: self.head,
+            n.NameRule: self.head,
+        }
+
+    def module(self, module: n.Module) -> None:
+        for item in (*module.uses, *module.cells, *module.protocols):
+            self.marks.entries.add(self.at[item.span.start])
+        for use in module.uses:
+            first = self.at[use.span.start]
+            self.marks.tight.update(range(first + 2, self.after[use.span.end]))
+        visitors, stack = self.visitors, list[n.Node]([*module.cells, *module.protocols])
+        while stack:
+            node = stack.pop()
+            visitor = visitors.get(type(node))
+            if visitor is not None:
+                visitor(node)  # type: ignore[operator]
+            if type(node) is not n.Str:  # what stands in holes is no piece
+                stack.extend(children(node))
+
+    # --- what several nodes have in common ---------------------------------------------------
+
+    def begin(self, nodes: tuple[n.Node, ...]) -> None:
+        for node in nodes:
+            self.marks.entries.add(self.at[node.span.start])
+
+    def brace(self, node: n.Node) -> int:
+        """The first `{` of a node."""
+        index = self.at[node.span.start]
+        while self.words[index] != "{":
+            index += 1
+        return index
+
+    def word_before(self, expr: n.Node) -> int:
+        """The word before an expression, which may stand in parentheses."""
+        index = self.at[expr.span.start] - 1
+        while self.words[index] == "(":
+            index -= 1
+        return index
+
+    def inside(self, opener: int) -> list[int]:
+        """The pieces directly inside a bracket."""
+        found, index, end = [], opener + 1, self.pieces.partner[opener]
+        while index < end:
+            found.append(index)
+            index = max(index, self.pieces.partner[index]) + 1
+        return found
+
+    def section(self, node: n.Face | n.Interior | n.Runtime) -> None:
+        self.begin(tuple(children(node)))
+
+    # --- statements and expressions ----------------------------------------------------------
+
+    def block(self, block: n.Block) -> None:
+        start = self.at[block.span.start]
+        if self.words[start] == "{":
+            self.marks.bodies.add(start)
+        elif self.words[start] == "[":  # a handler in Python
+            return
+        self.begin(block.statements)
+
+    def construct(self, node: n.Node) -> None:
+        self.marks.constructs[self.at[node.span.start]] = self.after[node.span.end]
+
+    def match(self, node: n.Match) -> None:
+        self.construct(node)
+        brace = self.after[node.subject.span.end]
+        while self.words[brace] != "{":  # parentheses around the subject
+            brace += 1
+        self.marks.bodies.add(brace)
+        self.begin(node.arms)
+        self.marks.arms.update(self.at[arm.span.start] for arm in node.arms)
+
+    def record(self, node: n.Node) -> None:
+        end = self.after[node.span.end] - 1
+        if self.words[end] == "}":
+            self.marks.lists.add(self.pieces.partner[end])
+
+    def statement(self, node: n.ExprStmt) -> None:
+        self.marks.statements.add(self.at[node.span.start])
+
+    def head(self, node: n.Node) -> None:
+        """Its first word could be a name: `assert (a)` is no call."""
+        self.marks.words.add(self.at[node.span.start])
+
+    def option(self, node: n.Option) -> None:
+        self.marks.words.add(self.at[node.span.start])
+        if node.until is not None:
+            self.marks.words.add(self.word_before(node.until))
+
+    def type(self, node: n.TypeRef) -> None:
+        if node.args:
+            for index in range(self.at[node.span.start], self.after[node.span.end]):
+                if self.words[index] in "<>":
+                    self.marks.types.add(index)
+
+    # --- declarations ------------------------------------------------------------------------
+
+    def cell(self, node: n.Cell) -> None:
+        self.begin(node.sections)
+        name = self.at[node.name_span.start]
+        self.marks.bodies.add(self.brace(node))
+        if self.words[name + 1] == "<":
+            self.marks.types.update((name + 1, name + 1 + len(node.type_params) + 1))
+        if node.sections and isinstance(fields := node.sections[0], n.RecordFields):
+            self.marks.rows.add(self.brace(node))
+            self.begin(fields.fields)
+
+    def protocol(self, node: n.Protocol) -> None:
+        brace = self.brace(node)
+        self.marks.bodies.add(brace)
+        self.begin(node.messages)
+        inside = self.inside(brace)
+        self.marks.entries.update(i for i in inside if self.words[i : i + 2] == ["roles", ":"])
+
+    def memory(self, node: n.Memory) -> None:
+        self.begin(node.slots)
+        for invariant in node.invariants:
+            word = self.word_before(invariant)
+            self.marks.entries.add(word)
+            self.marks.words.add(word)
+
+    def machine(self, node: n.Machine) -> None:
+        words = self.words
+        for index in self.inside(self.brace(node)):
+            if words[index - 1] not in ("->", ":") and words[index] not in ("->", ":", "{"):
+                self.marks.entries.add(index)
+
+    def transition(self, node: n.Transition) -> None:
+        if node.guard is not None or node.effect is not None:
+            brace = self.brace(node)
+            self.marks.bodies.add(brace)
+            inside = self.inside(brace)
+            heads = [i for i in inside if self.words[i] != "{"]
+            self.marks.entries.update(heads)
+            if len(heads) != (node.guard is not None) + (node.effect is not None):
+                raise UncoveredToken  # of two effects the last one counts
+
+    def rules(self, node: n.Rules) -> None:
+        self.begin(node.rules)
+
+    def row(self, node: n.Scale | n.Variants) -> None:
+        self.marks.rows.add(self.brace(node))
+        self.begin(tuple(children(node)))
+        if isinstance(node, n.Scale):
+            start, end = self.at[node.span.start], self.after[node.span.end]
+            self.marks.tight.update(i for i in range(start, end) if self.glued(i))
+
+    def cost(self, node: n.Cost) -> None:
+        brace = self.brace(node)
+        self.marks.rows.add(brace)
+        inside = self.inside(brace)
+        self.marks.entries.update(i for i in inside if self.words[i + 1] == ":")
+
+    def given(self, node: n.Given) -> None:
+        end = self.after[node.span.end] - 1
+        if self.words[end] == "}":
+            self.marks.lists.add(self.pieces.partner[end])
+
+    def every(self, node: n.Every) -> None:
+        if node.calendar is not None:
+            head = range(self.at[node.span.start], self.at[node.body.span.start])
+            self.marks.tight.update(i for i in head if self.words[i] == ":" or self.glued(i))
+
+    def glued(self, index: int) -> bool:
+        """Whether it is the rest of what is one token for the grammar: `8Gi`, `02:30`."""
+        before = self.words[index - 1][-1:]
+        touches = self.pieces.ends[index - 1] == self.pieces.starts[index]
+        return touches and (before.isdigit() or before == ":") and self.words[index][0].isalnum()
+
+    def property_test(self, node: n.PropertyTest) -> None:
+        self.marks.words.add(self.word_before(node.ensures))

@@ -1,0 +1,219 @@
+"""A program cut into pieces: its tokens without commas, each with the comments that go with it.
+
+A comment belongs to the line it stands on. One at the end of a token's line `trails` the token, one
+on a line of its own stands `above` the next token, and a block comment inside a line is part of the
+text of its neighbour. Commas are noise in most lists of the language, and are put in anew.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.lexer import CLOSERS, COMMENT_EDGE, OPENERS, ScanResult, Token
+
+
+class Comment(NamedTuple):
+    """A comment on lines of its own; `apart` when a blank line stands before it."""
+
+    text: str
+    apart: bool
+
+
+@dataclass
+class FormatTokens:
+    """Parallel lists with one entry for each piece, and a last one for the end of the file."""
+
+    text: str
+    words: list[str] = field(default_factory=list)  # the token alone
+    lead: list[str] = field(default_factory=list)  # block comments before it in its line, or ""
+    rear: list[str] = field(default_factory=list)  # block comments behind it in its line, or ""
+    starts: list[int] = field(default_factory=list)  # where the token begins in the text
+    ends: list[int] = field(default_factory=list)
+    comma: list[bool] = field(default_factory=list)  # a comma follows
+    fresh: list[bool] = field(default_factory=list)  # it begins a line in the source
+    apart: list[bool] = field(default_factory=list)  # a blank line stands before it
+    above: list[tuple[Comment, ...]] = field(default_factory=list)
+    trails: list[str] = field(default_factory=list)  # the comment at the end of its line, or ""
+    partner: list[int] = field(default_factory=list)  # of a bracket; otherwise -1
+    parent: list[int] = field(default_factory=list)  # the bracket around it, or -1
+
+    @property
+    def newline(self) -> str:
+        """The line end of the file: that of its first line."""
+        end = self.text.find("\n")
+        return "\r\n" if end > 0 and self.text[end - 1] == "\r" else "\n"
+
+
+def split_tokens(module: n.Module, scanned: ScanResult) -> FormatTokens:
+    """The pieces of a text, which is that of the module."""
+    pieces = FormatTokens(scanned.text)
+    _TokenSplitter(pieces).run(_with_options(module, scanned))
+    _pair_brackets(pieces)
+    return pieces
+
+
+_OPTION = re.compile(
+    r"[a-z_]\w*\s*:\s*(\"[^\"\\]*(?:\\.[^\"\\]*)*\"|\[[^\[\]\"]*\]|[\w.%-]+)", re.S
+)
+
+
+def _with_options(module: n.Module, scanned: ScanResult) -> list[Token]:
+    """The tokens, with one for each value of an agent's options, where every character counts."""
+    ends: dict[int, int] = {}
+    for cell in walk(module, lambda node: isinstance(node, n.Module | n.Cell | n.Interior)):
+        if isinstance(cell, n.Cell) and cell.agent_options:
+            first = scanned.clean.index("[", cell.name_span.end) + 1
+            found = _OPTION.finditer(scanned.clean, first, cell.span.end)
+            for _, option in zip(cell.agent_options, found, strict=False):
+                ends[option.start(1)] = option.end(1)
+    if not ends:
+        return scanned.tokens
+    kept, end = [], 0
+    for token in scanned.tokens:
+        if token.start >= end:
+            end = ends.get(token.start, token.end)
+            kept.append(Token(token.kind, token.start, end))
+    return kept
+
+
+class _TokenSplitter:
+    def __init__(self, pieces: FormatTokens) -> None:
+        self.pieces = pieces
+        self.lead = ""  # block comments before the next token, on its line
+        self.above: tuple[Comment, ...] = ()
+
+    def run(self, tokens: list[Token]) -> None:
+        pieces, text, end = self.pieces, self.pieces.text, 0
+        size = len(tokens) + 1
+        pieces.lead, pieces.rear, pieces.trails = [""] * size, [""] * size, [""] * size
+        pieces.comma, pieces.above = [False] * size, [()] * size
+        words, starts, ends = pieces.words, pieces.starts, pieces.ends
+        fresh = apart = False
+        for _, start, stop in tokens:
+            if start != end and (gap := text[end:start]) != " ":
+                lines = gap.count("\n")
+                fresh, apart = fresh or lines > 0, apart or lines > 1
+                if "/" in gap:
+                    apart = self.comments(end, start)
+            end, word = stop, text[start:stop]
+            if word == "," and words:
+                pieces.comma[len(words) - 1] = True
+                continue
+            if self.lead or self.above:
+                self.attach_comments()
+            words.append(word)
+            starts.append(start)
+            ends.append(stop)
+            pieces.fresh.append(fresh)
+            pieces.apart.append(apart)
+            fresh = apart = False
+        self.comments(end, len(text))
+        self.attach_comments()
+        words.append("")
+        starts.append(len(text))
+        ends.append(len(text))
+        pieces.fresh.append(True)
+        pieces.apart.append(False)
+        kept = len(words)  # commas are no pieces
+        pieces.lead, pieces.rear = pieces.lead[:kept], pieces.rear[:kept]
+        pieces.trails, pieces.above = pieces.trails[:kept], pieces.above[:kept]
+        pieces.comma = pieces.comma[:kept]
+
+    def attach_comments(self) -> None:
+        """The comments that were kept belong to the next piece."""
+        place = len(self.pieces.words)
+        self.pieces.lead[place], self.pieces.above[place] = self.lead, self.above
+        self.lead, self.above = "", ()
+
+    def comments(self, start: int, stop: int) -> bool:
+        """Gives the comments between two tokens their places; whether a blank line follows."""
+        text, pieces = self.pieces.text, self.pieces
+        place = len(pieces.words) - 1
+        following = text[stop : stop + 1]
+        runs = list(_comment_runs(text, start, stop))
+        for index, run in enumerate(runs):
+            last = index == len(runs) - 1
+            if run.lines == 0 and pieces.words and not (pieces.trails[place] or self.above):
+                opened = pieces.words[-1] in ("(", "[")
+                closes = following in CLOSERS and pieces.words[-1] not in OPENERS
+                if run.to_end:
+                    pieces.trails[place] = f"{pieces.rear[place]} {run.text}".lstrip()
+                    pieces.rear[place] = ""
+                elif opened and last and following not in (",", ""):
+                    self.lead += f"{run.text} "
+                elif not last or run.lines_after or closes or following in (",", ""):
+                    pieces.rear[place] += f" {run.text}"
+                else:
+                    self.lead += f"{run.text} "
+            elif last and not run.to_end and not run.lines_after and following not in _NO_LEAD:
+                self.lead += f"{run.text} "
+                return run.lines > 1
+            else:
+                self.above += (Comment(run.text, run.lines > 1),)
+        return bool(runs) and runs[-1].lines_after > 1
+
+
+_NO_LEAD = frozenset([",", "", *CLOSERS])
+
+
+class _CommentRun(NamedTuple):
+    """Comments on one line, or a block comment of several."""
+
+    text: str
+    to_end: bool  # the last one goes to the end of its line
+    lines: int  # line ends before it
+    lines_after: int
+
+
+def _comment_runs(text: str, start: int, stop: int) -> Iterator[_CommentRun]:
+    position, run, lines, before = start, "", 0, 0
+    to_end = False
+    while True:
+        begin = text.find("/", position, stop)
+        blank = text[position : stop if begin < 0 else begin]
+        lines = blank.count("\n")
+        if run and (lines or begin < 0):
+            yield _CommentRun(run, to_end, before, lines)
+            run = ""
+        if begin < 0:
+            return
+        position = _comment_end(text, begin)
+        comment = text[begin:position].rstrip()
+        before = before if run else lines
+        run = f"{run} {comment}" if run else comment
+        to_end = text.startswith("//", begin)
+
+
+def _comment_end(text: str, start: int) -> int:
+    """Where the comment ends that begins here; block comments nest."""
+    if text.startswith("//", start):
+        end = text.find("\n", start)
+        return len(text) if end < 0 else end
+    depth, position = 0, start
+    while edge := COMMENT_EDGE.search(text, position):
+        depth += 1 if edge.group() == "/*" else -1
+        position = edge.end()
+        if depth == 0:
+            break
+    return position
+
+
+def _pair_brackets(pieces: FormatTokens) -> None:
+    """Notes the partners of brackets and the innermost bracket around each piece."""
+    around = -1
+    stack: list[int] = []
+    partner, parent = [-1] * len(pieces.words), pieces.parent
+    for index, word in enumerate(pieces.words):
+        if word in CLOSERS:
+            partner[around], partner[index] = index, around
+            around = stack.pop()
+        parent.append(around)
+        if word in OPENERS:
+            stack.append(around)
+            around = index
+    pieces.partner = partner

@@ -1,0 +1,42 @@
+"""The operations of a slot (system reference §1.5): one row each, for all who read programs."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class SlotOperation(NamedTuple):
+    """`slot.NAME(…)`. `name` is the one of several that the runtime knows; `missing` is what the
+    call says that has fewer `arguments`."""
+
+    name: str
+    arguments: int = 0
+    writes: bool = False
+    result: str | None = None
+    missing: str = ""
+
+
+_GET = SlotOperation("get", 1, missing="get() requires a key argument")
+_SET = SlotOperation("set", 2, True, "Unit", "set() requires key and value arguments")
+_DELETE = SlotOperation("delete", 1, True, "Bool", "delete() requires a key argument")
+_HAS = SlotOperation("has", 1, False, "Bool", "has() requires a key argument")
+_APPEND = SlotOperation("append", 1, True, "Unit", "append() requires a value argument")
+_LEN = SlotOperation("len", result="Nat")
+_LIST = SlotOperation("list", result="List")
+
+OPERATIONS: dict[str, SlotOperation] = {
+    **dict.fromkeys(("len", "size", "count"), _LEN),
+    "keys": SlotOperation("keys", result="List"),
+    "values": SlotOperation("values", result="List"),
+    **dict.fromkeys(("list", "all", "entries"), _LIST),
+    "get": _GET,
+    **dict.fromkeys(("delete", "remove"), _DELETE),
+    **dict.fromkeys(("has", "contains"), _HAS),
+    **dict.fromkeys(("append", "push"), _APPEND),
+    **dict.fromkeys(("set", "put"), _SET),
+    "backend": SlotOperation("backend", result="String"),
+}
+WRITES = frozenset(name for name, operation in OPERATIONS.items() if operation.writes)
+
+HIDDEN_FIELDS = frozenset({"keys", "values", "length", "len", "size"})
+"""Properties of Maps, which hide entries of the same name (builtins §15)."""

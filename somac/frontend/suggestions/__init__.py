@@ -1,0 +1,230 @@
+"""What people write who come from Python, JavaScript or SQL, and what it is here (decision 034).
+
+When a text is no program, its habits are looked for around the first error. One counts when its
+repair takes the parser further; the repaired text is asked for the next. So each mistake has one
+message, the advice is known to be accepted, and what is left are errors of their own.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from functools import lru_cache
+from typing import NamedTuple
+
+from ..lexer import SyntaxProblem
+from .block_statements import suggest_block_statement
+from .calls import CALLING
+from .control_flow import FLOW, suggest_c_style_for
+from .declarations import suggest_declaration, suggest_import
+from .destructuring import UNPACKING
+from .edit_tracking import TrackedText
+from .expression_patterns import VALUES
+from .globals_and_fields import suggest_cell_instance, suggest_scalar_slot
+from .invalid_characters import suggest_comment, suggest_symbol
+from .line_patterns import AFTER, LINES
+from .messages import CODE, RepairStep, report_repairs, steps_of
+from .sql import suggest_sql
+from .statements import suggest_expressions
+from .tokens import ForeignTokens, Suggestion
+from .top_level_items import ITEMS
+
+__all__ = [
+    "CODE",
+    "RepairStep",
+    "RepairedSource",
+    "TrackedText",
+    "foreign_syntax_at",
+    "repair_source",
+    "report_repairs",
+    "steps_of",
+]
+
+_ROUNDS = 60  # habits that are told apart in one file
+_CHARACTERS = 60_000  # parsed anew for them, in all, …
+_TEXTS = 8  # … and this many times the text
+_BACK = 40  # tokens before an error that may have caused it
+_WIDE = 300  # tokens in a line: nobody has written a longer one by hand
+_LARGE = 60_000  # characters: a larger text is asked for single words alone, to answer at once
+_HOPELESS = frozenset(["E002", "E003", "E014", "E020", "E021"])
+_TOGETHER = 2  # habits that hide each other: neither repair alone leads further
+_TRIED = 4
+_RULES = (*FLOW, *UNPACKING, *CALLING, *LINES, suggest_c_style_for, *VALUES, *AFTER, *ITEMS)
+_LEXICAL = frozenset(["E001", "E002", "E003", "E004"])
+
+Attempt = Callable[[str], list[SyntaxProblem]]
+"""Parses a text up to its first syntax error: the problems found, the first first."""
+
+
+class RepairedSource(NamedTuple):
+    """The habits of a text, in its own positions, and the text without them."""
+
+    habits: list[SyntaxProblem]
+    repaired: TrackedText
+    steps: list[RepairStep]
+
+    @property
+    def text(self) -> str:
+        return self.repaired.text
+
+    @property
+    def origin(self) -> list[int]:
+        """For each position of the new text that of the old one."""
+        return self.repaired.origin
+
+
+def repair_source(text: str, attempt: Attempt) -> RepairedSource:
+    """Finds the habits that keep a text from being a program, and repairs them."""
+    search = _RepairSearch(attempt, _CHARACTERS + _TEXTS * len(text))
+    state = _RepairState(TrackedText.original(text), attempt(text))
+    steps: list[RepairStep] = []
+    while state.problems and len(steps) < _ROUNDS:
+        more = search.find_repairs(state, state.rank, _TOGETHER)
+        if not more:
+            break
+        for habit in more:
+            told = steps_of(habit, state.text, state.problems[0])
+            state = state.after(habit, attempt, len(steps))
+            steps += told
+            if not state.problems:
+                break
+    return RepairedSource(report_repairs(text, state.text, steps), state.text, steps)
+
+
+class _RepairSearch:
+    """Looks for the habits that explain an error. What it may parse for them is limited."""
+
+    def __init__(self, attempt: Attempt, characters: int) -> None:
+        self.attempt = attempt
+        self.left = characters
+
+    def find_repairs(
+        self, state: _RepairState, rank: tuple[int, float], depth: int
+    ) -> list[Suggestion]:
+        """The repairs, one if that is enough, after which the text gets beyond a rank."""
+        if state.problems[0].code in _HOPELESS:
+            return []
+        tried = []
+        for habit in _candidates(ForeignTokens(state.text.text), state.problems[0]):
+            if self.left < 0:
+                return []
+            self.left -= len(state.text.text)
+            following = state.after(habit, self.attempt, 0)
+            if following.rank > rank:
+                return [habit]
+            tried.append((habit, following))
+        if depth > 1:
+            for habit, following in tried[:_TRIED]:
+                if more := self.find_repairs(following, rank, depth - 1):
+                    return [habit, *more]
+        return []
+
+
+def foreign_syntax_at(text: str, position: int) -> SyntaxProblem | None:
+    """The habit behind a name that means nothing, in a text that is a program."""
+    tokens = _tokens(text)
+    for habit in (
+        *suggest_comment(text, position),
+        *suggest_sql(text, position),
+        *suggest_import(text, position),
+        *suggest_cell_instance(text, position),
+        *suggest_scalar_slot(text, position),
+        *suggest_block_statement(text, position),
+        *suggest_expressions(text, position),
+        *_at(tokens, tokens.scan.token_at(position)),
+    ):
+        parts = habit.parts or ((habit.start, habit.start + 1 + position, ""),)
+        if any(start <= position < end for start, end, _ in parts):
+            before = TrackedText.original(text)
+            found = report_repairs(
+                text, before.changed(habit.edits, 0), steps_of(habit, before, None)
+            )
+            return replace(found[0], edits=habit.edits)
+    return None
+
+
+@lru_cache(maxsize=2)
+def _tokens(text: str) -> ForeignTokens:
+    return ForeignTokens(text)
+
+
+class _RepairState(NamedTuple):
+    """A text on its way from habits to a program, with what is still wrong in it."""
+
+    text: TrackedText
+    problems: list[SyntaxProblem]
+
+    @property
+    def rank(self) -> tuple[int, float]:
+        """How far the text is from being a program: fewer unknown signs, a later first error."""
+        if not self.problems:
+            return 1, 0.0
+        unknown = sum(p.code in _LEXICAL for p in self.problems)
+        return -unknown, self.text.origin[min(self.problems[0].start, len(self.text.text))]
+
+    def after(self, habit: Suggestion, attempt: Attempt, number: int) -> _RepairState:
+        made = self.text.changed(habit.edits, number)
+        return _RepairState(made, attempt(made.text))
+
+
+def _candidates(t: ForeignTokens, problem: SyntaxProblem) -> Iterator[Suggestion]:
+    """The habits around an error: in its line from the left, then in the lines above."""
+    yield from suggest_comment(t.text, problem.start)
+    if problem.code in _LEXICAL:
+        index = t.scan.token_at(problem.start)
+        first = t.line_start(max(index - 1, 0))
+        for loop in (i for i in range(first, index) if t.word(i) == "for"):
+            yield from (
+                suggest_block_statement(t.text, t.start(loop)) if len(t.text) <= _LARGE else ()
+            )
+            yield from _at(t, loop)
+        if len(t.text) <= _LARGE and t.line_stop(first) - first <= _WIDE:
+            yield from _symbol_suggestions(t, problem)
+        if found := suggest_symbol(t.text, problem.start):
+            yield found
+        return
+    index = min(t.scan.token_at(problem.start), len(t) - 1)
+    first = t.line_start(index)
+    if t.line_stop(index) - first > _WIDE:
+        return
+    if len(t.text) <= _LARGE:
+        yield from suggest_sql(t.text, problem.start)
+        yield from suggest_declaration(t.text, problem.start)
+        yield from suggest_expressions(t.text, problem.start)
+        yield from suggest_block_statement(t.text, problem.start)
+        if t.word(index) == ":" and index - 2 < first and t.word(index - 2) == "{":
+            yield from suggest_expressions(t.text, t.start(index - 2))
+        if index > 0 and first == index:
+            yield from suggest_expressions(t.text, t.start(index - 1))
+    for place in (*range(first, index + 2), *range(first - 1, max(first - _BACK, -1), -1)):
+        if place < len(t):
+            yield from _at(t, place)
+
+
+def _symbol_suggestions(t: ForeignTokens, problem: SyntaxProblem) -> Iterator[Suggestion]:
+    """What a line means that has signs of another language."""
+    yield from suggest_sql(t.text, problem.start)
+    yield from suggest_declaration(t.text, problem.start)
+    decorates = t.text[problem.start] == "@" and _is_decorator(t, problem.start)
+    if decorates and (found := suggest_symbol(t.text, problem.start)):
+        yield found
+    yield from suggest_block_statement(t.text, problem.start)
+    yield from suggest_expressions(t.text, problem.start)
+
+
+def _is_decorator(t: ForeignTokens, position: int) -> bool:
+    """Whether a line that begins with `@` stands before a declaration, not in a handler."""
+    below = t.text[position:].partition("\n")[2].lstrip()
+    return (
+        re.match(
+            r"@|on\b|def\b|(?:async|public|private|static|class|cell|fun\w*|fn|export)\b", below
+        )
+        is not None
+    )
+
+
+def _at(t: ForeignTokens, index: int) -> Iterator[Suggestion]:
+    for rule in _RULES:
+        if (found := rule(t, index)) is not None:
+            yield found

@@ -1,0 +1,57 @@
+"""How tightly expressions hold together, and what there is to say about foreign ones."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from .keywords import WORDS
+
+PIPE, OR, AND, ELSE, COMPARE, SUM, PRODUCT, PREFIX, ATOM = 0, 2, 3, 4, 5, 8, 9, 10, 12
+OPEN = -1  # an `if` or a function: it reaches as far as it can
+
+Made = tuple[str, int]
+"""The text of an expression, and how tightly it holds together."""
+
+REASONS = {
+    "||": "logical or is written `||`",
+    "&&": "logical and is written `&&`",
+    "==": "values are compared with `==` and `!=`",
+    "!=": "values are compared with `==` and `!=`",
+    "??": "another value in place of nothing is `a ?? b`",
+    "choice": "a choice between values is `if c { a } else { b }`",
+    "function": "a function without a name is `x => …`",
+    "text": 'strings have double quotes and holes without a sign before them: "{name}"',
+    "filled": 'values stand in the text itself: "{name} is {age}"',
+    "in": "whether a list, a text or a map has something is asked with `contains` or `has`",
+    "between": "whether a number lies between two others is asked with `>=`, `<=` and `&&`",
+    "at": "there are no brackets behind a value: a list or a map has `xs.get(i)`",
+    "comprehension": "a list is made of another one with `filter` and `map`",
+    "map": "there are no map literals: use map(k, v, …)",
+    "list": "a list is `[a, b]`",
+    "named": "arguments have no names: their order tells",
+    "record": "a record is made with the names of its fields: `User { name: … }`",
+    "range": "numbers in a row are `range(from, to)`, without the last",
+    "not": "logical not is written `!`",
+    "chain": "comparisons cannot be chained: use `&&`",
+}
+
+SMALL = {REASONS[key] for key in ("||", "&&", "==", "!=", "not")} | {
+    w.reason for w in WORDS.values()
+}
+
+
+class SuggestionReason(NamedTuple):
+    """What was not as it is here, and where."""
+
+    start: int
+    end: int
+    text: str
+
+    @property
+    def small(self) -> bool:
+        """Whether it is about one word or sign, not about how an expression is built."""
+        return self.text in SMALL
+
+
+class Untranslatable(Exception):
+    """The language has nothing that does the same."""

@@ -1,0 +1,59 @@
+"""What the rules find, and what they know of the place in which they look."""
+
+from __future__ import annotations
+
+from functools import cached_property
+
+from ..frontend import nodes as n
+from ..frontend.lazy_dataclass import Frozen
+from ..frontend.program import Program, handlers_of
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import calls
+from ..resolve.name_resolution import BuiltinCall, resolve
+
+WARNING, INFO = "warning", "info"
+
+
+class Lint(Frozen):
+    """One remark; `severity` is "warning" or "info"."""
+
+    rule: str
+    severity: str
+    line: int
+    message: str
+    suggestion: str
+
+
+class LintContext:
+    """One handler or timer of a cell, with what its names and calls mean."""
+
+    def __init__(self, program: Program, body: Body) -> None:
+        self.body = body
+        self._resolution = resolve(program)
+
+    @cached_property
+    def nodes(self) -> tuple[n.Node, ...]:
+        return self._resolution.nodes(self.body)
+
+    def slot_call(self, node: n.Node, *methods: str) -> str | None:
+        """The slot's name when the node is `slot.method(…)` with one of these methods."""
+        if not isinstance(node, n.Method) or node.name not in methods:
+            return None
+        found = self._resolution.slot(self.body, node.target)
+        return found[1].name if found is not None else None
+
+    def converted(self, node: n.Node, builtin: str) -> n.Node | None:
+        """What `builtin(value)`, `value |> builtin()` or `value |> builtin` is given, if the node
+        is such a call and means the builtin.
+
+        None, too, where the cell has a handler of that name: who wrote the call may have meant it,
+        and advice A304 tells what it reaches.
+        """
+        found = next(calls((node,)), None)
+        if found is None or found[0] != builtin or len(found[1]) != 1:
+            return None
+        if builtin in handlers_of(self.body.cell):
+            return None
+        name, args, callee = found
+        target = self._resolution.call(self.body, callee, name, args)
+        return args[0] if isinstance(target, BuiltinCall) else None

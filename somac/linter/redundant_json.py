@@ -1,0 +1,44 @@
+"""Rules on `to_json` and `from_json` around storage, which keeps values as they are."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..frontend import nodes as n
+from ..frontend.slot_operations import OPERATIONS
+from .findings import WARNING, Lint, LintContext
+
+KEEPS = [name for name, one in OPERATIONS.items() if one.name in ("set", "append")]
+
+
+def redundant_to_json(place: LintContext) -> Iterator[Lint]:
+    """`slot.set(k, to_json(v))`, also by a pipe: slots keep lists, maps and records."""
+    for node in place.nodes:
+        slot = place.slot_call(node, *KEEPS)
+        if slot is None or not isinstance(node, n.Method) or not node.args:
+            continue
+        if place.converted(node.args[-1], "to_json") is not None:
+            yield Lint(
+                "redundant_to_json",
+                WARNING,
+                node.args[-1].span.line,
+                f"redundant to_json(): slot '{slot}' keeps values of every kind as they are",
+                f"pass the value itself to {slot}.{node.name}()",
+            )
+
+
+def redundant_from_json(place: LintContext) -> Iterator[Lint]:
+    """`from_json(slot.get(k))`, also by a pipe or with a default."""
+    for node in place.nodes:
+        value = place.converted(node, "from_json")
+        if isinstance(value, n.Binary) and value.op == "??":
+            value = value.left
+        slot = place.slot_call(value, "get") if value is not None else None
+        if slot is not None:
+            yield Lint(
+                "redundant_from_json",
+                WARNING,
+                node.span.line,
+                f"redundant from_json(): {slot}.get() gives back the value that was stored",
+                f"use {slot}.get() as it is",
+            )

@@ -1,0 +1,74 @@
+"""Changes that an editor offers: repairs and new names."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from ..autofix import find_fixes
+from ..frontend.diagnostics import Diagnostic
+from ..frontend.text_edits import Edit
+from .documents import DocumentAnalysis
+from .hover import word_at
+from .indexer import job_callback_names
+from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind
+
+NAME = re.compile(r"[A-Za-z_]\w*\Z", re.ASCII)
+_MEANT = re.compile(r"did you mean '([^']+)'")
+
+
+@dataclass(frozen=True)
+class QuickFix:
+    """An offer: what it does, and the edits of the text."""
+
+    title: str
+    edits: tuple[Edit, ...]
+
+
+def quick_fixes(found: DocumentAnalysis) -> Iterator[tuple[QuickFix, int]]:
+    """All repairs of a text, each with the line that it is about."""
+    for diagnostic in found.diagnostics:
+        repair = _spelling_fix(diagnostic)
+        if repair is not None and diagnostic.span is not None:
+            yield repair, diagnostic.span.line
+    if found.program is not None:
+        for fix in find_fixes(found.program):
+            yield QuickFix(fix.message, fix.edits), fix.line
+
+
+def _spelling_fix(diagnostic: Diagnostic) -> QuickFix | None:
+    """The word that was meant, in the place of the one that stands there."""
+    text = " ".join(filter(None, (diagnostic.message, diagnostic.hint, diagnostic.fix)))
+    meant = _MEANT.search(text)
+    if meant is None or diagnostic.span is None:
+        return None
+    source, start = diagnostic.span.source.text, diagnostic.span.start
+    wrong = re.search(r"'([^']+)'|: (\w+)", diagnostic.message)
+    word = (wrong[1] or wrong[2]) if wrong else word_at(source, start)
+    place = source.find(word, start, max(diagnostic.span.end, start + 200))
+    if not word or place < 0:
+        return None
+    edit = Edit(place, place + len(word), meant[1])
+    return QuickFix(f"write '{meant[1]}' for '{word}'", (edit,))
+
+
+class CannotRename(Exception):
+    """Why a name stays; for whoever asked."""
+
+
+def rename(atlas: SymbolIndex, symbol: Symbol, new: str) -> list[tuple[Occurrence, str]]:
+    """The places that change, with their new texts. Raises CannotRename."""
+    if not NAME.match(new):
+        raise CannotRename(f"'{new}' is no name: letters, digits and _")
+    taken = [s for s in atlas.named(new, [symbol.kind]) if s.owner == symbol.owner]
+    if taken:
+        raise CannotRename(f"{symbol.owner} has a {symbol.kind.value} '{new}' already")
+    changes = [(mention, new) for mention in atlas.mentions[symbol]]
+    if symbol.kind is SymbolKind.HANDLER:  # results of a stored call go by its name
+        for old_end, new_end in zip(
+            job_callback_names(symbol.name), job_callback_names(new), strict=True
+        ):
+            for other in atlas.named(old_end, [SymbolKind.HANDLER]):
+                changes += [(mention, new_end) for mention in atlas.mentions[other]]
+    return changes

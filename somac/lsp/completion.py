@@ -1,0 +1,180 @@
+"""What can stand where the cursor is. Nothing here needs a text that can be parsed: what is around
+the cursor is read from the text, and the names come from the last program that was understood."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from ..check.slot_properties import ADDED, BUILT_IN
+from ..frontend.builtins import BUILTINS
+from ..frontend.program import Program
+from ..frontend.slot_operations import OPERATIONS
+from ..reference.entries import entries
+from .documents import Document
+from .symbol_index import Symbol, SymbolIndex, SymbolKind
+
+LOOK_BACK = 4000
+"""How many characters before the cursor can matter to the kind of what is written."""
+TYPES = ("Int", "Float", "String", "Bool", "Map", "List", "Any", "Bytes", "Request")
+SECTIONS = {
+    "on": "a handler: one transaction",
+    "memory": "what the cell remembers",
+    "state": "the life that its entities lead",
+    "face": "what it promises to callers",
+    "scale": "how it spreads over nodes",
+    "every": "what runs again and again",
+    "after": "what runs once, or for each entity that stays in a state",
+    "interior": "cells within this one",
+    "rules": "the assertions of a test cell",
+}
+STATEMENTS = ("let", "if", "for", "while", "match", "return", "require", "emit", "later", "try")
+_STATE = re.compile(
+    r'transition\((?:[^()"]|"[^"]*"|\([^()]*\))*,\s*"(\w*)$|get_status\([^()]*\)\s*[=!]=\s*"(\w*)$'
+)
+_MEMBER = re.compile(r"(?<![\w.])(\w+)\.(\w*)$")
+_PROPERTY = re.compile(r"^\s*\w+\s*:[^\[\n]*\[(?:[^\]\n]*,)?\s*(\w*)$")
+_TYPE = re.compile(r"\w+\s*:\s*(?:\w+<(?:\w+,\s*)?)?(\w*)$")
+_WORD = re.compile(r"\w*$")
+_CELL = re.compile(r"^cell\s+(?:(\w+)\s+)?(\w+)", re.MULTILINE)
+_HANDLER = re.compile(r"^\s*on\s+\w+\s*\(([^()]*)\)", re.MULTILINE)
+_BOUND = re.compile(
+    r"\b(?:let|for|each\s+\w+)\s+(\w+)|\b(\w+)\s*=>|^\s*(\w+)\s*=[^=>]", re.MULTILINE
+)
+
+
+@dataclass(frozen=True)
+class CompletionCandidate:
+    """A word to insert. `kind` is that of a symbol, or keyword, builtin, operation, property."""
+
+    word: str
+    kind: str
+    detail: str = ""
+    text: str = ""
+
+
+def complete_at(document: Document, offset: int) -> list[CompletionCandidate]:
+    """What may stand at a place of a document, the nearest first."""
+    before = document.text[max(0, offset - LOOK_BACK) : offset]
+    line = before.rpartition("\n")[2]
+    found = document.understood
+    atlas = SymbolIndex() if found is None else found.atlas
+    program = None if found is None else found.program
+    start = _start_of_cell(document.text, offset)
+    if _STATE.search(before):
+        return _symbols(atlas, SymbolKind.STATE)
+    if member := _MEMBER.search(line):
+        return _members(program, atlas, document.text[start:offset], member[1])
+    if _PROPERTY.match(line) and _inside(before, "memory"):
+        return [
+            CompletionCandidate(info.name, "property", info.promise) for info in (*BUILT_IN, *ADDED)
+        ]
+    if _TYPE.search(line) and not _within_call(line):
+        types = [CompletionCandidate(name, "type") for name in TYPES]
+        return [*_symbols(atlas, SymbolKind.TYPE), *types]
+    if _depth(document.text[start:offset]) <= 1:
+        return [CompletionCandidate(word, "keyword", what) for word, what in SECTIONS.items()]
+    return _names(atlas, document.text[start:offset], piped=line.rstrip(" ").endswith("|>"))
+
+
+def _names(atlas: SymbolIndex, cell: str, piped: bool) -> list[CompletionCandidate]:
+    functions = [*_symbols(atlas, SymbolKind.HANDLER), *_builtins(piped)]
+    if piped:
+        return functions
+    words = [CompletionCandidate(word, "keyword") for word in STATEMENTS]
+    variables = [CompletionCandidate(name, "variable") for name in _variables(cell)]
+    return [*variables, *_symbols(atlas, SymbolKind.SLOT, SymbolKind.VARIANT), *functions, *words]
+
+
+def _builtins(piped: bool) -> Iterator[CompletionCandidate]:
+    for name, entry in entries().items():
+        builtin = BUILTINS.get(name)
+        if builtin is not None and builtin.supported and (builtin.pipe or not piped):
+            yield CompletionCandidate(name, "builtin", entry.signature, entry.text)
+
+
+def _symbols(atlas: SymbolIndex, *kinds: SymbolKind) -> list[CompletionCandidate]:
+    found: dict[str, Symbol] = {}
+    for symbol in atlas.mentions:
+        if symbol.kind in kinds:
+            found.setdefault(symbol.name, symbol)
+    return [
+        CompletionCandidate(s.name, s.kind.value, s.declaration, s.owner) for s in found.values()
+    ]
+
+
+def _members(
+    program: Program | None, atlas: SymbolIndex, cell: str, name: str
+) -> list[CompletionCandidate]:
+    """Operations of a slot; else the fields that records of this type, or any, have."""
+    if name not in _variables(cell) and atlas.named(name, [SymbolKind.SLOT]):
+        operations = {operation.name: operation for operation in OPERATIONS.values()}
+        return [
+            CompletionCandidate(
+                word, "operation", f"{word}({', '.join('…' * operation.arguments)})"
+            )
+            for word, operation in operations.items()
+        ]
+    declared = re.search(rf"\b{re.escape(name)}\s*:\s*(\w+)", cell)
+    records = {} if program is None else program.records
+    own = [records[declared[1]]] if declared and declared[1] in records else records.values()
+    fields = {field.name: field.type.name for record in own for field in record.fields}
+    return [CompletionCandidate(word, "field", kind) for word, kind in fields.items()]
+
+
+# --- surroundings --------------------------------------------------------------------------------
+
+
+def _start_of_cell(text: str, offset: int) -> int:
+    """Where the top-level cell around a place begins: they stand at the beginning of a line."""
+    start = text.rfind("\ncell ", 0, offset) + 1
+    return start if start or text.startswith("cell ") else 0
+
+
+def _variables(cell: str) -> list[str]:
+    """The names that the handler around the end of a text binds before it, the last first."""
+    handlers = list(_HANDLER.finditer(cell))
+    if not handlers:
+        return []
+    head = handlers[-1]
+    names = [param.partition(":")[0].strip() for param in head[1].split(",")]
+    for found in _BOUND.finditer(cell, head.end()):
+        names.append(found[1] or found[2] or found[3])
+    return list(dict.fromkeys(name for name in reversed(names) if name))
+
+
+def _depth(text: str) -> int:
+    """How many braces are open, without those in strings and comments."""
+    bare = re.sub(r'"(?:[^"\\\n]|\\.)*"|//[^\n]*', "", text)
+    return bare.count("{") - bare.count("}")
+
+
+def _inside(before: str, word: str) -> bool:
+    """Whether the nearest block that is open begins with this word."""
+    depth = 0
+    for found in reversed(list(re.finditer(r"(\w+)\s*\{|\}", before))):
+        depth += 1 if found[0] == "}" else -1
+        if depth < 0:
+            return found[1] == word
+    return False
+
+
+def _within_call(line: str) -> bool:
+    """Whether a colon belongs to an option or a text, and not to a declaration."""
+    return "on " not in line and line.count("(") > line.count(")")
+
+
+def filter_candidates(
+    proposals: Iterable[CompletionCandidate], word: str
+) -> list[CompletionCandidate]:
+    """Those that go on with what is typed, by its beginning or its letters in order."""
+    lower = word.lower()
+    pattern = re.compile(".*".join(map(re.escape, lower)))
+    return [found for found in proposals if pattern.search(found.word.lower())]
+
+
+def typed_word(text: str, offset: int) -> str:
+    """The letters before the cursor."""
+    found = _WORD.search(text[max(0, offset - 100) : offset])
+    return found[0] if found else ""

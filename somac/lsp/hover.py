@@ -1,0 +1,116 @@
+"""What is known of the word under the cursor, as Markdown."""
+
+from __future__ import annotations
+
+import re
+
+from ..check.slot_properties import ADDED, BUILT_IN
+from ..frontend import nodes as n
+from ..frontend.comments import comment_above
+from ..frontend.program import Program, handlers_of, sections
+from ..reference.entries import entries
+from ..resolve.handler_effects import effects
+from ..verify.report import VerifyReport
+from .documents import Document
+from .symbol_index import Symbol, SymbolIndex, SymbolKind
+
+_WORD = re.compile(r"\w+")
+
+
+def hover(document: Document, offset: int, proofs: VerifyReport | None = None) -> str:
+    """The text to show, empty when nothing is known."""
+    found = document.exact or document.understood
+    atlas = SymbolIndex() if found is None else found.atlas
+    mention = atlas.at(document.path, offset) if document.exact else None
+    word = word_at(document.text, offset)
+    symbol = mention.symbol if mention else next(iter(atlas.named(word)), None)
+    if symbol is not None and found is not None and found.program is not None:
+        return _describe_symbol(found.program, atlas, symbol, proofs)
+    if word in entries():
+        entry = entries()[word]
+        result = f"\n// {entry.result}" if entry.result else ""
+        return f"{_code(entry.signature)}\n{entry.text}\n\n{_code(entry.example + result)}"
+    known = next((info for info in (*BUILT_IN, *ADDED) if info.name == word), None)
+    return "" if known is None else f"`{word}`: {known.promise}"
+
+
+def word_at(text: str, offset: int) -> str:
+    """The word that a place is in, or at the end of."""
+    start = offset
+    while start and (text[start - 1].isalnum() or text[start - 1] == "_"):
+        start -= 1
+    found = _WORD.match(text, start)
+    return found[0] if found else ""
+
+
+def _describe_symbol(
+    program: Program, atlas: SymbolIndex, symbol: Symbol, proofs: VerifyReport | None
+) -> str:
+    parts = [_code(symbol.declaration or symbol.name)]
+    declared = atlas.declaration(symbol)
+    if declared is not None:
+        parts.append(comment_above(declared.source, declared.start))
+    if symbol.kind is SymbolKind.HANDLER:
+        parts += [f"- {effect}" for effect in _effects(program, symbol)]
+    if symbol.kind is SymbolKind.SLOT:
+        parts += _promises(program, symbol)
+    if symbol.kind is SymbolKind.STATE:
+        parts += _state_transitions(program, symbol)
+        parts += _verification_results(symbol, proofs)
+    return "\n".join(part for part in parts if part)
+
+
+def _effects(program: Program, symbol: Symbol) -> list[str]:
+    for cell in program.all_cells:
+        handler = handlers_of(cell).get(symbol.name)
+        if cell.name == symbol.owner and handler is not None:
+            return effects(program, cell, handler)
+    return []
+
+
+def _promises(program: Program, symbol: Symbol) -> list[str]:
+    """What the properties of a slot mean."""
+    infos = {info.name: info.promise for info in (*BUILT_IN, *ADDED)}
+    slots = [slot for _, slot in program.slots.get(symbol.name, ())]
+    return [
+        f"- `{prop.name}`: {infos[prop.name]}"
+        for slot in slots[:1]
+        for prop in slot.properties
+        if infos.get(prop.name)
+    ]
+
+
+def _state_transitions(program: Program, symbol: Symbol) -> list[str]:
+    """Where an entity in a state comes from, and where it may go."""
+    for cell in program.all_cells:
+        for machine in sections(cell, n.Machine):
+            if machine.name == symbol.owner:
+                arrows = machine.transitions
+                into = [arrow.source for arrow in arrows if arrow.target == symbol.name]
+                out = [a.target for a in arrows if a.source in (symbol.name, "*")]
+                start = ["the beginning"] if machine.initial == symbol.name else []
+                return [
+                    f"- from {_format_states([*start, *into])}",
+                    f"- to {_format_states([name for name in out if name != symbol.name])}",
+                ]
+    return []
+
+
+def _format_states(names: list[str]) -> str:
+    shown = ["any state" if name == "*" else name for name in dict.fromkeys(names)]
+    return ", ".join(shown) or "nowhere: it ends here"
+
+
+def _verification_results(symbol: Symbol, proofs: VerifyReport | None) -> list[str]:
+    """What `verify` has found about a state."""
+    return [
+        f"- {'✓' if verdict.passed else '✗'} {verdict.property}"
+        for temporal in (proofs.temporal if proofs else ())
+        if temporal.machine == symbol.owner
+        for verdict in temporal.verdicts
+        if re.search(rf"\b{re.escape(symbol.name)}\b", verdict.property)
+    ]
+
+
+def _code(text: str) -> str:
+    return f"```soma\n{text}\n```"

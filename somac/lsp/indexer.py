@@ -1,0 +1,231 @@
+"""Makes the atlas of a program: looks at each declaration and each body once."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.printer import params_text
+from ..frontend.program import Program, handlers_of, sections, slots_of
+from ..frontend.source import Span
+from ..resolve import Resolution, resolve
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import calls, literal_string
+from ..resolve.name_resolution import HandlerCall, VariantCall
+from ..resolve.scopes import Var
+from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind
+
+STORED = ("_done", "_failed")
+"""What the results of a stored call `f` are called by."""
+_STATE = re.compile(
+    r"(?<![\w.])([A-Za-z_]\w*)(?=\s*->)|(?<=->)\s*([A-Za-z_]\w*)|initial\s*:\s*(\w+)"
+)
+_NESTED = re.compile(r"\{[^{}]*\}")
+
+
+def build_symbol_index(program: Program) -> SymbolIndex:
+    """The atlas of a program."""
+    return _SymbolIndexer(program).run()
+
+
+class _SymbolIndexer:
+    def __init__(self, program: Program) -> None:
+        self.program = program
+        self.resolution: Resolution = resolve(program)
+        self.atlas = SymbolIndex()
+        self.handlers: dict[int, Symbol] = {}
+        self.slots: dict[int, Symbol] = {}
+        self.types: dict[str, Symbol] = {}
+        self.variants: dict[str, Symbol] = {}
+        self.cells: dict[str, Symbol] = {}
+        self.states: dict[tuple[int, str], Symbol] = {}
+        self.variables: dict[int, Symbol] = {}
+        self.originals: dict[int, Var] = {}
+        """Lambdas that assign to a variable work on a copy: to whoever reads, it is the same."""
+        self.statuses: set[int] = set()
+        """The variables of a body that hold the state of an entity."""
+
+    def run(self) -> SymbolIndex:
+        for cell in self.program.all_cells:
+            self._declare(cell)
+        for cell in self.program.all_cells:
+            self._use_types(cell)
+            self._use_signals(cell)
+        for body in self.resolution.bodies():
+            self._index_body(body)
+        return self.atlas
+
+    # --- declarations ----------------------------------------------------------------------------
+
+    def _declare(self, cell: n.Cell) -> None:
+        kind = SymbolKind.TYPE if cell.kind == "type" else SymbolKind.CELL
+        symbol = Symbol(kind, cell.name, declaration=f"cell {cell.name}")
+        self.cells[cell.name] = symbol
+        if cell.kind == "type":
+            self.types[cell.name] = symbol
+        self._record_word(symbol, cell.span, cell.name, declares=True)
+        for handler in handlers_of(cell).values():
+            text = f"on {handler.name}({params_text(handler.params)})"
+            self._add(
+                self.handlers, handler, Symbol(SymbolKind.HANDLER, handler.name, cell.name, text)
+            )
+        for slot in slots_of(cell).values():
+            end = slot.span.end
+            text = " ".join(slot.span.source.text[slot.span.start : end].split())
+            self._add(self.slots, slot, Symbol(SymbolKind.SLOT, slot.name, cell.name, text))
+        for machine in sections(cell, n.Machine):
+            self._declare_states(cell, machine)
+        for block in sections(cell, n.Variants):
+            for variant in block.variants:
+                found = Symbol(SymbolKind.VARIANT, variant.name, cell.name)
+                self.variants[variant.name] = found
+                self._record_word(found, variant.span, variant.name, declares=True)
+
+    def _add(self, table: dict[int, Symbol], node: n.Handler | n.Slot, symbol: Symbol) -> None:
+        table[id(node)] = symbol
+        self._record_word(symbol, node.span, node.name, declares=True)
+
+    def _declare_states(self, cell: n.Cell, machine: n.Machine) -> None:
+        """States stand in the drawing: beside an arrow, or behind `initial`."""
+        span = machine.span
+        text = span.source.text[span.start : span.end]
+        head, brace, drawing = text.partition("{")
+        while (flat := _NESTED.sub(lambda m: " " * len(m[0]), drawing)) != drawing:
+            drawing = flat  # guards and effects are bodies of their own
+        for found in _STATE.finditer(drawing):
+            group = next(number for number in (1, 2, 3) if found[number])
+            name, start = found[group], found.start(group) + len(head) + len(brace) + span.start
+            symbol = self.states.get((id(cell), name))
+            if symbol is None:
+                symbol = Symbol(SymbolKind.STATE, name, machine.name, f"state of {machine.name}")
+                self.states[id(cell), name] = symbol
+            first = not self.atlas.mentions.get(symbol)
+            self.atlas.note(Occurrence(span.source, start, start + len(name), symbol, first))
+
+    # --- what declarations name ------------------------------------------------------------------
+
+    def _use_types(self, cell: n.Cell) -> None:
+        for node in walk(cell):
+            if isinstance(node, n.TypeRef) and node.name in self.types:
+                self._record_occurrence(self.types[node.name], node.span, 0, len(node.name))
+
+    def _use_signals(self, cell: n.Cell) -> None:
+        own = handlers_of(cell)
+        for face in sections(cell, n.Face):
+            for declared in face.declarations:
+                if isinstance(declared, n.Signature) and declared.name in own:
+                    symbol = self.handlers[id(own[declared.name])]
+                    self._record_word(symbol, declared.span, declared.name)
+        for timer in sections(cell, n.After):
+            if timer.state:
+                self._record_state(cell, timer.state, timer.span)
+
+    # --- bodies ----------------------------------------------------------------------------------
+
+    def _index_body(self, body: Body) -> None:
+        scopes = self.resolution.scopes(body)
+        for function in (scopes.function, *scopes.functions.values()):
+            self.originals.update({id(copy): var for var, copy in function.copies.items()})
+        if body.handler is not None:
+            for param, var in zip(body.handler.params, scopes.function.variables, strict=False):
+                self._record_variable(var, body, param.span, declares=True)
+        nodes = self.resolution.nodes(body)
+        self.statuses = {
+            id(scopes.var(node))
+            for node in nodes
+            if isinstance(node, n.Let | n.Assign) and _is_get_status(node.value)
+        }
+        for node in nodes:
+            known = scopes.var(node)
+            if known is not None:
+                self._record_variable(known, body, node.span)
+            if isinstance(node, n.Method | n.Field):
+                slot = self.resolution.slot(body, node.target)
+                if slot is not None and id(slot[1]) in self.slots:
+                    self._record_word(self.slots[id(slot[1])], node.target.span, slot[1].name)
+            self._index_call(body, node)
+        for name, args, node in calls(nodes):
+            self._record_callee(body, node, name, args)
+
+    def _index_call(self, body: Body, node: n.Node) -> None:
+        if isinstance(node, n.Later):
+            found = self.resolution.handler(body.cell, node.name)
+            if found is not None and found.handler is not None:
+                self._record_word(self.handlers[id(found.handler)], node.span, node.name)
+        elif isinstance(node, n.Emit):
+            for receiver in self.resolution.receivers(body.cell, node.name):
+                if receiver.handler is not None:
+                    self._record_word(self.handlers[id(receiver.handler)], node.span, node.name)
+                    return
+        elif isinstance(node, n.Binary) and node.op in ("==", "!="):
+            for one, other in ((node.left, node.right), (node.right, node.left)):
+                if self._is_status(body, one):
+                    self._record_state(body.cell, literal_string(other), other.span)
+        elif isinstance(node, n.Match) and self._is_status(body, node.subject):
+            for arm in node.arms:
+                for pattern in arm.patterns:
+                    if isinstance(pattern, n.LiteralPattern):
+                        state = literal_string(pattern.value)
+                        self._record_state(body.cell, state, pattern.span)
+
+    def _is_status(self, body: Body, node: n.Node) -> bool:
+        """Whether a value is the state of an entity: asked for here, or by a `let` before."""
+        return _is_get_status(node) or id(self.resolution.scopes(body).var(node)) in self.statuses
+
+    def _record_callee(self, body: Body, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> None:
+        target = self.resolution.call(body, node, name, args)
+        if isinstance(target, HandlerCall) and target.body.handler is not None:
+            self._record_word(self.handlers[id(target.body.handler)], node.span, name)
+        elif isinstance(target, VariantCall) and name in self.variants:
+            self._record_word(self.variants[name], node.span, name)
+        elif name == "transition" and len(args) >= 2:
+            self._record_state(body.cell, literal_string(args[1]), args[1].span)
+        elif name == "delegate" and literal_string(args[0]) and len(args) > 1:
+            for found in self.resolution.delegates(body.cell, args):
+                if found.handler is not None and found.name == literal_string(args[1]):
+                    self._record_word(self.handlers[id(found.handler)], args[1].span, found.name)
+
+    def _record_state(self, cell: n.Cell, name: str | None, span: Span) -> None:
+        owner = self.resolution.machine_cell(cell)
+        symbol = None if name is None else self.states.get((id(owner), name))
+        if symbol is not None:
+            self._record_word(symbol, span, symbol.name)
+
+    def _record_variable(self, var: Var, body: Body, span: Span, declares: bool = False) -> None:
+        while id(var) in self.originals:
+            var = self.originals[id(var)]
+        symbol = self.variables.get(id(var))
+        if symbol is None:
+            symbol = Symbol(
+                SymbolKind.VARIABLE, var.name, body.name, f"{var.origin} of {body.name}"
+            )
+            self.variables[id(var)] = symbol
+            declares = True
+        self._record_word(symbol, span, var.name, declares)
+
+    # --- places ----------------------------------------------------------------------------------
+
+    def _record_word(self, symbol: Symbol, span: Span, word: str, declares: bool = False) -> None:
+        """Notes the first place in a span where the word stands alone."""
+        text = span.source.text
+        pattern = re.compile(rf"(?<![\w]){re.escape(word)}(?!\w)")
+        found = pattern.search(text, span.start, max(span.end, span.start + len(word)))
+        if found is not None:
+            self._record_occurrence(symbol, span, found.start() - span.start, len(word), declares)
+
+    def _record_occurrence(
+        self, symbol: Symbol, span: Span, offset: int, length: int, declares: bool = False
+    ) -> None:
+        start = span.start + offset
+        self.atlas.note(Occurrence(span.source, start, start + length, symbol, declares))
+
+
+def _is_get_status(node: n.Node) -> bool:
+    return isinstance(node, n.Call) and node.name == "get_status"
+
+
+def job_callback_names(name: str) -> Iterator[str]:
+    """The handlers that get the results of a stored call."""
+    yield from (name + end for end in STORED)

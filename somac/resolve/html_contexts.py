@@ -1,0 +1,282 @@
+"""Where the holes of `markup("<p>{name}</p>")` stand in HTML, and so how their values go in.
+
+The text is read as browsers read it (WHATWG HTML, 13.2.5). Markup begins and ends between tags:
+then it can stand wherever text can, and a hole means the same wherever its markup goes.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+
+SPACE = " \t\n\r\f"
+PLAIN_ELEMENTS = frozenset({"title", "textarea"})  # their content is text without tags
+CLOSED_ELEMENTS = frozenset(
+    {"script", "style", "xmp", "iframe", "noembed", "noframes", "plaintext"}
+)
+_ADDRESSES = """
+    action background cite codebase data formaction href longdesc manifest ping poster src
+    xlink:href"""
+ADDRESSES = frozenset(_ADDRESSES.split())
+LOADING_ELEMENTS = frozenset({"base", "embed", "link", "object", "script"})
+SETTING_ELEMENTS = frozenset({"animate", "set"})  # of SVG: they write other attributes
+CODE_ATTRIBUTES = re.compile(r"on|(?:data-)?hx-on|x-|v-|@|:|_$")  # of browsers, htmx, Alpine, Vue
+HTMX_DATA = re.compile(
+    r"(?:data-)?hx-(?:headers|request|trigger|vals|vars)$"
+)  # or code, after `js:`
+REQUESTS = re.compile(r"(?:(?:data-)?hx-(?:get|post|put|patch|delete)|(?:sse|ws)-connect)$")
+_CODE_SCHEME = re.compile(
+    r"(?:javascript|vbscript|data(?!:image/(?:avif|gif|jpeg|png|webp)[;,])):", re.IGNORECASE
+)
+
+QUOTES = "put quotes around the value of the attribute"
+CHOOSE = 'choose between whole tags: `if done { markup("<li class=…>") } else { … }`'
+FIELD = 'put it into the address, `hx-post="/buy?id={id}"`, or into a hidden `<input>`'
+DATA = "hand the value over in an attribute, `data-name=…`, and read that in the script"
+UNWRITTEN = "markup takes a text in quotes: only there can it tell what is written from values"
+
+
+class MarkupProblem(NamedTuple):
+    """Why a value cannot go where its hole stands, or why a text is no markup of its own."""
+
+    code: str
+    message: str
+    fix: str
+    hole: n.Hole | None = None
+
+
+class MarkupTemplate(NamedTuple):
+    """The places of the holes, by the names of their functions in `somart.std`."""
+
+    places: tuple[str, ...]
+    problems: tuple[MarkupProblem, ...]
+
+
+def read_template(parts: Sequence[str | n.Hole]) -> MarkupTemplate:
+    """What is to be done with each hole of a text, in order."""
+    reader = _HtmlTokenizer()
+    places: list[str] = []
+    problems: list[MarkupProblem] = []
+    for part in parts:
+        if isinstance(part, str):
+            reader.read(part)
+            continue
+        found = reader.hole()
+        if isinstance(found, str):
+            places.append(found)
+        else:
+            problems.append(found._replace(hole=part))
+            reader.read("x")  # for what the value would have been, so that the rest reads right
+    if not problems and (last := reader.end()) is not None:
+        problems.append(last)
+    return MarkupTemplate(tuple(places), tuple(problems))
+
+
+class _HtmlTokenizer:
+    """Reads markup character by character. `state` names the method for the next one."""
+
+    def __init__(self) -> None:
+        self.state = "text"
+        self.tag = ""
+        self.closing = False
+        self.attribute = ""
+        self.quote = ""
+        self.before = ""  # of a value, a comment or the content of an element: what was read
+        self.holes = 0  # in the value of an attribute
+
+    def read(self, part: str) -> None:
+        for char in part:
+            getattr(self, f"_{self.state}")(char)
+
+    # --- text and tags ---
+
+    def _text(self, char: str) -> None:
+        if char == "<":
+            self.state = "open"
+
+    def _open(self, char: str) -> None:
+        """Behind `<`."""
+        self.closing = char == "/"
+        if char == "/":
+            self.state = "close"
+        elif char in "!?":
+            self.state, self.before = "declaration", "" if char == "!" else "?"
+        else:
+            self._name_or(char, "text")
+
+    def _close(self, char: str) -> None:
+        """Behind `</`."""
+        self._name_or(char, "declaration")
+
+    def _name_or(self, char: str, other: str) -> None:
+        if char.isascii() and char.isalpha():
+            self.state, self.tag = "tag", char.lower()
+        else:
+            self.state, self.before = other, "?"
+            getattr(self, f"_{other}")(char)
+
+    def _declaration(self, char: str) -> None:
+        """A doctype, or what is read as a comment up to the next `>`."""
+        self.before += char
+        if self.before == "--":
+            self.state = "comment"
+        elif char == ">":
+            self.state = "text"
+
+    def _comment(self, char: str) -> None:
+        before, self.before = self.before, (self.before + char)[-5:]
+        if char == ">" and (before.endswith("--") or (before.endswith("--!") and len(before) > 4)):
+            self.state = "text"
+
+    def _tag(self, char: str) -> None:
+        """The name of a tag."""
+        if char in SPACE or char in "/>":
+            self.state = "between"
+            self._between(char)
+        else:
+            self.tag += char.lower()
+
+    def _content(self, char: str) -> None:
+        """An element whose content has no tags, up to its end tag."""
+        end = f"</{self.tag}"
+        if self.before == end and (char in SPACE or char in "/>"):
+            self.state, self.closing = "between", True
+            self._between(char)
+        else:
+            self.before = (self.before + char.lower())[-len(end) :]
+
+    # --- attributes ---
+
+    def _between(self, char: str) -> None:
+        """Before an attribute, or behind one."""
+        if char == ">":
+            inside = not self.closing and self.tag in PLAIN_ELEMENTS | CLOSED_ELEMENTS
+            self.state, self.before = "content" if inside else "text", ""
+        elif char not in SPACE and char != "/":
+            self.state, self.attribute = "attribute", char.lower()
+
+    def _attribute(self, char: str) -> None:
+        """The name of an attribute."""
+        if char == "=":
+            self.state = "value"
+        elif char in SPACE:
+            self.state = "named"
+        elif char in "/>":
+            self._ended(char)
+        else:
+            self.attribute += char.lower()
+
+    def _named(self, char: str) -> None:
+        """Behind the name of an attribute and a blank."""
+        if char == "=":
+            self.state = "value"
+        elif char not in SPACE:
+            self._ended(char)
+
+    def _value(self, char: str) -> None:
+        """Behind `=`."""
+        self.before, self.holes = "", 0
+        if char in "\"'":
+            self.state, self.quote = "quoted", char
+        elif char == ">":
+            self._ended(char)
+        elif char not in SPACE:
+            self.state = "bare"
+
+    def _quoted(self, char: str) -> None:
+        if char == self.quote:
+            self.state = "between"
+        else:
+            self.before += char
+
+    def _bare(self, char: str) -> None:
+        """A value without quotes."""
+        if char in SPACE or char == ">":
+            self._ended(char)
+
+    def _ended(self, char: str) -> None:
+        self.state = "between"
+        self._between(char)
+
+    # --- holes ---
+
+    def hole(self) -> str | MarkupProblem:
+        """The place of a hole that comes now."""
+        if self.state == "text":
+            return "in_text"
+        if self.state == "content":
+            return self._in_content()
+        if self.state == "quoted":
+            found = self._in_value()
+            self.holes += 1
+            return found
+        if self.state in ("value", "bare"):
+            return _misplaced(f"the value of `{self.attribute}` has no quotes", QUOTES)
+        if self.state in ("comment", "declaration"):
+            return _misplaced("it stands in a comment", "take it out of the comment")
+        return _misplaced("a value cannot name a tag or an attribute", CHOOSE)
+
+    def _in_content(self) -> str | MarkupProblem:
+        if self.tag in PLAIN_ELEMENTS:
+            return "in_attribute"
+        return _code(f"it stands in `<{self.tag}>`", DATA)
+
+    def _in_value(self) -> str | MarkupProblem:
+        name = self.attribute
+        if CODE_ATTRIBUTES.match(name):
+            return _code(f"`{name}` holds code", DATA)
+        if HTMX_DATA.match(name):
+            return _code(f"htmx may take `{name}` for code", FIELD)
+        if self.tag in SETTING_ELEMENTS:
+            return _code(f"`<{self.tag}>` may write it into a link", DATA)
+        if name == "srcdoc":
+            return _code(
+                "`srcdoc` holds a page", "answer it from a handler, and name that in `src`"
+            )
+        if name == "style":
+            return "in_style"
+        if name in ADDRESSES or REQUESTS.match(name):
+            return self._in_address()
+        return "in_attribute"
+
+    def _in_address(self) -> str | MarkupProblem:
+        """How far the address has come that is being read."""
+        from html import unescape  # its table of entities is large
+
+        before = re.sub(r"[\t\n\r]", "", unescape(self.before)).lstrip()
+        if _CODE_SCHEME.match(before):
+            return _code(f"`{before.partition(':')[0]}:` is followed by code", DATA)
+        if self.holes and re.match(r"[^/?#]*:", before):
+            return _code("another value names the scheme", "write the scheme out: `https://{host}`")
+        if before or self.holes:
+            return "in_query" if "?" in before or "#" in before else "in_path"
+        if self.tag in LOADING_ELEMENTS or REQUESTS.match(self.attribute):
+            start = "begin the address with text, such as `/static/`"
+            return _code(f"`<{self.tag} {self.attribute}=…>` loads what it names", start)
+        return "in_address"
+
+    def end(self) -> MarkupProblem | None:
+        """What is wrong with a text that ends here."""
+        if self.state == "text":
+            return None
+        inside = {
+            "content": f"`<{self.tag}>`",
+            "comment": "a comment",
+            "declaration": "a comment",
+        }.get(self.state, "a tag")
+        return MarkupProblem(
+            "E243",
+            f"this markup ends inside {inside}: what follows would be read as a part of it",
+            "close it in the same text",
+        )
+
+
+def _misplaced(why: str, fix: str) -> MarkupProblem:
+    return MarkupProblem("E241", f"no value can stand here: {why}", fix)
+
+
+def _code(why: str, fix: str) -> MarkupProblem:
+    return MarkupProblem("E242", f"a value here could run code: {why}", fix)

@@ -1,0 +1,439 @@
+"""What pipelines over the values of a slot ask of each row, so that an index can answer them.
+
+`orders.values |> filter(o => o.customer == c && o.total > 5)` asks two things of fields. What can
+be asked in advance is decided here, for the generated code, for `soma explain` and for `soma
+check`: conditions at the beginning of the lambda whose other side is the same for all rows, and
+cannot be noticed to have been worked out once. The rest of a lambda is asked of the rows found.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.lazy_dataclass import Frozen
+from ..frontend.program import Program, sections
+from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
+from .bodies import Body
+from .call_syntax import calls, literal_string, pipe_parts
+from .name_resolution import BuiltinCall, FoundSlot, Resolution, resolve
+from .scopes import Scopes
+
+if TYPE_CHECKING:
+    from somart.model.query import Columns
+
+INDEXED = "indexed"
+"""The property of a slot that declares an index."""
+
+EQUAL = "=="
+RANGES = ("<", "<=", ">", ">=")
+STATE_OF = "state of "
+"""As in `somart/model/query.py`, whose import takes longer than to check a program; a test
+holds them together."""
+
+_FILTERS = frozenset({"filter", "find", "any", "count"})
+_FEW = frozenset({"find", "any"})
+"""They stop at the first row that fits."""
+_FIRST = frozenset({"top", "take", "first"})
+_TURNED = {"==": "==", "<": ">", ">": "<", "<=": ">=", ">=": "<="}
+_QUIET = frozenset({"pure", "clock"})
+
+
+class ColumnPredicate(Frozen):
+    """`column op value`, with the expression of the value."""
+
+    column: str
+    op: str
+    value: n.Expr
+
+
+class SlotQuery(Frozen):
+    """What is asked of the rows of a slot where `read` stands in the program.
+
+    `few`: who asks may stop after some rows, and changes nothing before.
+    """
+
+    slot: FoundSlot
+    read: n.Node
+    conditions: tuple[ColumnPredicate, ...]
+    few: bool = False
+
+    @property
+    def columns(self) -> Columns:
+        """Those of the index that answers it."""
+        from somart.model.query import index_columns_for
+
+        return index_columns_for((asked.column, asked.op) for asked in self.conditions)
+
+
+class TopNQuery(Frozen):
+    """`… |> sort_by(order) |> top(most)`: the first rows in some order. `test` is the lambda of the
+    filter, of which the conditions say everything; `node` carries the name of the last call.
+    Without `most` it is `first()`, which gives the row itself."""
+
+    slot: FoundSlot
+    read: n.Node
+    node: n.Node
+    most: n.Expr | None
+    test: n.Lambda | None
+    conditions: tuple[ColumnPredicate, ...]
+    order: str = ""
+    descending: bool = False
+
+    @property
+    def columns(self) -> Columns:
+        """Those of the index that answers it."""
+        from somart.model.query import index_columns_for
+
+        return index_columns_for(
+            ((asked.column, asked.op) for asked in self.conditions), self.order
+        )
+
+
+class GroupCountQuery(Frozen):
+    """`… |> agg(column, "column:count")`: how many rows there are of each value."""
+
+    slot: FoundSlot
+    read: n.Node
+    node: n.Node
+    column: str
+
+    @property
+    def columns(self) -> Columns:
+        """Those of the index that answers it."""
+        return (self.column,)
+
+
+Asking = SlotQuery | TopNQuery | GroupCountQuery
+
+
+class _FilteredScan(NamedTuple):
+    """`slot.values |> filter(test)`, where the conditions are all of the test."""
+
+    slot: FoundSlot
+    read: n.Expr
+    test: n.Lambda
+    conditions: tuple[ColumnPredicate, ...]
+
+
+class QueryAnalysis:
+    """The questions of a program."""
+
+    def __init__(self, resolution: Resolution) -> None:
+        self.resolution = resolution
+        self._known: dict[int, tuple[Asking, ...]] = {}
+        self._columns: dict[int, dict[Columns, None]] | None = None
+
+    def of(self, body: Body) -> tuple[Asking, ...]:
+        """Those of one body."""
+        found = self._known.get(id(body.root))
+        if found is None:
+            asks = body.cell.kind != "test" and body.kind != "guard" and not body.native
+            found = tuple(_QueryFinder(self.resolution, body).find()) if asks else ()
+            self._known[id(body.root)] = found
+        return found
+
+    def late(self, body: Body) -> Iterator[tuple[n.Node, n.Expr]]:
+        """Calls that read all rows of a slot, each with a condition that would let an index help if
+        it came first."""
+        if body.cell.kind != "test" and not body.native:
+            yield from _QueryFinder(self.resolution, body).late()
+
+    def indexes(self, slot: n.Slot) -> tuple[Columns, ...]:
+        """The columns of each index that a slot has: those that it declares, and what the program's
+        questions need besides."""
+        if self._columns is None:
+            self._columns = {}
+            for body in self.resolution.bodies():
+                for asked in self.of(body):
+                    self._columns.setdefault(id(asked.slot[1]), {})[index_of(asked)] = None
+        return tuple(dict.fromkeys((*declared_indexes(slot), *self._columns.get(id(slot), ()))))
+
+
+def declared_indexes(slot: n.Slot) -> tuple[Columns, ...]:
+    """The indexes that a slot asks for: `[indexed(customer), indexed(customer, due)]`."""
+    found = []
+    for prop in slot.properties:
+        names = [arg.value for arg in prop.args if isinstance(arg, n.Str)]
+        if prop.name == INDEXED and names and all(map(_is_column, names)):
+            found.append(tuple(names))
+    return tuple(found)
+
+
+def index_of(asked: Asking) -> Columns:
+    """The columns of the index that answers a question: a declared one, if all of its columns are
+    to be equal to something, else one of its own."""
+    if not isinstance(asked, SlotQuery):
+        return asked.columns
+    from somart.model.query import best_declared_index
+
+    return best_declared_index(
+        [(one.column, one.op) for one in asked.conditions], declared_indexes(asked.slot[1])
+    )
+
+
+def analyze_queries(program: Program) -> QueryAnalysis:
+    """The questions of a program, found once."""
+    found = program.answers.get(QueryAnalysis)
+    if not isinstance(found, QueryAnalysis):
+        found = program.answers[QueryAnalysis] = QueryAnalysis(resolve(program))
+    return found
+
+
+class _QueryFinder:
+    """The search in one body."""
+
+    def __init__(self, resolution: Resolution, body: Body) -> None:
+        self.resolution = resolution
+        self.body = body
+        self.scopes: Scopes = resolution.scopes(body)
+
+    def find(self) -> Iterator[Asking]:
+        nodes = self.resolution.nodes(self.body)
+        taken: set[int] = set()
+        for name, args, node in calls(nodes):
+            if name in _FIRST and (first := self._top_n(name, args, node)) is not None:
+                taken |= {id(inner) for arg in args for inner in walk(arg)}
+                yield first
+            elif name == "agg" and (tally := self._group_count(name, args, node)) is not None:
+                yield tally
+            elif name in _FILTERS and id(node) not in taken:
+                question = self._filtered(name, args, node)
+                if question is not None:
+                    yield question
+        for node in nodes:
+            if isinstance(node, n.For) and (question := self._loop(node)) is not None:
+                yield question
+
+    def late(self) -> Iterator[tuple[n.Node, n.Expr]]:
+        """Filters that read all rows because a condition does not stand at the beginning of the
+        lambda, with that condition."""
+        for name, args, node in calls(self.resolution.nodes(self.body)):
+            slot = self._values(args[0]) if name in _FILTERS and len(args) == 2 else None
+            test = args[1] if slot is not None else None
+            if slot is None or not isinstance(test, n.Lambda) or _expression(test) is None:
+                continue
+            if self._filtered(name, args, node) is None and self._is_builtin(node, name, args):
+                parts = list(_conjuncts(_expression(test) or test))
+                found = (part for part in parts[1:] if self._condition(part, test, slot))
+                if (condition := next(found, None)) is not None:
+                    yield node, condition
+
+    # --- forms -----------------------------------------------------------------------------------
+
+    def _filtered(self, name: str, args: Sequence[n.Expr], node: n.Node) -> SlotQuery | None:
+        slot = self._values(args[0]) if len(args) == 2 else None
+        if slot is None or not self._is_builtin(node, name, args):
+            return None
+        test = args[1]
+        if not isinstance(test, n.Lambda) or (condition := _expression(test)) is None:
+            return None
+        if self.scopes.functions[id(test)].copies:
+            return None
+        conditions, _ = self._conditions(condition, test, slot)
+        quiet = self._is_pure(condition)
+        if not quiet:  # it may move what comes later from one state to another
+            conditions = tuple(c for c in conditions if not c.column.startswith(STATE_OF))
+        return self._query(slot, args[0], conditions, few=quiet and name in _FEW)
+
+    def _loop(self, node: n.For) -> SlotQuery | None:
+        """`for x in s.values { if … { …  return … } }`: nothing happens before the loop ends."""
+        slot = self._values(node.iterable)
+        only = node.body.statements[0] if len(node.body.statements) == 1 else None
+        if slot is None or not isinstance(only, n.If) or only.otherwise is not None:
+            return None
+        last = only.then.statements[-1] if only.then.statements else None
+        if not isinstance(last, n.Return | n.Break) or not self._is_pure(only.condition):
+            return None
+        if any(isinstance(inner, n.Continue) for inner in walk(only.then)):
+            return None
+        conditions, _ = self._conditions(only.condition, node, slot)
+        return self._query(slot, node.iterable, conditions, few=True)
+
+    def _query(
+        self, slot: FoundSlot, read: n.Node, conditions: tuple[ColumnPredicate, ...], few: bool
+    ) -> SlotQuery | None:
+        return SlotQuery(slot, read, conditions, few) if conditions else None
+
+    def _top_n(self, name: str, args: Sequence[n.Expr], node: n.Node) -> TopNQuery | None:
+        wanted = 1 if name == "first" else 2
+        if len(args) != wanted or not self._is_builtin(node, name, args):
+            return None
+        most = args[1] if wanted == 2 else None
+        if most and not (isinstance(most, n.Int | n.Name) and self._is_row_independent(most, None)):
+            return None
+        rows, order, descending = self._order(args[0])
+        if rows is None:
+            return None
+        slot, read = self._values(rows), rows
+        test: n.Lambda | None = None
+        conditions: tuple[ColumnPredicate, ...] = ()
+        if slot is None:
+            found = self._filter(rows)
+            if found is None:
+                return None
+            slot, read, test, conditions = found
+        if not (order or conditions):
+            return None  # no index helps
+        return TopNQuery(slot, read, node, most, test, conditions, order, descending)
+
+    def _group_count(
+        self, name: str, args: Sequence[n.Expr], node: n.Node
+    ) -> GroupCountQuery | None:
+        column, *measures = [literal_string(arg) for arg in args[1:]] or [None]
+        if column is None or not _is_column(column) or set(measures) != {f"{column}:count"}:
+            return None
+        slot = self._values(args[0])
+        if slot is None or not self._is_builtin(node, name, args):
+            return None
+        return GroupCountQuery(slot, args[0], node, column)
+
+    def _order(self, rows: n.Expr) -> tuple[n.Expr | None, str, bool]:
+        """What `sort_by` orders, and how. No rows: in a way that no index has."""
+        found = self._call(rows, "sort_by")
+        if found is None:
+            return rows, "", False
+        texts = [literal_string(arg) for arg in found[1:]]
+        if not texts or len(texts) > 2 or not _is_column(texts[0]) or texts[1:] not in _WAYS:
+            return None, "", False
+        return found[0], texts[0] or "", texts[1:] == ["desc"]
+
+    def _filter(self, rows: n.Expr) -> _FilteredScan | None:
+        """A filter whose lambda consists of conditions only."""
+        args = self._call(rows, "filter")
+        if args is None or len(args) != 2:
+            return None
+        slot, test = self._values(args[0]), args[1]
+        if slot is None or not isinstance(test, n.Lambda):
+            return None
+        condition = _expression(test)
+        if condition is None or self.scopes.functions[id(test)].copies:
+            return None
+        conditions, complete = self._conditions(condition, test, slot)
+        states = any(asked.column.startswith(STATE_OF) for asked in conditions)
+        return _FilteredScan(slot, args[0], test, conditions) if complete and not states else None
+
+    def _call(self, node: n.Expr, wanted: str) -> tuple[n.Expr, ...] | None:
+        """The arguments of a call of a builtin, plain or piped."""
+        parts = pipe_parts(node) if isinstance(node, n.Pipe) else None
+        if isinstance(node, n.Call):
+            parts = node, node.name, node.args
+        if parts is None or parts[1] != wanted or not self._is_builtin(*parts):
+            return None
+        return parts[2]
+
+    def _is_builtin(self, node: n.Node, name: str, args: Sequence[n.Expr]) -> bool:
+        return isinstance(self.resolution.call(self.body, node, name, args), BuiltinCall)
+
+    def _values(self, node: n.Expr) -> FoundSlot | None:
+        """The slot whose values an expression is."""
+        if not isinstance(node, n.Field | n.Method) or node.name != "values":
+            return None
+        return self.resolution.slot(self.body, node.target)
+
+    # --- conditions ------------------------------------------------------------------------------
+
+    def _conditions(
+        self, condition: n.Expr, over: n.Lambda | n.For, slot: FoundSlot
+    ) -> tuple[tuple[ColumnPredicate, ...], bool]:
+        """The conditions with which a lambda begins, and whether there is nothing else in it."""
+        found: list[ColumnPredicate] = []
+        for part in _conjuncts(condition):
+            asked = self._condition(part, over, slot)
+            if asked is None:
+                return tuple(found), False
+            found.append(asked)
+        return tuple(found), True
+
+    def _condition(
+        self, part: n.Expr, over: n.Lambda | n.For, slot: FoundSlot
+    ) -> ColumnPredicate | None:
+        if not isinstance(part, n.Binary) or part.op not in (EQUAL, *RANGES):
+            return None
+        for row, value, op in (
+            (part.left, part.right, part.op),
+            (part.right, part.left, _TURNED[part.op]),
+        ):
+            column = self._column(row, over, slot)
+            if column is not None and self._is_row_independent(value, over):
+                if column.startswith(STATE_OF) and op != EQUAL:
+                    return None
+                return ColumnPredicate(column, op, value)
+        return None
+
+    def _column(self, node: n.Expr, over: n.Lambda | n.For, slot: FoundSlot) -> str | None:
+        """`x.customer` or `get_status(x.id)`, of the x that a lambda or loop goes over."""
+        if isinstance(node, n.Call) and node.name == "get_status" and len(node.args) == 1:
+            own = slot[0] is self.body.cell and bool(sections(slot[0], n.Machine))
+            field = self._column(node.args[0], over, slot)
+            if not own or field is None or not self._is_builtin(node, node.name, node.args):
+                return None
+            return None if field.startswith(STATE_OF) else f"{STATE_OF}{field}"
+        if not isinstance(node, n.Field) or not _is_column(node.name):
+            return None
+        var = self.scopes.var(node.target)
+        return node.name if var is not None and var is self.scopes.var(over) else None
+
+    def _is_row_independent(self, value: n.Expr, over: n.Lambda | n.For | None) -> bool:
+        """Whether a value is the same for all rows, and working it out leaves no trace."""
+        loop = None if over is None else self.scopes.var(over)
+        for node in walk(value, self.scopes.runs):
+            var = self.scopes.var(node)
+            if isinstance(node, n.Name) and (var is None or var is loop):
+                return False
+            if not isinstance(node, _FREE) or not self._is_pure_node(node):
+                return False
+            if isinstance(node, n.Field) and self.resolution.slot(self.body, node.target):
+                return False
+            if isinstance(node, n.Call) and node.name == "get_status":
+                return False
+        return True
+
+    def _is_pure(self, condition: n.Expr) -> bool:
+        """Whether it changes nothing, and runs nothing that might."""
+        return all(self._is_pure_node(node) for node in walk(condition, self.scopes.runs))
+
+    def _is_pure_node(self, node: n.Node) -> bool:
+        if isinstance(node, n.Pipe | n.Lambda | n.Emit | n.Later | n.PythonCall | n.Try):
+            return False
+        if isinstance(node, n.Field | n.Method):
+            operation = OPERATIONS.get(node.name)
+            slot = self.resolution.slot(self.body, node.target)
+            return slot is None or operation is None or not operation.writes
+        if not isinstance(node, n.Call):
+            return True
+        target = self.resolution.call(self.body, node, node.name, node.args)
+        if not isinstance(target, BuiltinCall):
+            return False
+        return target.builtin.effect in _QUIET or node.name == "get_status"
+
+
+_WAYS: tuple[list[str | None], ...] = ([], ["desc"], ["asc"])
+_FREE = (
+    n.Int | n.Float | n.Str | n.Hole | n.Bool | n.Unit | n.Duration | n.Percent | n.Name | n.Field
+    | n.Binary | n.Unary | n.Call
+)  # fmt: skip
+
+
+def _is_column(name: str | None) -> bool:
+    return name is not None and name.isidentifier() and name not in HIDDEN_FIELDS
+
+
+def _expression(test: n.Lambda) -> n.Expr | None:
+    """The one expression that a lambda is."""
+    body = test.body
+    if not isinstance(body, n.Block):
+        return body
+    only = body.statements[0] if len(body.statements) == 1 else None
+    return only.value if isinstance(only, n.ExprStmt | n.Return) else None
+
+
+def _conjuncts(condition: n.Expr) -> Iterator[n.Expr]:
+    """The parts of `a && b && c`, in the order in which they are asked."""
+    if isinstance(condition, n.Binary) and condition.op == "&&":
+        yield from _conjuncts(condition.left)
+        yield from _conjuncts(condition.right)
+    else:
+        yield condition

@@ -1,0 +1,112 @@
+"""Stored calls: which handler each `later` means, and who hears what comes of it (decision 023)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..frontend import nodes as n
+from ..frontend.lazy_dataclass import Frozen
+from ..frontend.program import Program, handlers_of
+from .access_control import PUBLIC, access_of
+from .bodies import Body
+from .name_resolution import Resolution, resolve
+
+DONE, FAILED = "_done", "_failed"
+"""What the names of the handlers end in that are told of an answer, and of the last error: as
+`somart/model/retry_policy.py` has them, which `check` does not load."""
+
+OUTSIDE = "outside"
+"""The word of handlers that run in no transaction."""
+
+
+class JobCall(Frozen):
+    """A `later` or `cancel` of a body. `callee` is the handler that it means, None if there is
+    none; `done` and `failed` are told of its value and of its last error, where there are such."""
+
+    caller: Body
+    node: n.Later
+    callee: Body | None = None
+    done: Body | None = None
+    failed: Body | None = None
+
+    @property
+    def cancels(self) -> bool:
+        """Whether it takes calls back."""
+        return isinstance(self.node, n.Cancel)
+
+
+def is_outside(body: Body) -> bool:
+    """Whether a body is that of an `[outside]` handler."""
+    return body.handler is not None and OUTSIDE in body.handler.annotations
+
+
+def job_calls(program: Program) -> tuple[JobCall, ...]:
+    """Every `later` and `cancel` of a program, body by body."""
+    resolution = resolve(program)
+    return tuple(
+        _job_call(resolution, body, node)
+        for body in resolution.bodies()
+        for node in resolution.nodes(body)
+        if isinstance(node, n.Later)
+    )
+
+
+def _job_call(resolution: Resolution, body: Body, node: n.Later) -> JobCall:
+    callee = resolution.handler(body.cell, node.name)
+    if callee is None:
+        return JobCall(body, node)
+    done = resolution.own_handler(callee.cell, callee.name + DONE) if is_outside(callee) else None
+    failed = resolution.own_handler(callee.cell, callee.name + FAILED)
+    return JobCall(body, node, callee, done, failed)
+
+
+def policy_of(node: n.Later) -> dict[str, int]:
+    """What the options of a stored call say of its tries and limits, by the names of the runtime's
+    `Policy`, in ms. Those that are only counted together run one at a time."""
+    words = {option.word for option in node.options}
+    policy = {"at_once": 1} if "by" in words and words.isdisjoint(("at_once", "rate")) else {}
+    for option in node.options:
+        names = _NUMBERS.get(option.word, ())
+        values = (option.value, option.until or option.value)
+        policy |= {name: _number(value) for name, value in zip(names, values, strict=False)}
+    return policy
+
+
+_NUMBERS = {
+    "tries": ("tries",),
+    "timeout": ("timeout",),
+    "pause": ("shortest", "longest"),
+    "at_once": ("at_once",),
+    "rate": ("rate", "per"),
+    "priority": ("priority",),
+}
+
+
+def _number(value: n.Expr | n.Forever) -> int:
+    if isinstance(value, n.Forever):
+        return 0
+    assert isinstance(value, n.Int | n.Duration), "`check` has refused it"
+    return value.value if isinstance(value, n.Int) else value.milliseconds
+
+
+def job_only_handlers(program: Program) -> frozenset[int]:
+    """The handlers, by the ids of their bodies, that only stored calls run: those `[outside]`, and
+    those that are told. One that says who may call it is open to these."""
+    return frozenset(
+        id(handler.body) for handler in _job_handlers(program) if not _is_open(handler)
+    )
+
+
+def _job_handlers(program: Program) -> Iterator[n.Handler]:
+    for cell in program.all_cells:
+        handlers = handlers_of(cell)
+        for name in (name for name, handler in handlers.items() if OUTSIDE in handler.annotations):
+            told = (f"{name}{ending}" for ending in ("", DONE, FAILED))
+            yield from (handlers[found] for found in told if found in handlers)
+    for call in job_calls(program):
+        if call.failed is not None and call.failed.handler is not None:
+            yield call.failed.handler
+
+
+def _is_open(handler: n.Handler) -> bool:
+    return access_of(handler) is not None or PUBLIC in handler.annotations

@@ -1,0 +1,104 @@
+"""Readers of a slot that want only its first or last entries.
+
+They are `jobs.keys |> nth(0)`, `events.list |> bottom(20)`, `orders.keys |> filter(k => k > after)
+|> top(100)` and their like.
+
+What takes a part of a list goes on taking it; the slot only gives no more than that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ..frontend import nodes as n
+from ..frontend.lazy_dataclass import Frozen
+from ..frontend.slot_operations import OPERATIONS
+from .bodies import Body
+from .call_syntax import calls, pipe_parts
+from .name_resolution import BuiltinCall, FoundSlot, Resolution
+
+_LISTS = frozenset({"keys", "values", "list"})
+_FIRST = frozenset({"top", "take"})
+_ENDS = frozenset({"first", "last"})
+
+
+class PagedRead(Frozen):
+    """`read` stands where so many entries are enough: the first ones (after a key), or the last.
+    Without `most` it is one."""
+
+    slot: FoundSlot
+    read: n.Node
+    most: n.Int | n.Name | None
+    last: bool = False
+    after: n.Name | n.Str | None = None
+
+
+def paged_reads(resolution: Resolution, body: Body) -> Iterator[PagedRead]:
+    """Those of one body."""
+    if body.native:
+        return
+    finder = _PagedReadFinder(resolution, body)
+    nodes = resolution.nodes(body)
+    for name, args, node in calls(nodes):
+        if name in _ENDS and len(args) == 1 and finder.is_builtin(node, name, args):
+            yield from finder.part(args[0], None, last=name == "last")
+        index = args[1] if len(args) == 2 else None
+        if not isinstance(index, n.Int | n.Name) or not finder.is_builtin(node, name, args):
+            continue
+        if name in _FIRST or name == "bottom":
+            yield from finder.part(args[0], index, last=name == "bottom")
+        elif name == "nth" and isinstance(index, n.Int) and index.value == 0:
+            yield from finder.part(args[0], None, last=False)
+    for node in nodes:
+        if isinstance(node, n.Field) and node.name in _ENDS:
+            yield from finder.part(node.target, None, last=node.name == "last")
+
+
+class _PagedReadFinder:
+    """Questions about one body."""
+
+    def __init__(self, resolution: Resolution, body: Body) -> None:
+        self.resolution = resolution
+        self.body = body
+        self.scopes = resolution.scopes(body)
+
+    def is_builtin(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
+        return isinstance(self.resolution.call(self.body, node, name, args), BuiltinCall)
+
+    def part(self, rows: n.Expr, most: n.Int | n.Name | None, last: bool) -> Iterator[PagedRead]:
+        """What gives the rows of which so many are taken, if it is a slot."""
+        parts = pipe_parts(rows) if isinstance(rows, n.Pipe) else None
+        if isinstance(rows, n.Call):
+            parts = rows, rows.name, rows.args
+        after: n.Name | n.Str | None = None
+        if parts is not None and self.is_builtin(*parts):
+            _, name, args = parts
+            if name == "reverse" and len(args) == 1:
+                rows, last = args[0], not last
+            elif name == "filter" and len(args) == 2 and not last:
+                after = self._after(args[1])
+                rows = args[0] if after is not None else rows
+        if not isinstance(rows, n.Field | n.Method):
+            return
+        operation = OPERATIONS.get(rows.name)
+        slot = self.resolution.slot(self.body, rows.target)
+        if slot is None or operation is None or operation.name not in _LISTS:
+            return
+        if after is None or operation.name == "keys":
+            yield PagedRead(slot, rows, most, last, after)
+
+    def _after(self, test: n.Expr) -> n.Name | n.Str | None:
+        """The `after` of `k => k > after`."""
+        if not isinstance(test, n.Lambda) or not isinstance(test.body, n.Binary):
+            return None
+        left, op, right = test.body.left, test.body.op, test.body.right
+        if op == "<":
+            left, right = right, left
+        key = self.scopes.var(test)
+        if op not in "<>" or key is None or self.scopes.var(left) is not key:
+            return None
+        if self.scopes.functions[id(test)].copies or not isinstance(right, n.Name | n.Str):
+            return None
+        var = self.scopes.var(right)
+        known = isinstance(right, n.Str) and not any(isinstance(p, n.Hole) for p in right.parts)
+        return right if known or (var is not None and var is not key) else None

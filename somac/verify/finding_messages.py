@@ -1,0 +1,315 @@
+"""The report in the words of whoever wrote the program: findings instead of lines.
+
+Lines of one kind about one machine are one finding, what only repeats another line is left out, and
+an entity is called what its machine is named after: the `order_lifecycle` is about orders.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.lazy_dataclass import Frozen
+from .findings import Finding
+from .properties import TemporalProperty
+from .report import (
+    CheckResult,
+    CheckSubject,
+    PropertyVerdict,
+    ReportBlock,
+    TemporalResults,
+    VerifyReport,
+    status_of,
+)
+
+_SUFFIX = re.compile(r"_?(lifecycle|life_cycle|machine|states?|status|flow)$")
+_SHORT = 3  # a machine with a shorter name is named after nothing
+_PREFIX = re.compile(r"^(refinement( \(partial[^)]*\))?|composition|soma\.toml): ")
+_REASON = re.compile(r" can (fail with|be refused).*")
+_SILENT = ("told by the verdict on deadlocks", "told by its verdict")
+_GOING_ON = ("deadlock_free", "eventually", "after_eventually")
+STUCK = "nothing gets stuck"
+LISTED = 4  # names in one sentence
+
+
+class ReportSummary(Frozen):
+    """What there is to tell: the machines, what was found about them, what helps, and what else is
+    well. `findings` begin with what was demanded."""
+
+    machines: tuple[str, ...]
+    findings: tuple[Finding, ...]
+    hints: tuple[str, ...]
+    fine: tuple[str, ...]
+
+
+def summarize_report(report: VerifyReport) -> ReportSummary:
+    """A report as findings, the worst first among what can go wrong."""
+    blocks = {block.name: block for block in report.blocks}
+    found = [_of_verdict(m, v) for m in report.temporal for v in m.verdicts]
+    demanded = [finding for finding in found if finding.demand]
+    others = [finding for finding in found if not finding.demand and finding.status != "pass"]
+    elsewhere: dict[str, str] = {}  # demands that another finding casts doubt on, and what it says
+    for survival in report.survivals:
+        for kind, finding in _of_lines(survival.machine, survival.checks):
+            others.append(finding)
+            if kind in ("missed", "unseen"):
+                names = [
+                    c.about.names[0] for c, _ in survival.checks if c.about and c.about.kind == kind
+                ]
+                elsewhere.update(dict.fromkeys(names, finding.sentence))
+    elsewhere |= dict(_blocked_by_data(report))
+    for block in report.blocks:
+        others += [found for _, found in _of_lines(block.name, [(c, ()) for c in block.checks])]
+    others += map(_of_diagnostic, filter(_is_reported, report.diagnostics))
+    verdicts = [v for v in report.verdicts if v.demand is not None]
+    demanded = [
+        (
+            replace(finding, status="warning", sentence=elsewhere[verdict.property])
+            if verdict.passed and verdict.property in elsewhere
+            else finding
+        )
+        for verdict, finding in zip(verdicts, demanded, strict=True)
+    ]
+    everything = [*demanded, *_deduplicate(report.findings), *others]
+    return ReportSummary(
+        tuple(_machine(blocks[m.machine], m) for m in report.temporal if m.machine in blocks),
+        tuple(sorted(everything, key=_severity_key)),
+        tuple(dict.fromkeys(_hints(report))),
+        tuple(_passed_summary(report)),
+    )
+
+
+def _blocked_by_data(report: VerifyReport) -> Iterator[tuple[str, str]]:
+    """The properties that need entities to go on from where data keep them, with what tells it."""
+    stuck = [(*found.stuck, found.sentence) for found in report.findings if found.stuck]
+    for machine, state, sentence in stuck:
+        for verdict in (v for m in report.temporal if m.machine == machine for v in m.verdicts):
+            demand = verdict.demand
+            if demand is not None and demand.kind in _GOING_ON and state not in demand.names:
+                yield verdict.property, sentence
+
+
+def _deduplicate(findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Findings about data, without calls that only fail for the reason of another one."""
+    told = set()
+    for finding in findings:
+        found = _REASON.search(finding.sentence)
+        reason = found[0] if found else ""
+        if finding.demand or not reason or reason not in told:
+            yield finding
+        told.add(reason)
+
+
+def _severity_key(finding: Finding) -> tuple[bool, bool]:
+    return not finding.demand, finding.status != "fail"
+
+
+def _is_reported(diagnostic: Diagnostic) -> bool:
+    return diagnostic.severity is Severity.WARNING or diagnostic.code == "N285"
+
+
+def _of_diagnostic(found: Diagnostic) -> Finding:
+    advice = tuple(text for text in (found.hint, found.fix) if text)
+    counted = found.severity is Severity.WARNING and found.counted
+    text = _PREFIX.sub("", found.message)
+    return Finding("warning", text, place=found.span, steps=advice, counted=counted)
+
+
+# --- machines and what is demanded of them -----------------------------------------------------
+
+
+def entity_noun(machine: str) -> str:
+    """What a machine moves: "job" for `job_lifecycle`."""
+    name = _SUFFIX.sub("", machine).replace("_", " ").strip()
+    return name if len(name) >= _SHORT else "entity"
+
+
+def _with_article(what: str) -> str:
+    return f"an {what}" if what[0] in "aeio" else f"a {what}"
+
+
+def join_names(names: Iterable[str], word: str = "or") -> str:
+    """Some names as a sentence lists them; of many, the first."""
+    given = list(names)
+    if len(given) > LISTED + 1:
+        given = [*given[:LISTED], f"{len(given) - LISTED} more"]
+    return f" {word} ".join([", ".join(given[:-1]), given[-1]] if len(given) > 1 else given)
+
+
+def _machine(block: ReportBlock, temporal: TemporalResults) -> str:
+    text = f"{block.name}: {len(block.states)} states, from '{block.initial}' on"
+    return f"{text}; judged as drawn, since {temporal.drawn}" if temporal.drawn else text
+
+
+def describe_property(demand: TemporalProperty, what: str) -> str:
+    """A property of soma.toml in words."""
+    goals = join_names(demand.names)
+    match demand.kind:
+        case "deadlock_free":
+            return f"no {what} gets stuck"
+        case "eventually":
+            return f"sooner or later every {what} is {goals}"
+        case "never":
+            return f"no {what} is ever {goals}"
+        case "always":
+            return f"every {what} is always {goals}"
+        case "after_eventually":
+            return f"after '{demand.start}', {_with_article(what)} is {goals} sooner or later"
+        case "after_never":
+            return f"after '{demand.start}', {_with_article(what)} is never {goals}"
+    return f"{demand.title}: {demand.formula}"
+
+
+def _of_verdict(machine: TemporalResults, verdict: PropertyVerdict) -> Finding:
+    what = entity_noun(machine.machine)
+    wanted = describe_property(verdict.demand, what) if verdict.demand is not None else ""
+    status = status_of(verdict)
+    steps = tuple(step.told for step in verdict.steps)
+    if verdict.loop is not None and steps:
+        steps = (*steps, f"and again from '{verdict.steps[verdict.loop].source}', for ever")
+    place = verdict.steps[-1].place if verdict.steps else None
+    if place is None and verdict.demand is not None:
+        place = verdict.demand.place
+    return Finding(status, _sentence(verdict, what), wanted, place, steps)
+
+
+def _sentence(verdict: PropertyVerdict, what: str) -> str:
+    """What happens instead of what was demanded."""
+    if verdict.passed:
+        stuck = verdict.property == "deadlock_free" and verdict.doubtful
+        return (
+            f"{_with_article(what)} can get stuck: {verdict.message}" if stuck else verdict.message
+        )
+    path = verdict.counter_example
+    if verdict.demand is None or not path:
+        return verdict.message
+    if verdict.message.startswith("holds on one node"):
+        return f"{verdict.message}: {' → '.join(path)}"
+    if verdict.demand.kind == "deadlock_free":
+        return f"{_with_article(what)} gets stuck in '{path[-1]}': nothing leads on from there"
+    if verdict.loop is not None:
+        return f"{_with_article(what)} can go round for ever: {' → '.join(path)}"
+    return f"{_with_article(what)} can go {' → '.join(path)}"
+
+
+# --- lines, said in other words ------------------------------------------------------------------
+
+
+def _of_lines(
+    machine: str, lines: Iterable[tuple[CheckResult, tuple[str, ...]]]
+) -> Iterator[tuple[str, Finding]]:
+    """What lines say that are no pass, each with its diagram; those of one kind say it together."""
+    groups: dict[str, list[tuple[CheckResult, tuple[str, ...]]]] = {}
+    for check, diagram in lines:
+        if check.status == "fail" or check.doubted:
+            kind = check.about.kind if check.about is not None else check.message
+            groups.setdefault(kind, []).append((check, diagram))
+    for kind, group in groups.items():
+        if kind in _SILENT:
+            continue
+        checks = [check for check, _ in group]
+        abouts = [check.about for check in checks if check.about is not None]
+        sentence = _PREFIX.sub("", checks[0].message)
+        if kind in SENTENCES:
+            sentence = SENTENCES[kind](entity_noun(machine), abouts)
+        place = abouts[0].place if abouts else None
+        steps = []
+        for check, diagram in group:
+            text = _PREFIX.sub("", check.message)
+            steps += [text] if text != sentence else []
+            steps += [f"  {' → '.join(check.trace)}"] if check.trace else []
+            steps += [f"  {line}" for line in diagram]
+        yield kind, Finding(checks[0].status, sentence, "", place, tuple(steps))
+
+
+def _names(abouts: Iterable[CheckSubject]) -> list[str]:
+    return list(dict.fromkeys(name for about in abouts for name in about.names))
+
+
+def _states(abouts: Iterable[CheckSubject]) -> str:
+    return join_names((f"'{name}'" for name in _names(abouts)), "or")
+
+
+def _twice(what: str, abouts: Sequence[CheckSubject]) -> str:
+    first, *others = map(_code, _names(abouts))
+    also = f" (also {', '.join(others)})" if others else ""
+    return f"two nodes can both run {first} for one {what}{also}"
+
+
+def _code(name: str) -> str:
+    return f"`{name}`" if " " not in name or name.startswith(("after ", "every ")) else name
+
+
+def _lost(what: str, abouts: Sequence[CheckSubject]) -> str:
+    loser, winner, undone, kept = abouts[0].names
+    first = f"`{loser}`" if loser else f"a step to '{undone}'"
+    other = f"`{winner}`" if winner else f"one to '{kept}'"
+    return f"{first} can succeed and then be undone by {other} on another node"
+
+
+def _unused(what: str, abouts: Sequence[CheckSubject]) -> str:
+    if len(abouts) == 1:
+        return f"no handler takes {_with_article(what)} along {abouts[0].names[0]}"
+    return f"no handler takes {len(abouts)} of the arrows: {join_names(_names(abouts), 'and')}"
+
+
+SENTENCES: dict[str, Callable[[str, Sequence[CheckSubject]], str]] = {
+    "unreachable": lambda what, found: f"nothing leads {_with_article(what)} to {_states(found)}",
+    "no end": lambda what, found: (
+        f"from {_states(found)} {_with_article(what)} never comes to an end"
+    ),
+    "no state": lambda what, found: (
+        f"`{found[0].names[0]}` moves {_with_article(what)} to '{found[0].names[1]}',"
+        " which is no state"
+    ),
+    "no arrow": lambda what, found: (
+        f"`{found[0].names[0]}` always fails: no arrow leads {_with_article(what)} to"
+        f" '{found[0].names[1]}'"
+        " from where it is then"
+    ),
+    "unused": _unused,
+    "never entered": lambda what, found: f"no {what} ever comes to {_states(found)}",
+    "twice": _twice,
+    "lost": _lost,
+    "backwards": lambda what, found: (
+        f"a node can show {_with_article(what)} as '{found[0].names[1]}' after"
+        f" '{found[0].names[0]}'"
+    ),
+    "client": lambda what, found: (
+        f"a client that asks another node can see '{found[0].names[1]}' after '{found[0].names[0]}'"
+    ),
+    "missed": lambda what, found: (
+        f"one node may not see all that happens to {_with_article(what)}: demands"
+        " marked ⚠ can fail there"
+    ),
+}
+
+
+def _hints(report: VerifyReport) -> Iterator[str]:
+    for check in (*report.checks, *(c for s in report.survivals for c, _ in s.checks)):
+        if check.about is None:
+            continue
+        if check.about.kind == "endless":
+            (state,) = check.about.names
+            yield (
+                f'nothing ends; if that is meant, say where one may rest: `final = ["{state}"]`'
+                " under [verify] in soma.toml"
+            )
+        if check.about.kind == "remedy":
+            yield "`consistency: strong` rules this out; each write then waits for a majority"
+
+
+def _passed_summary(report: VerifyReport) -> Iterator[str]:
+    """What else is well, what matters most first."""
+    checks = [*report.checks, *(c for s in report.survivals for c, _ in s.checks)]
+    bad = {check.about.kind for check in checks if check.about and check.status != "pass"}
+    kinds = [check.about.kind for check in checks if check.about and check.status == "pass"]
+    if any(v.demand is not None and v.demand.kind == "deadlock_free" for v in report.verdicts):
+        bad.add(STUCK)  # that has been said
+    yield from dict.fromkeys(kind for kind in kinds if kind not in bad)
+    if report.survivals and all(
+        check.status == "pass" for s in report.survivals if s.of_cluster for check, _ in s.checks
+    ):
+        yield "cuts and crashes heal"

@@ -1,0 +1,258 @@
+"""Instances that only a stored call leads on: whether one is under way, and both its ends do.
+
+A handler such as `charge_done` runs when `later charge(…)` has been carried out, and never else. An
+instance that came to a state without such a call is left there, however many handlers could lead it
+on. So is one whose call may fail for good, or end without a transition. Such a state is in the
+graph twice: as one that is left, and as one that an instance stays in for ever.
+
+What a call does is read from the text: a transition that surely runs counts, one under a condition
+does not. A handler of the program that is called later is taken to succeed, as all are.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children, walk
+from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.program import Program
+from ..frontend.source import Span
+from ..resolve import CallGraph
+from ..resolve.bodies import Body
+from ..resolve.jobs import JobCall, is_outside, job_calls, policy_of
+from ..resolve.name_resolution import HandlerCall
+from .kripke import Kripke, members
+from .reachable_code import Reachability
+from .refinement import edges_taken
+from .state_graph import MachineGraph
+from .transition_calls import TransitionCall
+
+Wanted = Callable[[n.Node], bool]
+
+
+class JobProgress:
+    """The stored calls of a program, and the moves by which their ends lead instances on."""
+
+    def __init__(
+        self,
+        program: Program,
+        running: Reachability,
+        life: MachineGraph,
+        moves: Sequence[TransitionCall],
+    ) -> None:
+        self.running = running
+        self.life = life
+        self.moves = moves
+        self.calls = {id(c.node): c for c in job_calls(program) if c.callee and not c.cancels}
+        self.graph = CallGraph(program) if self.calls else None
+        self.remarks: list[Diagnostic] = []
+
+    def graph_with_stuck_states(self, graph: Kripke) -> tuple[Kripke, frozenset[int]]:
+        """The graph, with a state to stay in for each that an instance may be left in for good; and
+        which those are."""
+        waiting = self._waiting(graph) if self.calls else []
+        if not waiting:
+            return graph, frozenset()
+        names, successors = list(graph.names), [list(t) for t in graph.successors]
+        stays: set[int] = set()
+        for state in waiting:
+            if state == graph.initial:
+                self._add_diagnostic(state, self.life.machine, "no stored call begins there")
+                successors[state] = []
+                stays.add(state)
+                continue
+            sources = [s for s, t in enumerate(graph.successors) if state in t and s != state]
+            left = [s for s in sources if self._may_be_stuck(graph, s, state)]
+            if left:
+                stays.add(len(names))
+                for source in left:
+                    successors[source].append(len(names))
+                names.append(graph.names[state])
+                successors.append([])
+        rests = [s for s in members(graph.ends) if graph.successors[s]]
+        return Kripke(names, successors, graph.initial, rests), frozenset(stays)
+
+    def _waiting(self, graph: Kripke) -> list[int]:
+        """The states of the lifecycle that are left by the ends of stored calls only, and in which
+        nothing stores another one."""
+        free = {
+            source
+            for move in self.moves
+            if self.running.runs_without_job(move.body.root)
+            for source, target in edges_taken(move, self.life)
+            if source != target
+        }
+        return [
+            state
+            for state in range(len(self.life.names))
+            if graph.reachable[state]
+            and graph.successors[state]
+            and not graph.ends[state]
+            and state not in free
+            and not any(self._is_enqueued_in(call, state) for call in self.calls.values())
+        ]
+
+    def _is_enqueued_in(self, call: JobCall, state: int) -> bool:
+        """Whether somebody may store a call for an instance that has come to a state already."""
+        moving = {id(move.body.root) for move in self.moves}
+        runs = self.running.runs_without_job(call.caller.root)
+        return runs and id(call.caller.root) not in moving and not self._stuck_reason(call, state)
+
+    # --- coming to a state -----------------------------------------------------------------------
+
+    def _may_be_stuck(self, graph: Kripke, source: int, state: int) -> bool:
+        """Whether some way into a state has no call with it that surely leads on."""
+        start = self.life.graph.index[graph.names[source]]
+        moves = [m for m in self.moves if (start, state) in edges_taken(m, self.life)]
+        arrow = self.life.arrows.get((start, state))
+        if (
+            arrow is not None
+            and arrow.effect is not None
+            and self._always_enqueues(arrow.effect, state)
+        ):
+            return False
+        left = [
+            move
+            for move in moves
+            if not self._has_advancing_job(move.body, move.call, state, set())
+        ]
+        for move in left:
+            self._add_diagnostic(state, move, self._reason(move.body, state))
+        return bool(left)
+
+    def _has_advancing_job(self, body: Body, place: Span, state: int, seen: set[int]) -> bool:
+        """Whether a call that leads on from a state is stored with what stands at a place of a
+        body: beside it or around it, or by whoever calls the body."""
+        assert self.graph is not None
+        if id(body.root) in seen:
+            return False
+        seen.add(id(body.root))
+        for block in walk(body.root):
+            around = isinstance(block, n.Block) and any(p.span == place for p in walk(block))
+            if around and self._always_enqueues(block, state):
+                return True
+        steps = [
+            step
+            for caller in self.graph.bodies
+            for step in self.graph.steps(caller)
+            if step.callee.root is body.root
+        ]
+        private = body.name.startswith("_")
+        return (
+            private
+            and bool(steps)
+            and all(
+                self._has_advancing_job(step.caller, step.node.span, state, seen) for step in steps
+            )
+        )
+
+    def _always_enqueues(self, node: n.Node, state: int) -> bool:
+        """Whether a call that leads on from a state is surely stored."""
+
+        def stores(found: n.Node) -> bool:
+            call = self.calls.get(id(found))
+            return call is not None and not self._stuck_reason(call, state)
+
+        return self._always_runs(node, stores, self._enclosing_body(node), set())
+
+    # --- the ends of a call ----------------------------------------------------------------------
+
+    def _stuck_reason(self, call: JobCall, state: int) -> str:
+        """Why a call may end and leave an instance in a state; empty if it surely leads on."""
+        callee = call.callee
+        assert callee is not None
+        if not is_outside(callee):
+            return (
+                ""
+                if self._always_advances(callee, state)
+                else f"`{callee.name}` may leave it there"
+            )
+        if call.done is None or not self._always_advances(call.done, state):
+            who = f"`{callee.name}_done`"
+            return f"no {who} leads on" if call.done is None else f"{who} may leave it there"
+        if policy_of(call.node).get("tries") == 0:
+            return ""
+        who = f"`{callee.name}_failed`"
+        if call.failed is None:
+            return f"`{callee.name}` may fail for good, and there is no {who}"
+        return "" if self._always_advances(call.failed, state) else f"{who} may leave it there"
+
+    def _always_advances(self, body: Body, state: int) -> bool:
+        """Whether a body surely moves an instance on that is in a state, or stores a call that
+        does."""
+        moved = {
+            (id(move.body.root), move.call)
+            for move in self.moves
+            if any(source == state != target for source, target in edges_taken(move, self.life))
+        }
+
+        def leads(found: n.Node) -> bool:
+            return any(found.span == call for _, call in moved)
+
+        return self._always_runs(body.root, leads, body, set())
+
+    def _always_runs(self, node: n.Node, wanted: Wanted, body: Body | None, seen: set[int]) -> bool:
+        """Whether something wanted runs whenever a part of a body does, and ends well."""
+        if wanted(node):
+            return True
+
+        def again(part: n.Node) -> bool:
+            return self._always_runs(part, wanted, body, seen)
+
+        match node:
+            case n.Block(statements):
+                for statement in statements:
+                    if again(statement):
+                        return True
+                    if any(isinstance(part, n.Return) for part in walk(statement)):
+                        return False
+                return False
+            case n.If(condition, then, otherwise) | n.IfExpr(condition, then, otherwise):
+                both = otherwise is not None and again(then) and again(otherwise)
+                return again(condition) or both
+            case n.Match(subject, arms):
+                return again(subject) or (_is_exhaustive(arms) and all(again(a.body) for a in arms))
+            case n.Lambda() | n.Try() | n.For() | n.While() | n.Each():
+                return False
+            case n.Binary(op, left) if op in ("&&", "||", "??"):
+                return again(left)
+        if isinstance(node, n.Call) and body is not None and self.graph is not None:
+            target = self.graph.resolution.call(body, node, node.name, node.args)
+            if isinstance(target, HandlerCall) and id(target.body.root) not in seen:
+                seen.add(id(target.body.root))
+                if self._always_runs(target.body.root, wanted, target.body, seen):
+                    return True
+        return any(again(part) for part in children(node))
+
+    # --- telling it ------------------------------------------------------------------------------
+
+    def _enclosing_body(self, node: n.Node) -> Body | None:
+        assert self.graph is not None
+        bodies = self.graph.bodies
+        return next((b for b in bodies if any(part is node for part in walk(b.root))), None)
+
+    def _reason(self, body: Body, state: int) -> str:
+        lacking = [
+            self._stuck_reason(call, state)
+            for call in self.calls.values()
+            if call.caller.root is body.root
+        ]
+        return next(filter(None, lacking), f"`{body.name}` stores no call that leads on")
+
+    def _add_diagnostic(self, state: int, where: TransitionCall | n.Node, reason: str) -> None:
+        span = where.call if isinstance(where, TransitionCall) else where.span
+        text = f"an instance may stay in '{self.life.names[state]}' for good: {reason}"
+        found = Diagnostic("N285", Severity.NOTE, text, span, counted=False)
+        if found not in self.remarks:
+            self.remarks.append(found)
+
+
+def _is_exhaustive(arms: Sequence[n.Arm]) -> bool:
+    """Whether one arm of a `match` surely runs."""
+    last = arms[-1] if arms else None
+    return (
+        last is not None
+        and last.guard is None
+        and any(isinstance(pattern, n.Wildcard | n.Binding) for pattern in last.patterns)
+    )

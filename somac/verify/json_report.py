@@ -1,0 +1,177 @@
+"""The report for machines: `verify --json`, and what a certificate says.
+
+The keys of §5.1 are always there. The others (`notes`, `replicas`, `cluster`, `steps`, `warnings`)
+are there when there is something to say.
+"""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.source import Span
+from .findings import Finding
+from .report import (
+    CheckResult,
+    PropertyVerdict,
+    ReplicationReport,
+    ReportBlock,
+    TraceStep,
+    VerifyReport,
+)
+from .text_report import PER_CELL, count_statuses
+
+NOTHING = '{"state_machines":[], "temporal":[], "passed": true}\n'
+
+Data = dict[str, Any]
+
+
+def json_report(report: VerifyReport) -> str:
+    """Pretty, keys ascending; one fixed line when there is nothing to report."""
+    if report.is_empty:
+        return NOTHING
+    data: Data = {
+        "passed": report.passed,
+        "state_machines": [_block(block) for block in report.blocks],
+        "temporal": [
+            {
+                "state_machine": machine.machine,
+                "properties": [_verdict(verdict) for verdict in machine.verdicts],
+                **({"drawn": machine.drawn} if machine.drawn else {}),
+            }
+            for machine in report.temporal
+        ],
+        **_nonempty(
+            cluster=[_replication_report(found) for found in report.survivals if found.of_cluster],
+            replicas=[
+                _replication_report(found) for found in report.survivals if not found.of_cluster
+            ],
+            notes=list(report.notes),
+            rules=[_finding(found) for found in report.findings],
+            warnings=[_diagnostic(found) for found in report.diagnostics],
+        ),
+    }
+    if report.cells > 1:
+        data["note"] = PER_CELL
+    return json.dumps(data, indent=2, sort_keys=True, ensure_ascii=False) + "\n"
+
+
+def summary(report: VerifyReport) -> Data:
+    """What a certificate says of a verification: counts, each property with its verdict, and what
+    else was found. No path of the machine that builds is in it, so that builds are reproducible.
+
+    `mistakes` are errors in the manifest; with any, nothing was verified.
+    """
+    wrong = [d.message for d in report.diagnostics if d.severity is Severity.ERROR]
+    doubtful = [d for d in report.diagnostics if d.severity is Severity.WARNING]
+    return {
+        "passed": report.passed and not wrong,
+        "mistakes": wrong,
+        "checks": count_statuses(report),
+        "properties": [
+            {
+                "machine": machine.machine,
+                "property": verdict.property,
+                "passed": verdict.passed,
+                **_inconclusive(verdict),
+                **_nonempty(steps=[_step(step, short=True) for step in verdict.steps]),
+            }
+            for machine in report.temporal
+            for verdict in machine.verdicts
+        ],
+        **_nonempty(
+            replicas=[_findings(found) for found in report.survivals if not found.of_cluster],
+            cluster=[_findings(found) for found in report.survivals if found.of_cluster],
+            rules=[_finding(found, short=True) for found in report.findings],
+            warnings=[found.message for found in doubtful],
+        ),
+    }
+
+
+def _nonempty(**values: list[Any]) -> Data:
+    return {key: value for key, value in values.items() if value}
+
+
+def _block(block: ReportBlock) -> Data:
+    return {
+        "name": block.name,
+        "states": list(block.states),
+        "initial": block.initial,
+        "terminal_states": list(block.terminal),
+        "checks": [_check(check) for check in block.checks],
+    }
+
+
+def _check(check: CheckResult) -> Data:
+    data: Data = {"status": check.status, "message": check.message}
+    if check.trace:
+        data["counter_example"] = list(check.trace)
+    return data
+
+
+def _verdict(verdict: PropertyVerdict) -> Data:
+    data: Data = {
+        "property": verdict.property,
+        "passed": verdict.passed,
+        "message": verdict.message,
+        **_inconclusive(verdict),
+        **_nonempty(
+            counter_example=list(verdict.counter_example),
+            witness=list(verdict.witness),
+            steps=[_step(step) for step in verdict.steps],
+        ),
+    }
+    return data
+
+
+def _inconclusive(verdict: PropertyVerdict) -> Data:
+    return {"doubtful": True} if verdict.doubtful else {}
+
+
+def _step(step: TraceStep, short: bool = False) -> Data:
+    """Who takes a step, and where; `short` leaves of the file only its name."""
+    data: Data = {"from": step.source, "to": step.target, "handlers": list(step.takers)}
+    return {**data, **_location(step.place, short)}
+
+
+def _location(span: Span | None, short: bool = False) -> Data:
+    if span is None:
+        return {}
+    path = span.source.path
+    return {**({"file": Path(path).name if short else path} if path else {}), "line": span.line}
+
+
+def _finding(found: Finding, short: bool = False) -> Data:
+    return {
+        "status": found.status,
+        "message": found.sentence,
+        **({"demand": found.demand} if found.demand else {}),
+        **_nonempty(calls=list(found.calls), steps=list(found.steps)),
+        **_location(found.place, short),
+    }
+
+
+def _replication_report(found: ReplicationReport) -> Data:
+    """What becomes of a machine, or of the cluster, with the diagrams of what goes wrong."""
+    return {
+        "name": found.machine,
+        "title": found.title,
+        "checks": [
+            {**_check(check), **_nonempty(diagram=list(diagram))} for check, diagram in found.checks
+        ],
+    }
+
+
+def _findings(found: ReplicationReport) -> Data:
+    return {"machine": found.machine, "checks": [_check(check) for check, _ in found.checks]}
+
+
+def _diagnostic(found: Diagnostic) -> Data:
+    return {
+        "level": found.severity.value,
+        "message": found.message,
+        **_location(found.span),
+        **({} if found.span is None else {"column": found.span.column}),
+    }

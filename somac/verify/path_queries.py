@@ -1,0 +1,104 @@
+"""Questions about the paths of an explored system, put to the model checker.
+
+The system is unfolded into a graph; propositions are sets of its states, and fairness is about
+steps with a name: "whatever the network keeps offering to deliver is delivered at last".
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterable, Mapping
+from typing import Generic, TypeVar
+
+from .ctl import Formula
+from .fairness import FairnessConstraint
+from .kripke import Kripke, States
+from .model_checker import CtlChecker
+from .state_space import Action, Trace, Unfolded
+from .witness_paths import Trace as Path
+from .witness_paths import TraceFinder
+
+S = TypeVar("S", bound=Hashable)
+
+
+class LabelledChecker(CtlChecker):
+    """A checker whose atoms are labels: sets of states. An unknown one holds nowhere."""
+
+    def __init__(
+        self, graph: Kripke, fair: Iterable[FairnessConstraint], labels: Mapping[str, States]
+    ) -> None:
+        super().__init__(graph, tuple(fair))
+        self.labels = labels
+
+    def _decide(self, formula: Formula) -> States:
+        if formula.op == "atom":
+            return self.labels.get(formula.name) or bytearray(len(self.graph))
+        return super()._decide(formula)
+
+
+class ProductGraph(Generic[S]):
+    """The graph of an unfolded system, with labels, resting states and fairness.
+
+    `fair` names the constraint that a step belongs to (None: to none). Each constraint is strongly
+    fair: what is offered again and again is taken again and again; `offers` names the constraints
+    that a state offers although no step of them leaves it. `kept` tells which steps there are at
+    all; the states stay the same.
+    """
+
+    def __init__(
+        self,
+        unfolded: Unfolded[S],
+        labels: Mapping[str, States],
+        fair: Callable[[Action], Iterable[Hashable]] = lambda action: (),
+        rests: Callable[[S], object] | None = None,
+        offers: Callable[[S], Iterable[Hashable]] | None = None,
+        kept: Callable[[Action], bool] | None = None,
+    ) -> None:
+        self.unfolded = unfolded
+        steps = unfolded.steps
+        if kept is not None:
+            steps = [[step for step in leaving if kept(step[0])] for leaving in steps]
+        self.graph = Kripke(
+            [""] * len(steps),
+            [[to for _, to in leaving] for leaving in steps],
+            rests=() if rests is None else (n for n, s in enumerate(unfolded.states) if rests(s)),
+        )
+        offered: dict[Hashable, set[int]] = {}
+        for number, state in enumerate(unfolded.states if offers else ()):
+            for name in offers(state) if offers else ():
+                offered.setdefault(name, set()).add(number)
+        self.checker = LabelledChecker(self.graph, _constraints(steps, fair, offered), labels)
+
+    def holds(self, formula: Formula) -> bool:
+        """Whether a formula holds in every initial state."""
+        return self.first_violating_state(formula) is None
+
+    def first_violating_state(self, formula: Formula) -> int | None:
+        """The first initial state in which a formula does not hold."""
+        states = self.checker.states(formula)
+        at = states.find(0, 0, self.unfolded.initial)
+        return at if at >= 0 else None
+
+    def counter_example(self, formula: Formula, start: int) -> tuple[Trace[S], int | None]:
+        """Why a formula fails in a state: a trace and where in it a lasso begins again."""
+        path: Path = TraceFinder(self.checker).explain(Formula("!", (formula,)), start)
+        return self.unfolded.trace(path.states), path.loop
+
+
+def _constraints(
+    steps: list[list[tuple[Action, int]]],
+    fair: Callable[[Action], Iterable[Hashable]],
+    offered: Mapping[Hashable, set[int]],
+) -> list[FairnessConstraint]:
+    edges: dict[Hashable, set[tuple[int, int]]] = {}
+    by_action: dict[Action, list[tuple[int, int]]] = defaultdict(list)  # few, and steps are many
+    for source, leaving in enumerate(steps):
+        for action, target in leaving:
+            by_action[action].append((source, target))
+    for action, taken in by_action.items():
+        for name in fair(action):
+            edges.setdefault(name, set()).update(taken)
+    return [
+        FairnessConstraint(frozenset(found), frozenset(offered.get(name, ())))
+        for name, found in edges.items()
+    ]

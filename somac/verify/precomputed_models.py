@@ -1,0 +1,63 @@
+"""What models that depend on the consistency alone say under the rules of this version.
+
+These are the model of the cluster, and replicas of a free lifecycle. They take a second to explore.
+`models.json` has the answers with a digest of all files that decide them: where one has changed,
+nothing is shipped.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from .cluster_model import NODES, check_membership
+from .generic_replica_model import RUNS, log_results, merge_results
+from .model_cache import ModelCache
+from .replica_liveness import check_convergence
+
+FILE = Path(__file__).with_name("models.json")
+_RULES = ("somart/protocols/cluster_phase.py", "somart/protocols/conflict_resolution.py")
+_MODELS = (
+    *("cluster_model", "ctl", "fairness", "generic_replica_model", "kripke", "model_checker"),
+    *("path_queries", "replica_liveness_model", "replica_model", "state_space", "witness_paths"),
+)
+LEVELS = ("strong", "causal", "eventual")
+
+
+def precomputed_results() -> dict[str, Any]:
+    """The answers, for a `ModelCache`; empty when they are of other rules."""
+    try:
+        found = json.loads(FILE.read_text("utf-8"))
+    except (OSError, ValueError):
+        return {}
+    answers = found["answers"] if found["rules"] == digest() else {}
+    return dict(answers)
+
+
+def digest() -> str:
+    """A digest of the rules, and of the models that they are examined with."""
+    here = Path(__file__).parent
+    files = [*(here.parent.parent / rule for rule in _RULES), *(here / f"{m}.py" for m in _MODELS)]
+    return hashlib.sha256(b"\0".join(file.read_bytes() for file in files)).hexdigest()
+
+
+def recompute_results() -> str:
+    """The text of the file by the rules as they are."""
+    memory = ModelCache()
+    for level in LEVELS:
+        for sizes in (NODES[:1], NODES):
+            memory.recall(["cluster", level, sizes], partial(check_membership, level, sizes))
+        check_convergence(memory, level)
+        for run in RUNS:
+            if level == "strong":
+                log_results(memory, run, False)
+            else:
+                merge_results(memory, run, level == "causal", False)
+    answers = ",\n".join(
+        f"{json.dumps(question)}: {json.dumps(answer, separators=(',', ':'))}"
+        for question, answer in memory.answers.items()
+    )
+    return f'{{"rules": "{digest()}",\n"answers": {{\n{answers}\n}}}}\n'

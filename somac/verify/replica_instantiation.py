@@ -1,0 +1,254 @@
+"""What replicas do with a lifecycle, by what they do with the free one (`free`).
+
+A *naming* gives each place of the free lifecycle a state, so that each step of the free one is an
+arrow. How many states the replicas have, and what goes wrong in them, depends only on which places
+have the same name, and on which names lead to which. So there are few kinds of namings, and nothing
+is explored. The ways to what goes wrong are those that a search of the whole system finds first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+from math import comb, prod
+from operator import itemgetter
+from typing import Any, NamedTuple
+
+from .generic_replica_model import FreeMergeSystem
+from .kripke import members
+from .replica_model import NO_CLIENT, Finding, HistoryObserver, MergeSystem, Merging
+from .state_space import Trace
+
+NAMINGS_MAX = 30_000
+"""Of one lifecycle: half a second. A person's have hundreds."""
+
+States = tuple[int, ...]
+Way = Sequence[Sequence[int]]  # of a free system, as `free` has it
+Course = tuple[Finding, States, Way]
+"""What goes wrong, on which way, and the naming that makes it a way of the lifecycle."""
+
+
+class _NamingViolation(NamedTuple):
+    """Something that goes wrong with each naming of a kind: `places` are to be named."""
+
+    kind: Finding
+    places: States
+    rank: tuple[int, int]  # of all that goes wrong in one state
+    way: Way
+
+
+class NamedSystem:
+    """The lifecycle and the properties of an observer."""
+
+    def __init__(self, observer: HistoryObserver) -> None:
+        self.observer = observer
+        self.successors = [list(dict.fromkeys(t)) for t in observer.graph.successors]
+        self._starts = [observer.starts(state) for state in range(len(self.successors))]
+
+    @cached_property
+    def _relation(self) -> list[list[int]]:
+        """Per pair of states: 0 for the same, 1 if steps lead from one to the other, else 2."""
+        return [
+            [0 if a == b else 2 - found[b] for b in range(len(found))]
+            for a, found in enumerate(self.observer.reachable_sets)
+        ]
+
+    @cached_property
+    def _marks(self) -> list[tuple[int, int]]:
+        """Per state, the watches that it starts, and those that forbid it."""
+        forbidden = [
+            sum(1 << k for k, watch in enumerate(self.observer.watches) if watch.forbidden == state)
+            for state in range(len(self.successors))
+        ]
+        return list(zip(self._starts, forbidden, strict=True))
+
+    # --- replicas that acknowledge alone ---------------------------------------------------------
+
+    def merging(self, free: Sequence[Any]) -> tuple[int, list[Course]] | None:
+        """How many states there are, and what goes wrong, in the order in which a search finds it.
+        None when there are too many namings."""
+        scripts = {tuple(script): (groups, firsts) for script, groups, firsts in free}
+        best: dict[Finding, tuple[Any, Course]] = {}
+        known: dict[Any, tuple[int, list[_NamingViolation]]] = {}
+        states = 0
+        for number, (start, script, names, turns) in enumerate(self._namings(scripts)):
+            if number == NAMINGS_MAX:
+                return None
+            kind = (script, *self._equivalence_key(names))
+            if kind not in known:
+                known[kind] = self._check_naming(*scripts[script], names)
+            count, wrongs = known[kind]
+            states += count
+            for wrong in wrongs:
+                finding = (*wrong.kind, *(names[place] for place in wrong.places))
+                length = len(wrong.way)
+                if finding in best and best[finding][0][:2] < (length, start):
+                    continue
+                steps = [(first, turns[place], clock) for first, place, clock in wrong.way]
+                rank = (length, start, steps, wrong.rank)
+                if finding not in best or rank < best[finding][0]:
+                    best[finding] = (rank, (finding, names, wrong.way))
+        return states, [course for _, course in sorted(best.values(), key=itemgetter(0))]
+
+    def _namings(self, scripts: Any) -> Iterator[tuple[int, States, States, States]]:
+        """Where all replicas agree at first, a script, names for its places, and the number of
+        each among the targets of its arrow."""
+        todo: list[tuple[int, States, States, States]] = [
+            (start, (), (state,), (0,))
+            for start, state in enumerate(members(self.observer.graph.reachable))
+        ]
+        todo.reverse()
+        while todo:
+            start, script, names, turns = naming = todo.pop()
+            yield naming
+            for place, name in enumerate(names):
+                if (*script, place) in scripts:
+                    for turn, target in enumerate(self.successors[name]):
+                        longer = (*script, place), (*names, target), (*turns, turn)
+                        todo.append((start, *longer))
+
+    def _equivalence_key(self, names: States) -> tuple[Any, ...]:
+        """All that it depends on what happens with some names."""
+        relation = self._relation
+        pairs = tuple([relation[a][b] for a in names for b in names])
+        return (pairs, *(self._marks[a] for a in names)) if self.observer.watches else (pairs,)
+
+    def _check_naming(
+        self, groups: Sequence[Any], firsts: Sequence[Any], names: States
+    ) -> tuple[int, list[_NamingViolation]]:
+        """The number of states with some names, and what goes wrong."""
+        wrongs = [
+            _NamingViolation(kind, places, (order, sub), way)
+            for finding, order, way in firsts
+            for sub, (kind, places) in enumerate(self._violations(finding, names))
+        ]
+        states = 0
+        for count, group in groups:
+            alone = len(group) == 1 and not group[0][2]  # and nothing is wrong in it: it stays
+            states += count if alone else count * len(self._distinct(group, names))
+        return states, wrongs
+
+    def _distinct(self, group: Sequence[Any], names: States) -> set[Any]:
+        """The states that are left of a group with some names."""
+        found = set()
+        for started, client, wrong in group:
+            judged = []
+            for finding in wrong:
+                for kind, places in self._violations(finding, names):
+                    judged.append((*kind, *map(names.__getitem__, places)))
+            knows = self._client(client, names)
+            if wrong and wrong[0][0] == "read" and not judged:
+                _, saw, _, token, watching = wrong[0]
+                if self._client((saw, token, watching), names) == knows:
+                    continue  # nobody notices such a read
+            begun = tuple([self._started_watches(history, names) for history in started])
+            found.add((begun, knows, tuple(judged)))
+        return found
+
+    def _client(self, client: Sequence[int], names: States) -> States:
+        saw, token, watching = client
+        return (names[saw] if saw >= 0 else saw, token, self._started_watches(watching, names))
+
+    def _started_watches(self, history: int, names: States) -> int:
+        """The watches that were started by what has been shown."""
+        found = 0
+        if not (history and self.observer.watches):
+            return found
+        for place, name in enumerate(names):
+            if history >> place & 1:
+                found |= self._starts[name]
+        return found
+
+    def _violations(
+        self, finding: Sequence[Any], names: States
+    ) -> Iterator[tuple[Finding, States]]:
+        """What is wrong about what a free system has noted, if anything."""
+        what, *about = finding
+        if what == "lost":
+            if names[about[1]] != names[about[3]]:
+                yield ("lost",), tuple(about)
+        elif what == "again":
+            source, target, *other = about
+            same = [names[place] for place in other] == [names[source], names[target]]
+            if same and names[source] != names[target]:
+                yield ("twice",), (source, target)
+        elif what in ("shown", "read"):
+            before, after, history = about[0], about[1], about[-1]
+            who: Finding = () if what == "shown" else ("client",)
+            if self._relation[names[before]][names[after]] == 2:
+                yield (*who, "backwards"), (before, after)
+            begun = self._started_watches(history, names)
+            for k, watch in enumerate(self.observer.watches):
+                if watch.forbidden == names[after] and (watch.start is None or begun >> k & 1):
+                    yield (*who, "watch", k), ()
+        else:
+            yield (what,), tuple(about)
+
+    # --- replicas that share a log ---------------------------------------------------------------
+
+    def logging(self, free: Sequence[Any]) -> int | None:
+        """How many states there are; None when there are too many namings."""
+        longest = max(length for _, length, *_ in free)
+        kinds: list[list[Any]] = [[] for _ in range(longest + 1)]
+        for count, length, choices, variants in free:
+            kinds[length].append((count, choices, variants))
+        todo: list[States] = [(state,) for state in members(self.observer.graph.reachable)]
+        known: dict[Any, int] = {}
+        states = 0
+        for number, names in enumerate(todo):  # grows while it is walked
+            if number == NAMINGS_MAX:
+                return None
+            degrees = tuple([len(self.successors[name]) for name in names])
+            kind = (degrees, *self._equivalence_key(names))
+            if kind not in known:
+                known[kind] = self._count(kinds[len(names) - 1], degrees, names)
+            states += known[kind]
+            if len(names) <= longest:
+                todo += [(*names, target) for target in self.successors[names[-1]]]
+        return states
+
+    def _count(self, kinds: Sequence[Any], degrees: States, names: States) -> int:
+        """The states in which the log leads through some names. Whoever has made several proposals
+        at one place has chosen among its arrows."""
+        return sum(
+            count
+            * prod(comb(max(degrees[place] - took, 0), n - took) for place, n, took in choices)
+            * len(
+                {
+                    (
+                        tuple([self._started_watches(h, names) for h in started]),
+                        self._client(client, names),
+                    )
+                    for started, client in variants
+                }
+            )
+            for count, choices, variants in kinds
+        )
+
+
+def replay_named(names: States, way: Way, system: MergeSystem, histories: bool) -> Trace[Merging]:
+    """What happens on a course, in a system of the lifecycle itself."""
+    free = FreeMergeSystem(system.setting, system.causal, histories)
+    place = next(iter(free.initial()))
+    at = next(state for state in system.initial() if _same(free, place, system, state, names))
+    trace: Trace[Merging] = [("", at)]
+    for first, _, clock in way:
+        place = free.steps(place)[first + clock][1]
+        trace.append(
+            next(step for step in system.steps(at) if _same(free, place, system, step[1], names))
+        )
+        at = trace[-1][1]
+    return trace
+
+
+def _same(
+    free: FreeMergeSystem, place: Merging, system: MergeSystem, state: Merging, names: States
+) -> bool:
+    """Whether a state is one of the free system with names."""
+    last, other = free.table[place[0][-1]], system.table[state[0][-1]]
+    saw, token, _ = place[6]
+    return (
+        (len(place[0]), *place[1:3], *place[4:6]) == (len(state[0]), *state[1:3], *state[4:6])
+        and (last.node, last.stamp, names[last.target]) == (other.node, other.stamp, other.target)
+        and (place[6] == NO_CLIENT or (names[saw], token) == state[6][:2])
+    )

@@ -1,0 +1,179 @@
+"""The user's properties of whole paths, examined on replicas that go on for ever.
+
+`eventually`, `always`, `after … eventually` and formulas are put to the model checker once more, on
+the graph of `unbounded_model`, as what one replica shows. What fails on one node is not examined
+again, and what can't be examined is named. That replicas converge is examined first, whatever the
+user states.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple, cast
+
+from .ctl import Formula
+from .fairness import FairnessConstraint
+from .generic_replica_model import RUNS, log_results
+from .kripke import Kripke
+from .model_cache import ModelCache, anonymize_formula, shape
+from .model_checker import CtlChecker
+from .properties import MachineProperties, TemporalProperty
+from .replica_liveness_model import (
+    REPLICAS,
+    Endless,
+    always_converges,
+    find_divergence,
+    model_of,
+    product_of,
+    unbounded_model,
+)
+from .replica_model import describe_action, transitions_taken
+from .report_format import format_states
+from .state_graph import MachineGraph
+from .state_space import Trace, choices_of, walk
+from .temporal import constraints
+
+CONVERGE = "once calls and cuts cease, all replicas come to show the same"
+LINES_MAX = 20  # of a diagram: fair cycles are long
+
+
+class LivenessResult(NamedTuple):
+    """A property as it is called in the report. `reason` says why it is not examined; `diagram`
+    refutes it, and `transitions_taken` are the steps that calls take in it. Without them it holds.
+    """
+
+    property: str
+    reason: str = ""
+    diagram: tuple[str, ...] = ()
+    taken: tuple[tuple[int, int], ...] = ()
+
+
+def check_liveness(
+    life: MachineGraph, demands: MachineProperties, consistency: str, memory: ModelCache
+) -> Iterator[LivenessResult]:
+    """CONVERGE, and each property of whole paths that holds on one node, on two replicas."""
+    fair = constraints(life.graph, demands.fair)
+    checker = CtlChecker(life.graph, fair)
+    wanted = [(text, formula) for d in demands.properties for text, formula in _formula(life, d)]
+    wanted = [(text, formula) for text, formula in wanted if checker.holds(formula)]
+    formulas = [formula for _, formula in wanted]
+    converge = check_convergence(memory, consistency)
+    if converge and (all(map(_counts_steps, formulas)) or _one_log(consistency, memory)):
+        answer: Any = [1, None, *[None] * len(formulas)]
+    else:
+        question = [
+            "endless",
+            consistency,
+            shape(life.graph),
+            [sorted(found.edges) for found in fair],
+            [anonymize_formula(formula, life.graph) for formula in formulas],
+        ]
+        answer = memory.recall(
+            question, lambda: _model_check(life.graph, consistency, fair, formulas, converge)
+        )
+    if answer is None:
+        texts = [text for text, _ in wanted]
+        if converge:
+            yield LivenessResult(CONVERGE)
+        for text in texts if converge else [CONVERGE, *texts]:
+            yield LivenessResult(text, "two replicas of this lifecycle have too many states")
+        return
+    window, differing, *refuted = answer
+    model = model_of(life.graph, consistency, window)
+    yield _liveness_result(CONVERGE, model, differing)
+    for (text, formula), against in zip(wanted, refuted, strict=True):
+        if _counts_steps(formula):
+            yield LivenessResult(
+                text, "EX and AX count steps, which replicas take at different times"
+            )
+        else:
+            yield _liveness_result(text, model, against)
+
+
+def check_convergence(memory: ModelCache, consistency: str) -> bool:
+    """Whether CONVERGE holds of every lifecycle."""
+    return bool(memory.recall(["settles", consistency], lambda: always_converges(consistency)))
+
+
+def _one_log(consistency: str, memory: ModelCache) -> bool:
+    """Whether one replica shows what one node does, at its own pace: the log is a path of the
+    lifecycle, and each replica goes along it. Then a formula that does not count steps holds on
+    replicas because it holds on one node."""
+    return consistency == "strong" and log_results(memory, RUNS[-1], False) is not None
+
+
+def _model_check(
+    graph: Kripke,
+    consistency: str,
+    fair: Sequence[FairnessConstraint],
+    formulas: Sequence[Formula],
+    converge: bool,
+) -> list[Any] | None:
+    """For `ModelCache`: the window of the model, then what refutes CONVERGE and each formula: a way
+    and where in it a lasso begins again. None when there are too many states."""
+    found = unbounded_model(graph, consistency)
+    if found is None:
+        return None
+    model = cast(Any, found[0])
+
+    def way(against: tuple[Trace[Any], int | None] | None) -> list[Any] | None:
+        if against is None:
+            return None
+        return [choices_of(model.initial(), model.steps, against[0]), against[1]]
+
+    answer = [model.window, None if converge else way(find_divergence(*found))]
+    product = product_of(*found, [f.edges for f in fair]) if formulas else None
+    for formula in formulas:
+        at = (
+            None
+            if _counts_steps(formula) or not product
+            else product.first_violating_state(formula)
+        )
+        answer.append(
+            way(product.counter_example(formula, at)) if product and at is not None else None
+        )
+    return answer
+
+
+def _liveness_result(text: str, model: Endless, against: list[Any] | None) -> LivenessResult:
+    """What a way that refutes a property shows; without one it holds."""
+    if against is None:
+        return LivenessResult(text)
+    way, loop = against
+    trace = walk(model.initial(), cast(Any, model.steps), way)
+    edges = transitions_taken(action for action, _ in trace[:LINES_MAX])
+    return LivenessResult(text, "", tuple(_diagram(model, trace, loop)), tuple(edges))
+
+
+def _formula(life: MachineGraph, demand: TemporalProperty) -> Iterator[tuple[str, Formula]]:
+    """The formula of a property of whole paths, behind what the report calls it."""
+    among = f"state in {format_states(list(demand.names))}"
+    if demand.kind == "eventually":
+        yield f"eventually({among})", demand.to_formula
+    elif demand.kind == "always":
+        yield f"always(state == '{demand.names[0]}')", demand.to_formula
+    elif demand.kind == "after_eventually":
+        start = life.graph.index.get(demand.start)
+        if start is not None and life.graph.reachable[start]:
+            yield f"after('{demand.start}', {among})", demand.to_formula
+    elif demand.formula is not None:
+        yield f"{demand.title}: {demand.formula}", demand.formula
+
+
+def _counts_steps(formula: Formula) -> bool:
+    return formula.op in ("EX", "AX") or any(map(_counts_steps, formula.args))
+
+
+def _diagram(model: Endless, trace: Trace[Any], loop: int | None) -> Iterator[str]:
+    """A trace in space and time, a column per replica; a lasso says where it begins again."""
+    rows = [model.view(state) for _, state in trace]
+    heads = [f"replica {number + 1}" for number in range(REPLICAS)]
+    width = max(len(cell) for row in [heads, *rows] for cell in row) + 4
+    yield "".join(head.ljust(width) for head in heads).rstrip()
+    for number, ((action, _), row) in enumerate(zip(trace, rows, strict=True)):
+        if number == LINES_MAX:
+            yield f"… {len(rows) - number} more"
+            break
+        cells = "".join(cell.ljust(width) for cell in row)
+        what = describe_action(action, model.graph.names, REPLICAS) if action else "all agree"
+        yield f"{cells}{what}{'; what follows happens again and again' if number == loop else ''}"

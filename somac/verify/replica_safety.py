@@ -1,0 +1,356 @@
+"""Whether a lifecycle survives its distribution, for each machine of a cell with `scale`.
+
+The systems of `replicas` are examined with two and three replicas. What they cannot do is proved of
+the protocol model, within its bounds. A line passes when the runtime delivers the consistency that
+the model is of (`somart.protocols.capabilities`); else it says that this is not enforced.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any, cast
+
+from .cluster_model import NODES, check_membership
+from .distribution import NOT_ENFORCED, Delivers, ScalePlan
+from .generic_replica_model import RUNS, log_results, merge_results
+from .model_cache import ModelCache, shape
+from .properties import MachineProperties, TemporalProperty
+from .refinement import MachineOwner, StepResolver, callers
+from .replica_counterexamples import ReplicaCounterexample
+from .replica_instantiation import NamedSystem, replay_named
+from .replica_liveness import CONVERGE, check_liveness
+from .replica_model import (
+    Finding,
+    HistoryObserver,
+    LogSystem,
+    MergeSystem,
+    ModelBounds,
+    SafetyMonitor,
+    transitions_taken,
+)
+from .report import CheckResult, CheckSubject, ReplicationReport, advisory, failed, passed, warned
+from .state_graph import MachineGraph
+from .state_space import SearchSummary, Trace, search, stopped_after, walk
+
+LARGEST = 250  # states of a machine; a person writes fewer than twenty
+STATES_MAX = 300_000  # of all searches of a machine together: about two seconds
+
+
+def check_replication(
+    life: MachineGraph,
+    demands: MachineProperties,
+    plan: ScalePlan,
+    delivers: Delivers,
+    driver: MachineOwner,
+    memory: ModelCache,
+) -> ReplicationReport | None:
+    """What becomes of a machine on its replicas. None if there is only one of them."""
+    if plan.replicas <= 1:
+        return None
+    return _ReplicationChecker(life, demands, plan, delivers, driver, memory).check_replicated()
+
+
+def check_cluster(
+    name: str, plan: ScalePlan, delivers: Delivers, memory: ModelCache
+) -> ReplicationReport | None:
+    """What becomes of the cluster itself when nodes crash and links are cut (§5.8)."""
+    if plan.replicas <= 1:
+        return None
+    nodes = tuple(count for count in NODES if count <= plan.replicas)
+    question = ["cluster", plan.consistency, nodes]
+    states, findings = memory.recall(question, lambda: check_membership(plan.consistency, nodes))
+    title = f"cluster '{name}' (consistency: {plan.consistency}): {states:,} states"
+    checks: list[tuple[CheckResult, tuple[str, ...]]] = []
+    for claim, diagram in findings:
+        if diagram:
+            checks.append((warned(f"does not hold: {claim}"), tuple(diagram)))
+        else:
+            checks.append((_claimed(claim, delivers(plan.consistency)), ()))
+    title += " of the membership model"
+    return ReplicationReport(name, title, tuple(checks), of_cluster=True)
+
+
+def _claimed(text: str, delivered: bool) -> CheckResult:
+    return passed(text) if delivered else warned(text + NOT_ENFORCED)
+
+
+class _ReplicationChecker:
+    def __init__(
+        self,
+        life: MachineGraph,
+        demands: MachineProperties,
+        plan: ScalePlan,
+        delivers: Delivers,
+        driver: MachineOwner,
+        memory: ModelCache,
+    ) -> None:
+        self.memory = memory
+        self.life = life
+        self.driver = driver
+        self.plan = plan
+        self.delivers = delivers
+        self.watched = [w for d in demands.properties if (w := _watch(life, d)) is not None]
+        self.observer = HistoryObserver(life.graph, [watch for watch, _ in self.watched])
+        self.histories = bool(self.watched)
+        self.named = NamedSystem(self.observer)
+        self.ways: dict[Finding, tuple[Callable[[], Trace[Any]], LogSystem | MergeSystem]] = {}
+        self.stories: list[ReplicaCounterexample] = []
+        self.demands = demands
+        self.left = STATES_MAX
+
+    def check_replicated(self) -> ReplicationReport:
+        level = self.plan.consistency
+        title = f"lifecycle '{self.life.name}' on replicas (consistency: {level})"
+        if len(self.life.names) > LARGEST:
+            text = f"not examined: more than {LARGEST} states"
+            return ReplicationReport(self.life.name, title, ((warned(text), ()),))
+        found = [self.walk(run) for run in RUNS if run.replicas <= self.plan.replicas]
+        title += f": {sum(e.states for e in found):,} states of the protocol model"
+        doubles = list(self.duplicate_transitions())
+        checks = list(self.checks())
+        stopped = [explored for explored in found if not explored.complete]
+        if stopped:  # what was found goes wrong all the same; nothing else is proved
+            checks = [pair for pair in checks if pair[1]]
+            checks.append((warned(stopped_after(stopped[0].states)), ()))
+        checks += self.liveness_checks()
+        if any(check.message.startswith("acknowledged") for check, _ in checks):
+            checks.append((advisory(self.remedy(), "remedy"), ()))
+        first = doubles[0][0].message if doubles else ""
+        return ReplicationReport(
+            self.life.name, title, (*doubles, *checks), tuple(self.stories), headline=first
+        )
+
+    def walk(self, setting: ModelBounds) -> SearchSummary:
+        """Examines one system, and keeps the way to each new thing that goes wrong.
+
+        That follows from what replicas do with a free lifecycle, unless this one is too large for
+        that, or its log is in doubt: then the system is searched, as far as the limit.
+        """
+        if self.plan.consistency == "strong":
+            free = log_results(self.memory, setting, self.histories)
+            count = None if free is None else self.named.logging(free)
+            return self.search(setting) if count is None else SearchSummary(count, True, {})
+        causal = self.plan.consistency == "causal"
+
+        def answer() -> Any:
+            free = merge_results(self.memory, setting, causal, self.histories)
+            return self.named.merging(free)
+
+        found = self.memory.recall(["named", *self.question(setting)], answer)
+        if found is None:
+            return self.search(setting)
+        states, courses = found
+        system = MergeSystem(self.observer, setting, causal)
+        for finding, names, way in courses:
+            trace = partial(replay_named, names, way, system, self.histories)
+            self.ways.setdefault(tuple(finding), (trace, system))
+        return SearchSummary(states, True, {})
+
+    def question(self, setting: ModelBounds) -> list[Any]:
+        """What it depends on how replicas go on."""
+        watches = [(watch.forbidden, watch.start) for watch, _ in self.watched]
+        return [self.plan.consistency, setting, shape(self.life.graph), watches]
+
+    def search(self, setting: ModelBounds) -> SearchSummary:
+        """Explores one system itself."""
+        system: LogSystem | MergeSystem
+        if self.plan.consistency == "strong":
+            system = LogSystem(self.observer, setting)
+        else:
+            system = MergeSystem(self.observer, setting, self.plan.consistency == "causal")
+        model = cast(Any, system)
+
+        def answer() -> list[Any]:
+            states, complete, ways = search(
+                model.initial(),
+                model.steps,
+                lambda state: (*model.breaks(state), *model.repeats(state)),
+                self.left,
+            )
+            return [states, complete, list(ways.items())]
+
+        question = ["replicas", *self.question(setting), self.left]
+        states, complete, ways = self.memory.recall(question, answer)
+        self.left = max(0, self.left - states)
+        for finding, way in ways:
+            trace = partial(lambda way: walk(model.initial(), model.steps, way), way)
+            self.ways.setdefault(tuple(finding), (trace, system))
+        return SearchSummary(states, complete, {})
+
+    def trace(self, finding: Finding) -> tuple[Trace[Any], LogSystem | MergeSystem]:
+        """What happens until something is wrong."""
+        trace, system = self.ways[finding]
+        return trace(), system
+
+    def called(self, edges: Sequence[tuple[int, int]]) -> Iterator[str]:
+        """The lines below a diagram: which handlers make the calls in it."""
+        yield from callers(self.driver, self.life, edges)
+
+    def duplicate_transitions(self) -> Iterator[tuple[CheckResult, tuple[str, ...]]]:
+        """The steps that two replicas can both take for one entity, in the order of the drawing, a
+        line for each handler that this lets run twice. The first is told with its diagram."""
+        twice = {finding[1:] for finding in self.ways if finding[0] == "twice"}
+        edges = dict.fromkeys((edge.source, edge.target) for edge in self.life.edges)
+        told: set[str] = set()
+        for edge in (edge for edge in edges if edge in twice):
+            source, target = (self.life.names[state] for state in edge)
+            (step,) = StepResolver(self.driver, self.life).of([(source, target)])
+            new = [name for name in step.takers or ("what follows from it",) if name not in told]
+            if new:
+                who = " and ".join(f"`{name}`" if name in step.takers else name for name in new)
+                text = f"{source} → {target} can succeed on two replicas for one entity: {who}"
+                about = CheckSubject("twice", tuple(new), step.place)
+                found = warned(f"{text} can run twice{step.where}", about)
+                yield (found, ()) if told else self.told(("twice", *edge), found)
+                told.update(new)
+
+    def checks(self) -> Iterator[tuple[CheckResult, tuple[str, ...]]]:
+        names = self.life.names
+        lost = [finding for finding in self.ways if finding[0] == "lost"]
+        if lost:
+            worst = min(lost, key=self._loss_rank)
+            a, b, c, d = (names[cast(int, state)] for state in worst[1:])
+            text = f"acknowledged transitions can be lost: {a} → {b} to a concurrent {c} → {d}"
+            loser, winner = StepResolver(self.driver, self.life).of([(a, b), (c, d)])
+            who = [(step.takers or ("",))[0] for step in (loser, winner)]
+            yield self.told(worst, warned(text, CheckSubject("lost", (*who, b, d), loser.place)))
+        else:
+            yield self.claim("no acknowledged transition is lost", CheckSubject("no step is lost"))
+        backwards = [finding for finding in self.ways if finding[0] == "backwards"]
+        if backwards:
+            before, after = (names[cast(int, state)] for state in backwards[0][1:])
+            text = f"a replica can show '{after}' after '{before}', which the lifecycle forbids"
+            yield self.told(backwards[0], warned(text, CheckSubject("backwards", (before, after))))
+        else:
+            yield self.claim("no replica shows a history that the lifecycle forbids")
+        if ("diverged",) in self.ways:
+            yield self.told(("diverged",), warned("replicas that know the same differ"))
+        else:
+            yield self.claim("replicas that know the same show the same")
+        if self.plan.consistency == "causal":
+            yield self.order()
+        yield self.clients()
+        for number, (_, text) in enumerate(self.watched):
+            seen = ("client", "watch", number)
+            if ("watch", number) in self.ways:
+                broken = failed(
+                    f"{text} does not survive", about=CheckSubject("told by its verdict")
+                )
+                yield self.told(("watch", number), broken, text)
+            elif seen in self.ways:
+                about = CheckSubject("unseen", (text,))
+                text = f"{text} does not survive for a client that switches replicas"
+                yield self.told(seen, warned(text, about))
+            else:
+                yield self.claim(f"{text} holds on every replica and for every client")
+
+    def liveness_checks(self) -> Iterator[tuple[CheckResult, tuple[str, ...]]]:
+        """Properties of whole paths, on replicas that go on for ever."""
+        level = self.plan.consistency
+        for prospect in check_liveness(self.life, self.demands, level, self.memory):
+            text = prospect.property
+            about = "as one replica shows it" if text != CONVERGE else "for the merge rule"
+            if prospect.reason:
+                yield warned(f"{text} is not examined on replicas: {prospect.reason}"), ()
+            elif prospect.diagram:
+                found = warned(
+                    f"{text}: that does not hold {about}", CheckSubject("missed", (text,))
+                )
+                yield found, (
+                    *prospect.diagram,
+                    *self.called(prospect.taken),
+                )
+            elif text == CONVERGE:
+                yield self.claim(text)
+            else:
+                yield self.claim(f"{text} holds on every replica, if the network is fair")
+
+    def order(self) -> tuple[CheckResult, tuple[str, ...]]:
+        """Whether what a transition rests on is there before it."""
+        for finding in self.ways:
+            if finding[0] == "early":
+                text = "a replica can hear of a transition before what it rests on"
+                return warned(text), self.diagram(*self.trace(finding))
+        return self.claim("no replica hears of a transition before those that it rests on")
+
+    def clients(self) -> tuple[CheckResult, tuple[str, ...]]:
+        """Whether what clients see goes with the lifecycle, wherever they read."""
+        for finding in self.ways:
+            if finding[:2] == ("client", "backwards"):
+                before, after = (self.life.names[cast(int, state)] for state in finding[2:])
+                text = f"a client that switches replicas can see '{after}' after '{before}'"
+                about = CheckSubject("client", (before, after))
+                return self.told(finding, warned(f"{text}, which the lifecycle forbids", about))
+        return self.claim("no client sees a history that the lifecycle forbids, wherever it reads")
+
+    def told(
+        self, finding: Finding, check: CheckResult, refutes: str = ""
+    ) -> tuple[CheckResult, tuple[str, ...]]:
+        """What is wrong, with its diagram; kept as a story, too."""
+        trace, system = self.trace(finding)
+        self.stories.append(
+            ReplicaCounterexample(check.message, refutes, trace, system, self.life, self.driver)
+        )
+        return check, self.diagram(trace, system)
+
+    def diagram(self, trace: Trace[Any], system: LogSystem | MergeSystem) -> tuple[str, ...]:
+        """The lines of a trace, with those who make the calls in it."""
+        return (
+            *diagram(trace, system),
+            *self.called(transitions_taken(action for action, _ in trace)),
+        )
+
+    def claim(
+        self, text: str, about: CheckSubject | None = None
+    ) -> tuple[CheckResult, tuple[str, ...]]:
+        return replace(_claimed(text, self.delivers(self.plan.consistency)), about=about), ()
+
+    def _loss_rank(self, finding: Finding) -> tuple[int, int, int]:
+        """Which loss to show: one that breaks a property, then two ways out of one state, of which
+        neither leads to the other."""
+        _, source, target, other, winner = cast(tuple[str, int, int, int, int], finding)
+        broken = {w for k, (w, _) in enumerate(self.watched) if ("watch", k) in self.ways}
+        return (
+            SafetyMonitor(winner, target) not in broken,
+            source != other,
+            self.observer.reachable_sets[target][winner],
+        )
+
+    def remedy(self) -> str:
+        graph, names = self.life.graph, self.life.names
+        forks = [names[s] for s, targets in enumerate(graph.successors) if len(targets) > 1]
+        text = "what helps: `consistency: strong`; or a property that allows both outcomes"
+        if forks:
+            text += f"; or a lifecycle that leaves replicas no choice in {', '.join(forks)}"
+        return text
+
+
+def _watch(life: MachineGraph, demand: TemporalProperty) -> tuple[SafetyMonitor, str] | None:
+    """What to look for on replicas; None for what one node refutes, or what is no such property."""
+    graph = life.graph
+    if demand.kind not in ("never", "after_never") or demand.names[0] not in graph.index:
+        return None
+    forbidden = graph.index[demand.names[0]]
+    if demand.kind == "never":
+        text = f"never(state == '{demand.names[0]}')"
+        return None if graph.reachable[forbidden] else (SafetyMonitor(forbidden), text)
+    start = graph.index.get(demand.start)
+    if start is None or not graph.reachable[start]:
+        return None
+    if start == forbidden or graph.forward(graph.successors[start])[forbidden]:
+        return None
+    return SafetyMonitor(forbidden, start), f"after('{demand.start}', state != '{demand.names[0]}')"
+
+
+def diagram(trace: Trace[Any], system: LogSystem | MergeSystem) -> Iterator[str]:
+    """A trace in space and time: a column per replica, a line per step, what happened behind it."""
+    rows = [cast(Any, system).view(state) for _, state in trace]
+    heads = [f"replica {number + 1}" for number in range(system.replicas)]
+    width = max(len(cell) for row in [heads, *rows] for cell in row) + 4
+    yield "".join(head.ljust(width) for head in heads).rstrip()
+    for (action, _), row in zip(trace, rows, strict=True):
+        cells = "".join(cell.ljust(width) for cell in row)
+        told = system.told(action) if action else "all agree; then the network delays everything"
+        yield f"{cells}{told}"

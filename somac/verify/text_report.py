@@ -1,0 +1,136 @@
+"""The report as text, to the letter of §5.1. `somac.verify.json_report` has it for machines."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from .findings import finding_lines
+from .report import PropertyVerdict, ReportBlock, TemporalResults, VerifyReport, status_of
+
+MARKS = {"pass": ("✓", "32"), "warning": ("⚠", "33"), "fail": ("✗", "31")}
+PER_CELL = "verification is per-cell. Cross-cell signal composition is not yet verified."
+STEPS_MAX = 100  # steps of one trace that are explained
+
+
+def text_report(report: VerifyReport, colour: bool = False) -> str:
+    """What goes to stdout; empty when there is nothing to report."""
+    lines = [line for block in report.blocks for line in _block(block, colour)]
+    if report.blocks:
+        count = count_statuses(report)
+        sums = f"{count['pass']} passed, {count['warning']} warnings, {count['fail']} failures"
+        lines += ["", sums]
+    for machine in report.temporal:
+        lines += _temporal(machine, colour)
+    lines += finding_lines(report.findings, {status: _mark(status, colour) for status in MARKS})
+    return "".join(f"{line}\n" for line in lines)
+
+
+def count_statuses(report: VerifyReport) -> dict[str, int]:
+    """How many structural lines passed, warn and failed."""
+    count = dict.fromkeys(MARKS, 0)
+    for check in report.checks:
+        count[check.status] += 1
+    return count
+
+
+def _mark(status: str, colour: bool) -> str:
+    mark, code = MARKS[status]
+    return f"\x1b[{code}m{mark}\x1b[0m" if colour else mark
+
+
+def _block(block: ReportBlock, colour: bool) -> Iterator[str]:
+    yield ""
+    yield f"State machine '{block.name}': {len(block.states)} states, initial '{block.initial}'"
+    yield f"  States: [{', '.join(block.states)}]"
+    yield ""
+    for check in block.checks:
+        yield f"  {_mark(check.status, colour)} {check.message}"
+        if check.trace:
+            yield f"    trace: {' → '.join(check.trace)}"
+
+
+def _temporal(machine: TemporalResults, colour: bool) -> Iterator[str]:
+    yield ""
+    yield f"  Temporal properties for '{machine.machine}':"
+    for verdict in machine.verdicts:
+        mark = _mark(status_of(verdict), colour)
+        yield f"  {mark} {verdict.property} — {verdict.message}"
+        if verdict.counter_example:
+            yield f"    counter-example: {' → '.join(verdict.counter_example)}"
+        if verdict.witness:
+            yield f"    witness: {' → '.join(verdict.witness)}"
+
+
+def step_lines(report: VerifyReport) -> list[str]:
+    """Who takes each step of each counter-example and witness, for stderr."""
+    lines = []
+    for machine in report.temporal:
+        for verdict in machine.verdicts:
+            if verdict.steps:
+                kind = "witness" if verdict.passed else "counter-example"
+                lines.append(f"steps of the {kind} to {verdict.property}:")
+                lines += _steps(verdict)
+    return lines
+
+
+def _steps(verdict: PropertyVerdict) -> Iterator[str]:
+    for step in verdict.steps[:STEPS_MAX]:
+        yield f"  {step.told}"
+    if len(verdict.steps) > STEPS_MAX:
+        yield f"  … {len(verdict.steps) - STEPS_MAX} more"
+
+
+def headlines(report: VerifyReport) -> list[str]:
+    """What people must not miss among all that follows, for stderr before the report."""
+    return [
+        f"{MARKS['warning'][0]} {found.headline}" for found in report.survivals if found.headline
+    ]
+
+
+def replica_lines(report: VerifyReport) -> list[str]:
+    """What becomes of each lifecycle on its replicas, for stderr: the report on stdout is as §5.1
+    has it."""
+    lines = []
+    for machine in report.survivals:
+        lines.append(machine.title)
+        for check, diagram in machine.checks:
+            lines.append(f"  {MARKS[check.status][0]} {check.message}")
+            lines += [f"      {line}" for line in diagram]
+    return lines
+
+
+def note_lines(report: VerifyReport) -> list[str]:
+    """What the lines on stdout do not say, for stderr: what is true of the cells, and which
+    machines are judged as they are drawn."""
+    drawn = [
+        f"state machine '{found.machine}' is judged as it is drawn: {found.drawn}"
+        for found in report.temporal
+        if found.drawn
+    ]
+    return [f"note: {note}" for note in (*report.notes, *drawn)]
+
+
+def summary_lines(report: VerifyReport) -> list[str]:
+    """The lines of stderr behind the report."""
+    lines = []
+    if report.user_properties:
+        lines.append(f"soma.toml: {report.user_properties} user-defined properties loaded")
+    statuses = [status_of(verdict) for verdict in report.verdicts]
+    failed, doubtful = statuses.count("fail"), statuses.count("warning")
+    if report.temporal:
+        doubts = f", {doubtful} in doubt" if doubtful else ""
+        lines.append(f"Temporal: {statuses.count('pass')} passed, {failed} failed{doubts}")
+    broken = [found.status for found in report.findings].count("fail")
+    if report.findings:
+        kept = [found.status for found in report.findings].count("pass")
+        unsure = [found.status for found in report.findings if found.demand].count("warning")
+        doubts = f", {unsure} in doubt" if unsure else ""
+        lines.append(f"Rules: {kept} passed, {broken} failed{doubts}")
+    if report.cells > 1:
+        lines.append(f"note: {PER_CELL}")
+    failed += broken
+    everything = count_statuses(report)["fail"] + failed
+    if everything > failed or (failed and report.cells > 1):  # else the last line has said it
+        several = "s" if everything > 1 else ""
+        lines.append(f"{everything} failure{several} in all, properties included")
+    return lines

@@ -1,0 +1,331 @@
+"""Every `transition` that a body can call: its target, and under which conditions (§5.4)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import children, walk
+from ..frontend.program import Program
+from ..frontend.source import Span
+from ..resolve.bodies import Body
+from ..resolve.call_syntax import pipe_parts
+from ..resolve.name_resolution import resolve
+from . import report_format
+from .constant_propagation import NOTHING
+from .state_guards import StatusFacts
+
+THE_ARROW = -1  # the number of the transition whose effect a body is
+
+
+class TransitionCall(NamedTuple):
+    """One call of `transition`. `target` is None when it is computed; `sources` are the states that
+    the instance can have there, None when the body does not say. `instance` and `written` are its
+    arguments.
+
+    `number` counts the calls of the body. A call that `follows` others moves an instance on that
+    one of them has just brought where it is; those that are `last` in some runs leave it there."""
+
+    body: Body
+    target: str | None
+    path: str
+    sources: frozenset[str] | None
+    call: Span
+    statement: Span
+    instance: n.Node
+    written: n.Node
+    number: int = 0
+    follows: frozenset[int] = frozenset()
+    last: frozenset[int] = frozenset()
+
+    @property
+    def shown(self) -> str:
+        """The target with its conditions, as the report lists it."""
+        return f"{self.target} [{self.path}]" if self.path else str(self.target)
+
+
+def transition_calls(
+    program: Program,
+    body: Body,
+    states: Iterable[str],
+    effects_move: bool,
+    constants: Mapping[str, frozenset[str]] = NOTHING,
+    entered: str = "",
+    found: str = "",
+) -> list[TransitionCall]:
+    """The moves of a body in source order.
+
+    `states` are those of the machine that `get_status` asks; `effects_move` says that a transition
+    may cause another one; `constants` are the parameters whose values are known (`constants`). The
+    effect of an arrow runs when its instance has just `entered` a state: moves from there follow
+    `THE_ARROW`. An `after` of a state has `found` its instance there.
+    """
+    facts = StatusFacts.none(states)
+    if found:
+        facts = facts.narrowed(n.Name("_id"), [found])
+    if entered:
+        facts = facts.moved(n.Name("_id"), entered, THE_ARROW)
+    walker = _TransitionCollector(program, body, facts, effects_move, constants)
+    if isinstance(body.root, n.Block):
+        walker.block(body.root)
+    else:
+        walker.visit(body.root)
+    last = walker.last | walker.facts.latest
+    return [move._replace(last=move.follows & last) for move in walker.moves]
+
+
+class _TransitionCollector:
+    """Walks a body in the order of evaluation. Statements return whether they surely leave."""
+
+    def __init__(
+        self,
+        program: Program,
+        body: Body,
+        facts: StatusFacts,
+        effects_move: bool,
+        constants: Mapping[str, frozenset[str]],
+    ) -> None:
+        self.resolution = resolve(program)
+        self.body = body
+        self.constants = constants
+        self.facts = facts
+        self.effects_move = effects_move
+        self.path: list[str] = []
+        self.moves: list[TransitionCall] = []
+        self.calls = 0  # of `transition`
+        self.last: frozenset[int] = frozenset()  # moves that nothing follows when the run turns off
+        self.statement_span = body.root.span
+
+    def block(self, block: n.Block) -> bool:
+        left = False
+        for statement in block.statements:
+            self.statement_span = statement.span
+            left = self.statement(statement) or left
+        for statement in block.statements:
+            if isinstance(statement, n.Let):  # the name means something else outside
+                self.facts = self.facts.bound(statement.name, None)
+        return left
+
+    def statement(self, node: n.Node) -> bool:
+        if isinstance(node, n.If):
+            return self.branch(node)
+        if isinstance(node, n.For):
+            self.visit(node.iterable)
+            self.repeat("(in for loop)", node.body)
+        elif isinstance(node, n.Each):
+            self.each(node)
+        elif isinstance(node, n.While):
+            self.repeat(
+                f"while {report_format.expression(node.condition)}", node.body, node.condition
+            )
+        elif isinstance(node, n.Let | n.Assign):
+            self.visit(node.value)
+            plain = isinstance(node, n.Let) or node.op == "="
+            self.facts = self.facts.bound(node.name, node.value if plain else None)
+        elif isinstance(node, n.Require | n.Ensure):
+            condition = node.constraint if isinstance(node, n.Require) else node.condition
+            self.visit(condition)
+            self.facts = self.facts.assuming(condition)
+        elif isinstance(node, n.Emit):
+            self.visit_all(node.args)
+            self.facts = self.facts.empty()
+        else:
+            self.visit_all(children(node))
+        leaves = isinstance(node, n.Return | n.Break | n.Continue)
+        if leaves:
+            self.last |= self.facts.latest
+        return leaves
+
+    def each(self, node: n.Each) -> None:
+        """Transactions of their own: others see what there was before each, and may move it on."""
+        self.visit(node.iterable)
+        self.commit()
+        self.repeat(f"(in each {node.size})", node.loop.body)
+        self.commit()
+        self.block(node.following)
+
+    def commit(self) -> None:
+        """Ends a transaction: what it has moved stays where it is, for others to see."""
+        self.last |= self.facts.latest
+        self.facts = StatusFacts.none(self.facts.states)
+
+    def branch(self, node: n.If | n.IfExpr) -> bool:
+        self.visit(node.condition)
+        text = report_format.expression(node.condition)
+        before = self.facts
+        left_then = self.visit_under(
+            f"if {text}", before.assuming(node.condition), lambda: self.block(node.then)
+        )
+        after_then = self.facts
+        other = node.otherwise
+        left_else = self.visit_under(
+            f"if not ({text})",
+            before.assuming(node.condition, False),
+            lambda: other is not None and self.alternative(other),
+        )
+        if left_else:
+            self.facts = after_then
+        elif not left_then:
+            self.facts = after_then.merged(self.facts)
+        return left_then and left_else
+
+    def alternative(self, node: n.Block | n.If | n.IfExpr) -> bool:
+        return self.block(node) if isinstance(node, n.Block) else self.branch(node)
+
+    def visit_under(self, condition: str, facts: StatusFacts, work: Callable[[], bool]) -> bool:
+        """Does some work below one more condition."""
+        self.path.append(condition)
+        self.facts = facts
+        left = work()
+        self.path.pop()
+        return left
+
+    def repeat(self, text: str, body: n.Block, condition: n.Node | None = None) -> None:
+        """A body that runs any number of times: what was known before its first run is not known
+        before the others."""
+        before = self.facts
+        start = self.facts.empty()
+        self.facts = start
+        if condition is not None:
+            self.visit(condition)
+            start = self.facts.assuming(condition)
+        self.visit_under(text, start, lambda: self.block(body))
+        self.facts = self.facts.merged_with(before)
+
+    # --- expressions -----------------------------------------------------------------------------
+
+    def visit_all(self, nodes: Iterable[n.Node]) -> None:
+        for node in nodes:
+            self.visit(node)
+
+    def visit(self, node: n.Node) -> None:
+        if isinstance(node, n.IfExpr):
+            self.branch(node)
+        elif isinstance(node, n.Match):
+            self.match(node)
+        elif isinstance(node, n.Lambda | n.Try):
+            self.apart(node)
+        elif isinstance(node, n.Block):
+            self.block(node)
+        elif isinstance(node, n.Call):
+            self.visit_all(node.args)
+            self.call(node, node.name, node.args)
+        elif isinstance(node, n.Pipe):
+            self.pipe(node)
+        elif not self.resolution.scopes(self.body).runs(node):
+            return  # a hole that stays text
+        elif isinstance(node, n.Binary) and node.op in ("&&", "||", "??"):
+            self.visit(node.left)
+            before = self.facts
+            if node.op != "??":
+                self.facts = before.assuming(node.left, node.op == "&&")
+            assumed = self.facts
+            self.visit(node.right)
+            self.facts = before if self.facts is assumed else self.facts.merged_with(before)
+        else:
+            self.visit_all(children(node))
+            if isinstance(node, n.Propagate):  # `e?` may leave here
+                self.last |= self.facts.latest
+
+    def apart(self, node: n.Lambda | n.Try) -> None:
+        """What runs later, or runs in part: it knows nothing of here, and here nothing of it."""
+        before = self.facts
+        if isinstance(node, n.Lambda):
+            self.facts = self.facts.empty()
+        self.visit(node.body)
+        self.facts = self.facts.merged_with(before)
+
+    def pipe(self, node: n.Pipe) -> None:
+        self.visit(node.left)
+        parts = pipe_parts(node)
+        if parts is None:
+            self.visit(node.right)
+        else:
+            self.visit_all(parts[2][1:])
+            self.call(*parts)
+
+    def call(self, node: n.Node, name: str, args: tuple[n.Node, ...]) -> None:
+        if name == "transition" and len(args) >= 2:
+            self.move(args[0], args[1], node.span)
+        elif self.resolution.runs_code(self.body, node, name, args):
+            self.facts = self.facts.empty()
+
+    def move(self, instance: n.Node, target: n.Node, span: Span) -> None:
+        names = self.targets(target)
+        possible: list[str | None] = [*names] if names else [None]
+        for name in possible:
+            self.moves.append(
+                TransitionCall(
+                    self.body,
+                    name,
+                    " ∧ ".join(self.path),
+                    self.facts.of(instance),
+                    span,
+                    self.statement_span,
+                    instance,
+                    target,
+                    self.calls,
+                    self.facts.made.get(instance, frozenset()),
+                )
+            )
+        if len(names) != 1 or self.effects_move:
+            self.facts = self.facts.moved(instance, None, self.calls)
+        elif names[0] in self.facts.states:  # else it moves another machine's instance
+            self.facts = self.facts.moved(instance, names[0], self.calls)
+        self.calls += 1
+
+    def targets(self, target: n.Node) -> list[str]:
+        """The states that a target can be; none when it is computed."""
+        if isinstance(target, n.Name) and target.name in self.constants:
+            return sorted(self.constants[target.name])
+        state = self.resolution.state(self.body, target)
+        return [] if state is None else [state]
+
+    def match(self, node: n.Match) -> None:
+        self.visit(node.subject)
+        subject = self.facts.subject(node.subject)
+        rest, ends = self.facts, []
+        for arm in node.arms:
+            texts = _matched_strings(arm)
+            one = len(arm.patterns) == 1
+            shown = report_format.pattern(arm.patterns[0]) if one else report_format.OTHER
+            here = rest if subject is None or texts is None else rest.narrowed(subject, texts)
+            for name in _bound_names(arm):
+                here = here.bound(name, None)
+            left = self.visit_under(f"(match arm {shown})", here, partial(self.arm, arm))
+            for name in _bound_names(arm):
+                self.facts = self.facts.bound(name, None)
+            if not left:
+                ends.append(self.facts)
+            if subject is not None and texts is not None and arm.guard is None:
+                rest = rest.narrowed(subject, texts, among=False)
+        self.facts = ends[0] if ends else rest
+        for end in ends[1:]:
+            self.facts = self.facts.merged(end)
+
+    def arm(self, arm: n.Arm) -> bool:
+        if arm.guard is not None:
+            self.visit(arm.guard)
+        if isinstance(arm.body, n.Block):
+            return self.block(arm.body)
+        self.visit(arm.body)
+        return False
+
+
+def _matched_strings(arm: n.Arm) -> list[str] | None:
+    """The literal texts that an arm matches; None when it matches something else, too."""
+    found = []
+    for pattern in arm.patterns:
+        if not isinstance(pattern, n.LiteralPattern) or not isinstance(pattern.value, n.Str):
+            return None
+        found.append(pattern.value.value)
+    return found
+
+
+def _bound_names(arm: n.Arm) -> list[str]:
+    """The variables that the patterns of an arm bind."""
+    nodes = [node for pattern in arm.patterns for node in walk(pattern)]
+    names = [node.name for node in nodes if isinstance(node, n.Binding)]
+    return names + [node.rest for node in nodes if isinstance(node, n.PrefixPattern)]

@@ -1,0 +1,105 @@
+"""The names that `somart` offers to generated packages and to programs in Python."""
+
+from . import ops, std
+from .backends.sqlite.engine import StandaloneEngine
+from .errors import (
+    FAILURES,
+    SomaError,
+    as_soma_error,
+    no_handler,
+    require_failed,
+    stack_overflow,
+    type_error,
+    undefined_function,
+    undefined_variable,
+    unsupported,
+    wrong_arity,
+)
+from .executor.app import App
+from .executor.python import call_python
+from .model.calendar_schedule import Calendar
+from .model.cell import Cell, after, every, handler, invariant, test_assert, test_property
+from .model.program_spec import (
+    Arrow,
+    EtcdSpec,
+    HandlerInfo,
+    InvariantInfo,
+    ManifestSpec,
+    ProgramSpec,
+    Prop,
+    RuntimeConnect,
+    RuntimeEmit,
+    RuntimeEntry,
+    RuntimeStart,
+    ScaleSpec,
+    ServeSpec,
+    SourceMap,
+    TestAssert,
+    TestProperty,
+    TimerInfo,
+)
+from .ops import fail, failed, succeeded
+from .std import native
+from .txn.async_slot import SharedSlot
+from .txn.slot import Slot, SlotDecl
+from .txn.state_machine import Machine, MachineDecl
+from .txn.transaction import Mark, current_app
+from .values import Lambda, Value, Variant
+
+__all__ = [
+    "FAILURES",
+    "App",
+    "Arrow",
+    "Calendar",
+    "Cell",
+    "EtcdSpec",
+    "HandlerInfo",
+    "InvariantInfo",
+    "Lambda",
+    "Machine",
+    "MachineDecl",
+    "ManifestSpec",
+    "Mark",
+    "ProgramSpec",
+    "Prop",
+    "RuntimeConnect",
+    "RuntimeEmit",
+    "RuntimeEntry",
+    "RuntimeStart",
+    "ScaleSpec",
+    "ServeSpec",
+    "SharedSlot",
+    "Slot",
+    "SlotDecl",
+    "SomaError",
+    "SourceMap",
+    "StandaloneEngine",
+    "TestAssert",
+    "TestProperty",
+    "TimerInfo",
+    "Value",
+    "Variant",
+    "after",
+    "as_soma_error",
+    "call_python",
+    "current_app",
+    "every",
+    "fail",
+    "failed",
+    "handler",
+    "invariant",
+    "native",
+    "no_handler",
+    "ops",
+    "require_failed",
+    "stack_overflow",
+    "std",
+    "succeeded",
+    "test_assert",
+    "test_property",
+    "type_error",
+    "undefined_function",
+    "undefined_variable",
+    "unsupported",
+    "wrong_arity",
+]

@@ -1,0 +1,122 @@
+"""One request of an ASGI server: read there, answered by the program, and sent there."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import anyio
+
+from ..http.message import Request, RequestRejected, Response
+from ..http.response_builder import rejection_reply
+from ..http.socket_streams import Disconnected
+from ..http.sse import LAST_ID, EventStream
+from .messages import (
+    Message,
+    Receive,
+    Scope,
+    Send,
+    client_address,
+    encode_headers,
+    is_local,
+    messages_of,
+    request_of,
+    start_of,
+)
+from .stream_relay import StreamRelay
+
+if TYPE_CHECKING:
+    from ..http.application import Site
+    from ..node.event_loop_thread import LoopPortal
+
+
+class AsgiExchange:
+    """Answers a request in a task of the server. What the site does runs in the program's loop."""
+
+    def __init__(self, site: Site, portal: LoopPortal[Any], scope: Scope, send: Send) -> None:
+        self._site = site
+        self._portal = portal
+        self._scope = scope
+        self._send = send
+
+    async def run(self, receive: Receive) -> None:
+        """From the first byte of the body to the last one of the answer."""
+        request = None
+        try:
+            body = await self._body(receive)
+            if body is None:
+                return  # the client has left
+            request = request_of(self._scope, body)
+            local, sender = is_local(self._scope), client_address(self._scope)
+            response = await self._portal.acall(self._site.respond, request, local, sender)
+        except RequestRejected as refusal:
+            response = rejection_reply(refusal.status, refusal.reason)
+        self._log(response)
+        if response.application is not None:
+            await response.application(self._scope, receive, self._send_with_headers(response))
+        elif request is not None and response.stream is not None and request.method != "HEAD":
+            await self._stream(request, response, receive)
+        else:
+            for message in messages_of(response, request):
+                await self._send(message)
+
+    async def _body(self, receive: Receive) -> bytes | None:
+        """The whole body; None when it does not come to its end. Raises Refused."""
+        parts, size = [], 0
+        while True:
+            message = await receive()
+            if message["type"] == "http.disconnect":
+                return None
+            parts.append(message.get("body", b""))
+            size += len(parts[-1])
+            if size > self._site.limits.body_bytes:
+                raise RequestRejected(413, "request body too large")
+            if not message.get("more_body", False):
+                return b"".join(parts)
+
+    def _log(self, response: Response) -> None:
+        """Failures of the program; the server has a log of all requests."""
+        if response.error is not None and response.status == 500:
+            log = self._site.log
+            log.line(f"{self._scope['method']} {self._scope['path']}: {response.error}")
+            if response.place is not None:
+                log.place(response.place)
+
+    def _send_with_headers(self, response: Response) -> Send:
+        """Sends what an application gives, with the headers of the site."""
+
+        async def send(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                more = encode_headers(response.headers)
+                message = {**message, "headers": [*message.get("headers", ()), *more]}
+            await self._send(message)
+
+        return send
+
+    async def _stream(self, request: Request, response: Response, receive: Receive) -> None:
+        """Events until the client leaves, or the program ends."""
+        relay = StreamRelay()
+        seen = request.headers.get(LAST_ID, b"").decode("latin-1")
+        events = EventStream(self._site, relay, response, False, seen)
+
+        async def produce() -> None:
+            try:
+                await events.run(b"")
+            except* Disconnected:
+                pass  # the ordinary end
+            finally:
+                relay.end()
+
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(_watch_disconnect, receive, tasks.cancel_scope)
+            tasks.start_soon(self._portal.acall, produce)
+            await self._send(start_of(response))
+            while (data := await self._portal.acall(relay.take)) is not None:
+                await self._send({"type": "http.response.body", "body": data, "more_body": True})
+            await self._send({"type": "http.response.body", "body": b""})
+            tasks.cancel_scope.cancel()
+
+
+async def _watch_disconnect(receive: Receive, scope: anyio.CancelScope) -> None:
+    while (await receive())["type"] != "http.disconnect":
+        continue
+    scope.cancel()

@@ -1,0 +1,100 @@
+"""One WebSocket client of an ASGI server: messages to `on ws(message)`, events to the client."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import anyio
+
+from ..http.message import RequestRejected
+from ..http.websocket import SocketAccess, broadcast
+from .messages import Receive, Scope, Send, client_address, header, request_of
+from .stream_relay import StreamRelay
+
+if TYPE_CHECKING:
+    from ..http.application import Site
+    from ..node.event_loop_thread import LoopPortal
+
+GOING_AWAY = 1001
+UNSUPPORTED_DATA = 1003
+POLICY_VIOLATION = 1008
+MESSAGE_TOO_BIG = 1009
+TRY_AGAIN_LATER = 1013
+
+
+class AsgiSocketSession:
+    """From the handshake to the end; messages are handled one after the other."""
+
+    def __init__(self, site: Site, portal: LoopPortal[Any], scope: Scope, send: Send) -> None:
+        self._site = site
+        self._portal = portal
+        self._scope = scope
+        self._sending = anyio.Lock()
+        self._send_message = send
+        self._ending = GOING_AWAY
+        self._talk = SocketAccess(site, request_of(scope, b""), client_address(scope))
+
+    async def run(self, receive: Receive) -> None:
+        """Returns when one of both sides has left."""
+        await receive()  # websocket.connect
+        host = header(self._scope, b"host") or ""
+        allowed = self._site.origins.allows(header(self._scope, b"origin"), host)
+        if not (allowed and self._site.has_socket):
+            await self._close(GOING_AWAY)  # before it was accepted: the server answers 403
+            return
+        if not await self._portal.acall(self._is_authorized):
+            await self._close(POLICY_VIOLATION)
+            return
+        relay = StreamRelay()
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._portal.acall, self._feed, relay)
+            await self._portal.acall(relay.take)  # from now on no event is missed
+            # A browser that names protocols gives up when the answer picks none (RFC 6455, 4.2.2).
+            chosen = next(iter(self._scope.get("subprotocols", ())), None)
+            await self._send({"type": "websocket.accept", "subprotocol": chosen})
+            tasks.start_soon(self._read, receive, tasks.cancel_scope)
+            while (data := await self._portal.acall(relay.take)) is not None:
+                await self._send({"type": "websocket.send", "text": data.decode()})
+            await self._close(self._ending)
+            tasks.cancel_scope.cancel()
+
+    async def _feed(self, relay: StreamRelay) -> None:
+        """In the program's loop: all events, as long as the client keeps up."""
+        with self._site.app.events.subscribe(None) as feed:
+            await relay.send(b"subscribed")
+            async for event in feed:
+                if not self._talk.goes_on():
+                    self._ending = POLICY_VIOLATION
+                    break
+                await relay.send(broadcast(event).encode("utf-8", "replace"))
+            if feed.dropped:
+                self._ending = TRY_AGAIN_LATER
+        relay.end()
+
+    async def _read(self, receive: Receive, scope: anyio.CancelScope) -> None:
+        while (message := await receive())["type"] == "websocket.receive":
+            text = message.get("text")
+            if text is None:
+                await self._close(UNSUPPORTED_DATA)
+                break
+            if len(text) > self._site.limits.message_bytes:
+                await self._close(MESSAGE_TOO_BIG)
+                break
+            try:
+                answer = await self._portal.acall(self._talk.answer, text)
+            except RequestRejected:  # the session is over, or the key void
+                await self._close(POLICY_VIOLATION)
+                break
+            if answer is not None:
+                await self._send({"type": "websocket.send", "text": answer})
+        scope.cancel()
+
+    async def _is_authorized(self) -> bool:
+        return self._talk.goes_on()
+
+    async def _close(self, code: int) -> None:
+        await self._send({"type": "websocket.close", "code": code})
+
+    async def _send(self, message: dict[str, object]) -> None:
+        async with self._sending:
+            await self._send_message(message)

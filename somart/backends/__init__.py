@@ -1,0 +1,1 @@
+"""Storage backends: where committed state is stored."""

@@ -1,0 +1,476 @@
+"""The order of transactions and reads, as etcd decides it: what `consensus.Service` is to a log.
+
+A watch keeps the mirror up to date. Proposals become etcd transactions, sent until etcd answers or
+the time is over; a read asks for the revision of the last transaction, and waits until it is here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import aclosing
+from dataclasses import dataclass
+from heapq import heappop, heappush
+from itertools import count
+
+import trio
+
+from ...protocols.raft.proposal import Proposal, TransactionId
+from ...protocols.raft.service import ConsensusFailure, Done, Ready
+from ...protocols.raft.state_machine import DEPOSED, CommandOutcome
+from .client import (
+    DENIED,
+    EXHAUSTED,
+    INVALID,
+    NO_SPACE,
+    NOT_FOUND,
+    PRECONDITION,
+    EtcdClient,
+    EtcdError,
+    Json,
+    from_wire,
+    key_after,
+)
+from .leases import EtcdSession
+from .mirror import EtcdMirror, TxnChannel, TxnPlan, TxnResult
+from .settings import Endpoint
+
+PAGE_ROWS = 1_000
+"""The most rows that are asked for at once."""
+PAGE_BYTES = 4 * 1024 * 1024
+"""About so much is wanted: rows may have a megabyte each, and etcd counts pages in rows."""
+FIRST_ROWS = 16
+"""As long as nobody knows how large the rows are."""
+LANES = 64
+PAUSE_SECONDS = 0.02
+_REFUSALS = frozenset({INVALID, EXHAUSTED, PRECONDITION, DENIED})
+"""Codes of what etcd will not do the next time either: too large, no space, not allowed."""
+_BUSY = "too many requests"
+"""The one of them that passes."""
+
+
+@dataclass(frozen=True, slots=True)
+class EtcdTimeouts:
+    """In seconds. `give_up`: for a client's answer; `stale`: a watch that is so late is cut."""
+
+    give_up: float = 4.0
+    stale: float = 1.0
+
+
+@dataclass(slots=True)
+class _PendingTxn:
+    plan: TxnPlan
+    done: Done
+    record: str
+    sent: bool = False
+    """An attempt without an answer may have been applied, or may be yet."""
+
+    def mark_sent(self) -> None:
+        """From now on it may have happened, whatever becomes of the answer."""
+        self.sent = True
+
+
+class EtcdSequencer:
+    """For one event loop: works while `run` does."""
+
+    def __init__(
+        self,
+        client: EtcdClient,
+        mirror: EtcdMirror,
+        session: EtcdSession,
+        note: Callable[[str], None],
+        times: EtcdTimeouts = EtcdTimeouts(),
+        in_flight: int = 4_096,
+    ) -> None:
+        self._client = client
+        self._mirror = mirror
+        self.session = session
+        self._note = note
+        self._times = times
+        self._in_flight = in_flight
+        self.loaded = trio.Event()
+        self._nursery: trio.Nursery | None = None
+        self._give, self._take = trio.open_memory_channel[TxnChannel](LANES)
+        for index in range(LANES):
+            self._give.send_nowait(TxnChannel(str(index)))
+        self._pending = 0
+        self._number = 0
+        self._readers: list[tuple[Ready, float]] = []
+        self._asked = trio.Event()
+        self._waiting: list[tuple[int, int, trio.Event]] = []
+        self._count = count()
+        self._wanted = 0
+        self._behind_since = 0.0
+        self._page_rows = FIRST_ROWS
+        self._watching: trio.CancelScope | None = None
+
+    @property
+    def revision(self) -> int:
+        """That of the newest change that is here."""
+        return self._mirror.applied
+
+    @property
+    def endpoint(self) -> Endpoint:
+        """The member of etcd that is asked now."""
+        return self._client.endpoint
+
+    async def run(self) -> None:
+        """Until it is cancelled. Who still waits then is told that nothing is known."""
+        try:
+            async with trio.open_nursery() as nursery:
+                self._nursery = nursery
+                nursery.start_soon(self.session.run)
+                nursery.start_soon(self._watch_loop)
+                nursery.start_soon(self._monitor_watch)
+                nursery.start_soon(self._serve_reads)
+        finally:
+            self._nursery = None
+            for ready, _ in self._readers:
+                ready(ConsensusFailure("the node is stopping", definite=True))
+            with trio.CancelScope(shield=True):
+                await self._client.aclose()
+
+    # --- the watch -------------------------------------------------------------------------------
+
+    async def _watch_loop(self) -> None:
+        failing = False
+        while True:
+            endpoint = self._client.endpoint
+            try:
+                if not self.loaded.is_set():
+                    await self._load()
+                failing = False
+                with trio.CancelScope() as self._watching:
+                    await self._watch()
+                if self._watching.cancelled_caught:
+                    self._client.fail_over_from(endpoint)
+            except EtcdError as error:
+                if not failing:
+                    self._note(f"etcd: {error}")
+                failing = True
+            finally:
+                self._watching = None
+            await trio.sleep(0.2 if failing else PAUSE_SECONDS)
+
+    async def _load(self) -> None:
+        """Reads everything at one revision, page by page."""
+        first, pairs, revision = self._mirror.first, list[Json](), 0
+        while True:
+            answer = await self._page(first, revision)
+            revision = revision or int(answer["header"]["revision"])
+            page = answer.get("kvs", [])
+            pairs += page
+            if not answer.get("more"):
+                break
+            first = key_after(page[-1]["key"])
+            self._page_rows = _next_page_size(page)
+        self._mirror.load(pairs, revision)
+        self.loaded.set()
+        self._on_revision_advanced()
+
+    async def _page(self, first: str, revision: int) -> Json:
+        """Some rows from a key on, at a revision, 0: the newest one. Raises EtcdError."""
+        deadline = trio.current_time() + self._times.give_up
+        while True:
+            rows = str(self._page_rows)
+            message: Json = {"key": first, "range_end": self._mirror.last, "limit": rows}
+            if revision:
+                message["revision"] = str(revision)
+            try:
+                return await self._client.call("kv/range", message)
+            except EtcdError as error:
+                self._page_rows = max(1, self._page_rows // 4)  # it may have been too much
+                if error.final or trio.current_time() >= deadline:
+                    raise
+            await trio.sleep(PAUSE_SECONDS)
+
+    async def _watch(self) -> None:
+        mirror = self._mirror
+        unfinished: list[Json] = []
+        """Events of the newest revision, as long as more of them may come."""
+        async with aclosing(
+            self._client.watch(
+                mirror.first, mirror.last, mirror.applied + 1, self._on_watch_activity
+            )
+        ) as results:
+            async for result in results:
+                if result.get("canceled"):
+                    if int(result.get("compact_revision", 0)):
+                        self.loaded = trio.Event()  # what has happened is forgotten: load again
+                    raise EtcdError(str(result.get("cancel_reason", "watch ended")), sent=False)
+                unfinished += result.get("events", ())
+                if result.get("fragment"):
+                    whole, unfinished = _split_complete_revisions(unfinished)
+                else:
+                    whole, unfinished = unfinished, []
+                mirror.apply(whole)
+                self._on_revision_advanced()
+
+    def _on_watch_activity(self) -> None:
+        """The watch is at work: it may be late, but it is not dead."""
+        self._behind_since = trio.current_time()
+
+    async def _monitor_watch(self) -> None:
+        """A member that is cut off from the others says nothing: ask another one then."""
+        while True:
+            await trio.sleep(self._times.stale / 4)
+            if self._wanted <= self.revision:
+                self._behind_since = trio.current_time()
+            elif trio.current_time() - self._behind_since > self._times.stale:
+                self._behind_since = trio.current_time()
+                if self._watching is not None:
+                    self._watching.cancel()
+
+    def _reset_mirror(self) -> None:
+        """etcd has gone back: somebody has restored an older state. Load everything."""
+        self._note("etcd: its revisions have gone back; loading everything")
+        self._mirror.doubt()
+        self.loaded = trio.Event()
+        if self._watching is not None:
+            self._watching.cancel()
+
+    def _on_revision_advanced(self) -> None:
+        applied = self.revision
+        while self._waiting and self._waiting[0][0] <= applied:
+            heappop(self._waiting)[2].set()
+
+    async def _wait_for_revision(self, revision: int) -> None:
+        """Returns when the mirror has come to a revision."""
+        if revision <= self.revision and self.loaded.is_set():
+            return
+        if self._wanted <= self.revision:
+            self._behind_since = trio.current_time()
+        self._wanted = max(self._wanted, revision)
+        event = trio.Event()
+        heappush(self._waiting, (revision, next(self._count), event))
+        await event.wait()
+
+    # --- reads -----------------------------------------------------------------------------------
+
+    def read(self, ready: Ready) -> None:
+        """Calls `ready` when all that was acknowledged before now is here."""
+        if self._nursery is None:
+            ready(ConsensusFailure("this node has no connection to etcd yet", definite=True))
+            return
+        self._readers.append((ready, trio.current_time() + self._times.give_up))
+        self._asked.set()
+
+    async def _serve_reads(self) -> None:
+        """All that gathers while one question is on its way shares the next one."""
+        assert self._nursery is not None
+        while True:
+            await self._asked.wait()
+            self._asked = trio.Event()
+            readers, self._readers = self._readers, []
+            if not readers:
+                continue
+            message = {"key": self._mirror.wire("#clock")}
+            left = max(0.01, readers[0][1] - trio.current_time())
+            before = self.revision  # the watch may be quicker than the answer
+            try:
+                answer = await self._client.ask("kv/range", message, left)
+            except EtcdError as error:
+                self._fail_readers(readers, str(error))
+                continue
+            except trio.Cancelled:  # `run` tells them
+                self._readers[:0] = readers
+                raise
+            if int(answer["header"]["revision"]) < before:
+                self._reset_mirror()
+            pairs = answer.get("kvs", [])
+            revision = int(pairs[0]["mod_revision"]) if pairs else 0
+            if revision <= self.revision and self.loaded.is_set():
+                for ready, _ in readers:
+                    ready(None)
+            else:
+                self._nursery.start_soon(self._complete_readers, readers, revision)
+
+    def _fail_readers(self, readers: list[tuple[Ready, float]], text: str) -> None:
+        now = trio.current_time() + 0.1
+        self._readers[:0] = [reader for reader in readers if reader[1] > now]
+        if self._readers:
+            self._asked.set()
+        for ready, deadline in readers:
+            if deadline <= now:
+                ready(ConsensusFailure(f"etcd does not answer: {text}", definite=True))
+
+    async def _complete_readers(self, readers: list[tuple[Ready, float]], revision: int) -> None:
+        failure: ConsensusFailure | None = ConsensusFailure(
+            "etcd's watch is late: try again", definite=True
+        )
+        try:
+            with trio.move_on_at(readers[0][1]):
+                await self.loaded.wait()
+                await self._wait_for_revision(revision)
+                failure = None
+        finally:
+            for ready, _ in readers:
+                ready(failure)
+
+    # --- transactions ----------------------------------------------------------------------------
+
+    def propose(self, make: Callable[[TransactionId, int], Proposal], done: Done) -> None:
+        """Sends a transaction on its way; `done` gets what became of it. Raises Failure."""
+        if self._nursery is None:
+            raise ConsensusFailure("this node has no connection to etcd yet", definite=True)
+        if self._pending >= self._in_flight:
+            raise ConsensusFailure("too many transactions in flight", definite=True)
+        self._pending += 1
+        self._number += 1
+        record = f"{self.session.lease:x}.{self._number}"
+        proposal = make(TransactionId("", 0, self._number), 0)
+        pending = _PendingTxn(self._mirror.plan(proposal, record), done, record)
+        self._nursery.start_soon(self._run_proposal, pending)
+
+    async def _run_proposal(self, pending: _PendingTxn) -> None:
+        deadline = trio.current_time() + self._times.give_up
+        answer: CommandOutcome | ConsensusFailure | None = None
+        try:
+            with trio.move_on_at(deadline):
+                answer = await self._await_decision(pending)
+            if isinstance(answer, CommandOutcome):  # so that what runs next here sees it
+                with trio.move_on_at(deadline):
+                    await self._wait_for_revision(answer.revision)
+        finally:
+            self._pending -= 1
+            pending.done(answer or _timeout_failure(pending))
+
+    async def _await_decision(self, pending: _PendingTxn) -> CommandOutcome | ConsensusFailure:
+        if not self.loaded.is_set():  # what was read was not there yet
+            await self.loaded.wait()
+            return CommandOutcome(TransactionId("", 0, 0), 0, "conflict")
+        if pending.plan.deposed:
+            return CommandOutcome(TransactionId("", 0, 0), 0, DEPOSED)
+        lane = await self._take.receive()
+        try:
+            return await self._submit_on_channel(pending, lane)
+        finally:
+            self._give.send_nowait(lane)
+
+    async def _submit_on_channel(
+        self, pending: _PendingTxn, lane: TxnChannel
+    ) -> CommandOutcome | ConsensusFailure:
+        number = int(pending.record.rpartition(".")[2])
+        given = TransactionId("", 0, number)
+        while True:
+            if await self._renew_channel_lease(lane) and pending.sent:
+                return _timeout_failure(pending)  # the old lane, which would tell, has gone
+            before = pending.sent
+            message = self._mirror.message(pending.plan, lane, number)
+            try:
+                answer = await self._client.call("kv/txn", message, sending=pending.mark_sent)
+            except EtcdError as error:
+                if NO_SPACE in str(error):
+                    return await self._resolve_no_space(lane, number, before)
+                pending.sent = before or error.sent
+                failure = self._judge(error, lane, pending)
+                if failure is not None:
+                    return failure
+                await trio.sleep(PAUSE_SECONDS)
+                continue
+            verdict = self._mirror.verdict(pending.plan, lane, number, answer)
+            if verdict.applied:
+                return CommandOutcome(given, verdict.revision)
+            if verdict.lost and before:
+                return _timeout_failure(pending)
+            pending.sent = before and not verdict.again
+            if verdict.refused and before:  # an earlier attempt may still come
+                return await self._fence_channel(pending, lane, number, verdict)
+            if verdict.refused:
+                return CommandOutcome(given, verdict.revision, verdict.refused)
+
+    async def _resolve_no_space(
+        self, lane: TxnChannel, number: int, before: bool
+    ) -> CommandOutcome | ConsensusFailure:
+        """What has become of a transaction that etcd answered with "no space".
+
+        etcd may have carried it out all the same, and can still be read: the lane knows. `before`
+        says that an earlier attempt has had no answer, and may come when there is space again.
+        """
+        deadline = trio.current_time() + self._times.give_up
+        message = {"key": self._mirror.wire(lane.name)}
+        while trio.current_time() < deadline:
+            try:
+                pairs = (await self._client.call("kv/range", message)).get("kvs", [])
+            except EtcdError:
+                await trio.sleep(PAUSE_SECONDS)
+                continue
+            if pairs and from_wire(pairs[0]["value"]) == str(number):
+                lane.revision = int(pairs[0]["mod_revision"])
+                return CommandOutcome(TransactionId("", 0, number), lane.revision)
+            if lane.revision and not pairs:
+                break  # the lane has vanished with its lease, and cannot tell
+            return ConsensusFailure(
+                f"etcd refuses the transaction: {NO_SPACE}", definite=not before
+            )
+        return ConsensusFailure(f"{NO_SPACE} in etcd: the write may have happened", definite=False)
+
+    async def _fence_channel(
+        self, pending: _PendingTxn, lane: TxnChannel, number: int, refused: TxnResult
+    ) -> CommandOutcome | ConsensusFailure:
+        """Moves a lane, so that nothing that was sent on it can be applied any more."""
+        given, nothing = TransactionId("", 0, number), TxnPlan()
+        self._number += 1
+        own = self._number
+        while True:
+            try:
+                answer = await self._client.call("kv/txn", self._mirror.message(nothing, lane, own))
+            except EtcdError as error:
+                if error.code == NOT_FOUND:  # nothing can be put under that lease any more
+                    self.session.lost(lane.lease)
+                    return _timeout_failure(pending)
+                await trio.sleep(PAUSE_SECONDS)
+                continue
+            verdict = self._mirror.verdict(nothing, lane, own, answer)
+            if verdict.applied:
+                pending.sent = False
+                return CommandOutcome(given, refused.revision, refused.refused)
+            if verdict.seen == str(number):  # it has come
+                return CommandOutcome(given, lane.revision)
+            if verdict.lost:
+                return _timeout_failure(pending)
+
+    async def _renew_channel_lease(self, lane: TxnChannel) -> bool:
+        """Lets a lane live under the lease of now; whether it had another one."""
+        await self.session.begun.wait()
+        lease = self.session.lease
+        if lane.lease == lease:
+            return False
+        index = lane.name.rpartition("/")[2]
+        lane.name, lane.lease, lane.revision = f"!lane/{lease:x}/{index}", lease, 0
+        return True
+
+    def _judge(
+        self, error: EtcdError, lane: TxnChannel, pending: _PendingTxn
+    ) -> ConsensusFailure | None:
+        """What an error means for a transaction; None: it may be sent again."""
+        if error.code == NOT_FOUND:
+            self.session.lost(lane.lease)
+        elif error.final and error.code in _REFUSALS and _BUSY not in str(error):
+            return ConsensusFailure(
+                f"etcd refuses the transaction: {error}", definite=not pending.sent
+            )
+        return None
+
+
+def _next_page_size(page: list[Json]) -> int:
+    """How many rows the next page shall have, when they are as large as these."""
+    size = sum(len(pair.get("value", "")) + len(pair["key"]) for pair in page)
+    return max(1, min(PAGE_ROWS, 4 * len(page), PAGE_BYTES * len(page) // size))
+
+
+def _split_complete_revisions(events: list[Json]) -> tuple[list[Json], list[Json]]:
+    """Splits events into those of revisions that are here entirely, and those of the newest one.
+
+    Nobody may see half a transaction.
+    """
+    newest = events[-1]["kv"]["mod_revision"] if events else ""
+    at = len(events)
+    while at and events[at - 1]["kv"]["mod_revision"] == newest:
+        at -= 1
+    return events[:at], events[at:]
+
+
+def _timeout_failure(pending: _PendingTxn) -> ConsensusFailure:
+    if pending.sent:
+        return ConsensusFailure("no answer from etcd: the write may have happened", definite=False)
+    return ConsensusFailure("etcd cannot be reached: nothing was written", definite=True)

@@ -1,0 +1,1 @@
+"""Eventually and causally consistent memory: versioned writes, replicated asynchronously."""

@@ -1,0 +1,528 @@
+"""Memory that nodes share without asking each other (eventual, causal): a version with every write.
+
+A commit that writes such memory gets a stamp; entries, versions and the core's own rows (the
+journal of batches, what has been seen) are stored together or not at all. The core hears of it by
+`on_batch` when it is applied and by `on_durable` when it is stored: nothing leaves the node before.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Protocol
+
+from ...base import limits
+from ...errors import SomaError, too_many_bytes
+from ...model.program_spec import ProgramSpec
+from ...protocols.conflict_resolution import BEGINNING, HlcTimestamp
+from ...protocols.replica.counter_deltas import TABLE as OWN_TABLE
+from ...protocols.replica.counter_deltas import LocalIncrements
+from ...protocols.replica.id_allocator import TABLE as ID_TABLE
+from ...protocols.replica.id_allocator import IdAllocator
+from ...protocols.replica.key_versions import (
+    ABSENT,
+    NEVER,
+    Version,
+    decode_version,
+    encode_version,
+    increment,
+    merge,
+    record_key,
+    record_timestamp,
+)
+from ...protocols.replica.placement import Placement, counters_of, placements_of
+from ...protocols.replica.replica_state import (
+    NODE,
+    KeyChange,
+    Replica,
+    SystemRows,
+    state_of,
+    to_wire,
+    version_ordinal,
+    write_from,
+)
+from ...protocols.replica.version_table import VersionChange, VersionInfo, VersionTable
+from ...protocols.wire.clocks import Clock
+from ...protocols.wire.cluster_config import ClusterConfig
+from ...protocols.wire.messages import Write, size_of
+from ...storage.table import IncrementEntry, Key, Table, TableEntry, TransitionEntry
+from ...storage.value_codec import check_key
+from ...txn.transaction import PendingWrites, Transaction
+from ..engine import DURABLE, Conflict
+from ..sqlite.engine import StandaloneEngine
+from ..sqlite.group_commit import Told
+from ..sqlite.undo_log import Undo
+from .remote_reads import RemoteFetcher, RemoteReader
+from .standalone_import import (
+    DataInventory,
+    VersionedTable,
+    adopt,
+    convert_to_string_keys,
+    row_checksum,
+    version_row,
+)
+from .version_storage import Steps, VersionStore
+
+if TYPE_CHECKING:
+    from ..sqlite.database import Changes, Row
+
+STAMPS = "#stamps"
+"""Follows the name of a table in that of its versions' table."""
+SYSTEM = "#cluster."
+"""Begins the names of the cluster's own tables."""
+BOOTS_SINCE = 1_577_836_800
+"""Starts are numbered by the seconds since then (2020), or one by one where that is more."""
+_SUM_MOST = (1 << 63) - 1
+"""The largest sum of additions that a message can carry; beyond, an addition is a plain write."""
+_DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
+
+
+class Replicator(Protocol):
+    """The core of a cluster, which takes writes to other nodes and asks them for theirs."""
+
+    @property
+    def reads(self) -> RemoteReader | None:
+        """Who answers for keys that lie elsewhere."""
+
+    def on_batch(self, writes: list[Write]) -> SystemRows:
+        """A commit of this node is being made; gives rows that are to be stored with it. It must
+        not make a commit of its own."""
+
+
+class IdSource(Protocol):
+    """Who hands out the ids of `next_id` in place of the cluster's own keeper: etcd."""
+
+    def watch(self, counter: str, used: int) -> None:
+        """There is such a counter, and this node has used its ids up to that one."""
+
+    def after(self, counter: str, last: int) -> int:
+        """The id that follows one. Raises SomaError when this node has none left."""
+
+    def used(self, counter: str, value: int) -> None:
+        """A commit has taken ids up to this one."""
+
+
+class ReplicatedStore:
+    """The replicated tables among those of `local`, and the cluster's own rows. `node_id` names the
+    node in stamps, together with its data directory."""
+
+    def __init__(
+        self,
+        spec: ProgramSpec,
+        node_id: str,
+        local: StandaloneEngine,
+        clock: Clock,
+        config: ClusterConfig,
+        elsewhere: RemoteFetcher,
+        id_source: IdSource | None,
+    ) -> None:
+        self.node_id = node_id
+        self._local = local
+        self._commits = local.commits
+        self.clock = clock.wall
+        self._elsewhere = elsewhere
+        self._id_source = id_source
+        self.placements: Mapping[str, Placement] = placements_of(spec)
+        self._counters: dict[Table, bool] = {}
+        self._counter_names = frozenset(counters_of(spec))
+        self.replica = Replica(self.placements, clock, self)
+        self.ids = IdAllocator(config, clock, self)
+        """The core gives it messages, and says who founds a cluster."""
+        self._core: Replicator | None = None
+        self.boot = 1
+        """Larger with each start on this data directory, and unlike that of any start that an older
+        copy has forgotten."""
+        self._identity = ""
+        self._own = LocalIncrements()
+        self._versioning = VersionStore(local)
+        self._versions = self._versioning.tables
+        self.system_table(NODE)
+        self.system_table(OWN_TABLE)
+
+    def attach(self, core: Replicator) -> None:
+        """The core is made of the opened data, so it comes later. Until then nothing is sent."""
+        self._core = core
+        if core.reads is not None:
+            self._elsewhere.attach(core.reads, self.replica)
+
+    @property
+    def origin(self) -> str:
+        """The node's id with a mark of its data directory, unlike that of a wiped one. Writes may
+        bear another name (`replica.origin`)."""
+        return self._identity or self.replica.origin
+
+    @property
+    def next_ticket(self) -> int:
+        """The ticket of the commit that `on_batch` is called in; DURABLE without a data directory.
+        With one, `on_batch` must give at least one row, so that there is a commit."""
+        return DURABLE if self._local.database is None else self._commits.last + 1
+
+    # --- tables ----------------------------------------------------------------------------------
+
+    def add(self, table: Table) -> None:
+        """A new table of the program: it gets versions if it is replicated."""
+        placement = self.placements.get(table.name)
+        if table.name in self._counter_names:
+            self._counters[table] = True
+        if placement is not None:
+            table.textual = placement.stamped
+            self._versioning.add(table)
+            if table.durable:
+                self._local.internal_table(_version_table_name(table.name))
+
+    def replicated(self, name: str) -> tuple[Table, VersionTable] | None:
+        """A replicated table of the program with its versions, loaded."""
+        table = self._local.known(name)
+        versions = None if table is None else self._versions.get(table)
+        if table is None or versions is None:
+            return None
+        table.ready()
+        versions.ready()
+        if table.beside is not None:
+            table.beside.ready()
+        return table, versions
+
+    def versions_of(self, table: Table) -> VersionTable | None:
+        """The versions of a replicated table, loaded."""
+        versions = self._versions.get(table)
+        if versions is not None:
+            versions.ready()
+        return versions
+
+    def sharded(self, table: Table) -> bool:
+        """Whether the keys of a table may lie on other nodes only."""
+        placement = self.placements.get(table.name)
+        return placement is not None and placement.copies is not None
+
+    def sums(self, table: Table) -> bool:
+        """Whether additions of several nodes to an Int in a table are summed: in all replicated."""
+        return table in self._versions
+
+    def id_after(self, table: Table, last: int) -> int:
+        """The id that follows one in a counter; those of cells with `scale` are the cluster's."""
+        if table not in self._counters:
+            return last + 1
+        return (self._id_source or self.ids).after(table.name, last)
+
+    def record_key(self, table: Table) -> Key:
+        """The key of the next record of a log."""
+        if table in self._versions:
+            return record_key(self.replica.tick())
+        return self._local.record_key(table)
+
+    def system_table(self, name: str) -> Table:
+        """A durable table of the cluster's own; any module may have one under a name of its own.
+        It is never replicated, and its rows are texts or bytes."""
+        return self._local.internal_table(_system_table_name(name))
+
+    def stored_rows(self, name: str) -> Iterator[tuple[str, str | bytes]]:
+        """All stored rows of a system table, in order of first insertion; none before `open`."""
+        table = self.system_table(name)
+        if self._local.database is not None:
+            for key, entry in self._local.database.load(table):
+                yield key, entry.value
+
+    # --- opening ---------------------------------------------------------------------------------
+
+    def open(self) -> None:
+        """The data directory is open: one of a standalone node is made fit for a cluster, once."""
+        if self._local.database is None:
+            self.replica.origin = self._identity = self._directory_marker()
+            self._restore_ids({}, alone=False)
+            return
+        try:
+            self._open_node()
+        except SomaError:
+            self._local.close_database()
+            raise
+
+    def _open_node(self) -> None:
+        database = self._local.database
+        assert database is not None
+        known = {key: str(value) for key, value in self.stored_rows(NODE)}
+        self.system_table(ID_TABLE)
+        self._own = LocalIncrements({key: str(row) for key, row in self.stored_rows(OWN_TABLE)})
+        self.replica.origin = known.get("origin") or self._directory_marker()
+        self.replica.last = decode_version(known["clock"]).stamp if "clock" in known else BEGINNING
+        self.replica.floor = decode_version(known["floor"]).stamp if "floor" in known else BEGINNING
+        self._identity = known.get("identity", self.replica.origin)
+        self.boot = max(int(known.get("boot", 0)) + 1, self.clock() // 1_000 - BOOTS_SINCE)
+        kept = self._versioned_tables()
+        for table, _, stamped in kept:
+            if stamped:
+                convert_to_string_keys(database, table, self.replica.origin)
+        changes: Changes = {}
+        alone = known.get("opens") != str(database.opens - 1)
+        if alone:
+            stamp_for = self._new_timestamp if known else self._backdated_timestamp
+            changes = adopt(database, kept, stamp_for, self.clock())
+        changes |= self._versioning.renew(kept, None if alone else known.get("boot"), self.boot)
+        rows = {"origin": self.replica.origin, "boot": str(self.boot), "opens": str(database.opens)}
+        ticket = self._finish(changes, [], {(NODE, key): row for key, row in rows.items()}, [])
+        self._local.flush()
+        self._local.check(ticket)
+        self._versioning.open(kept)
+        self._restore_ids({key: str(value) for key, value in self.stored_rows(ID_TABLE)}, alone)
+
+    def _restore_ids(self, rows: Mapping[str, str], alone: bool) -> None:
+        used: dict[str, int | None] = {}
+        for table in self._counters:
+            table.ready()
+            entry = table.entry("next_id")
+            forgotten = entry is None and not table.durable
+            used[table.name] = None if forgotten else 0 if entry is None else int(entry.value)
+        self.ids.restore(rows, used, self.boot, alone)
+        if self._id_source is not None:
+            for name, last in used.items():
+                self._id_source.watch(name, last or 0)
+
+    def _versioned_tables(self) -> list[VersionedTable]:
+        return [
+            VersionedTable(
+                table, self._version_table_of(table), self.placements[table.name].stamped
+            )
+            for table in self._versions
+            if table.durable
+        ]
+
+    def _version_table_of(self, table: Table) -> Table:
+        return self._local.internal_table(_version_table_name(table.name))
+
+    def _directory_marker(self) -> str:
+        """A mark of this data directory: when it became a node's."""
+        time, mark = self.clock(), ""
+        while time:
+            time, digit = divmod(time, 36)
+            mark = _DIGITS[digit] + mark
+        return f"{self.node_id}~{mark}"
+
+    def _backdated_timestamp(self, written: int) -> HlcTimestamp:
+        return HlcTimestamp(min(max(written, 1), self.clock()), 0, self.replica.origin)
+
+    def _new_timestamp(self, _written: int) -> HlcTimestamp:
+        return self.replica.tick()
+
+    # --- commits ---------------------------------------------------------------------------------
+
+    def commit(self, transaction: Transaction) -> int:
+        """Applies in memory and tells the core; the ticket says what the answer waits for."""
+        ticket = self._commit(transaction)
+        for table, pending in transaction.writes.items():
+            if table not in self._counters:
+                continue
+            entry = pending.data.get("next_id")
+            if entry is not None:
+                self.ids.used(table.name, int(entry.value))
+                if self._id_source is not None:
+                    self._id_source.used(table.name, int(entry.value))
+        return ticket
+
+    def _commit(self, transaction: Transaction) -> int:
+        if not any(table in self._versions for table in transaction.writes):
+            return self._local.commit(transaction)
+        if not transaction.valid() or (
+            transaction.far is not None and self._saw_lost_commit(transaction)
+        ):
+            raise Conflict
+        plan = self._plan(transaction)
+        changes = self._local.changes(transaction)
+        writes = [self._to_write(change, changes) for change in plan]
+        if sum(map(size_of, writes)) > limits.REPLICATED_BYTES // 4:  # a character has up to 4
+            _check_size_limit(writes)
+        expected = self.next_ticket
+        rows = {} if self._core is None else self._core.on_batch(writes)
+        undo = self._local.apply(transaction)
+        for change, write in zip(plan, writes, strict=True):
+            if write.past and (beside := change.table.beside) is not None:
+                beside.add(write.past, expected)
+        ticket = self._finish(changes, plan, rows, undo)
+        assert ticket in (expected, DURABLE), "on_batch must not make a commit of its own"
+        ticket = max(ticket, transaction.wait_for)
+        return ticket if ticket > self._commits.settled or self._commits.failed else DURABLE
+
+    def _saw_lost_commit(self, transaction: Transaction) -> bool:
+        """Whether the disk has refused a commit that the transaction may have seen."""
+        return self._commits.is_lost(transaction.wait_for)
+
+    def _plan(self, transaction: Transaction) -> list[KeyChange]:
+        """What the transaction writes to replicated tables, with versions: one stamp for all."""
+        found: list[tuple[Table, VersionTable, PendingWrites, Key, Version | None]] = []
+        latest = BEGINNING
+        for table, pending in transaction.writes.items():
+            versions = self._versions.get(table)
+            if versions is not None:
+                versions.ready()
+                for key in pending.data:
+                    check_key(key)
+                    held = versions.get(key)
+                    found.append((table, versions, pending, key, held))
+                    if held is not None and held.stamp > latest:
+                        latest = held.stamp
+        plain = Version(self.replica.tick(latest))
+        return [self._plan_change(*each, plain) for each in found]
+
+    def _plan_change(
+        self,
+        table: Table,
+        versions: VersionTable,
+        pending: PendingWrites,
+        key: Key,
+        held: Version | None,
+        version: Version,
+    ) -> KeyChange:
+        entry = pending.data[key]
+        if isinstance(entry, IncrementEntry):
+            entry, version = self._apply_increment(table, key, held, entry, version)
+            pending.data[key] = entry
+        elif table.textual and held is None and entry is not None:
+            version = Version(record_timestamp(key))
+        return KeyChange(
+            table, versions, key, entry, version, 0 if entry is None else entry.expires
+        )
+
+    def _apply_increment(
+        self, table: Table, key: str, held: Version | None, added: IncrementEntry, plain: Version
+    ) -> tuple[TableEntry, Version]:
+        """The key with what the transaction adds to it: what it has become meanwhile counts."""
+        state = NEVER if held is None else state_of(held, table.entry(key))
+        if added.base is not None:
+            state = merge(state, added.base)
+        state = self._own.joined(table.name, key, state)
+        if state.value is not ABSENT and state.value.__class__ is not int:
+            return TableEntry(added.value), plain
+        name = self._increment_origin(table)
+        state = increment(state, name, added.amount, added.default)
+        assert state.version.added is not None
+        too_large = abs(state.version.added[name][1]) > _SUM_MOST
+        return TableEntry(state.value), plain if too_large else state.version
+
+    def _increment_origin(self, table: Table) -> str:
+        """Whose additions to a table are counted together: what is not stored begins anew with
+        every start."""
+        name = self.replica.origin
+        return name if table.durable else f"{name}!{self.boot}"
+
+    @staticmethod
+    def _to_write(change: KeyChange, changes: Changes) -> Write:
+        table, versions, key, entry, version, _ = change
+        assert version is not None
+        row = None if table.rules.encrypted else changes.get((table.name, key))
+        if entry.__class__ is TransitionEntry and table.beside is not None:
+            past, entry.news = table.beside.tell(entry.news), ()  # here they are these lines, too
+            wire, after = to_wire(version), version_ordinal(versions.get(key))
+            return Write(
+                table.name, key, wire, "string", entry.value, entry.written, 0, past, after
+            )
+        if row is None:
+            return write_from(table.name, key, version, entry)
+        return Write(table.name, key, to_wire(version), row[2], row[1], row[3], row[4])
+
+    def apply(self, changes: Sequence[KeyChange], rows: SystemRows) -> int:
+        """Changes memory at once and storage in one commit with the rows; gives its ticket. For
+        writes of other nodes: no handler runs, no invariant, and nothing is sent on."""
+        stored: Changes = {}
+        for change in changes:
+            change.versions.get(change.key)  # if the disk fails, it does before anything changes
+        for change in changes:
+            self._stage(change, stored)
+        revision = self._local.revision = self._local.revision + 1
+        undo: Undo = []
+        for table, _, key, entry, _, _ in changes:
+            if entry is None:
+                gone = None if table.resident else table.entry(key)
+                undo.append((table, key, table.drop(key) or gone, None))
+            else:
+                entry.revision = revision
+                undo.append((table, key, table.put(key, entry), entry))
+        return self._finish(stored, changes, rows, undo)
+
+    def _stage(self, change: KeyChange, stored: Changes) -> None:
+        table, _, key, entry, _, _ = change
+        database = self._local.database
+        if database is not None and table.durable:
+            for dead in table.dead:
+                stored.setdefault((table.name, dead), None)
+            table.dead = []
+            row: Row = None if entry is None else database.row(table, key, entry)
+            stored[table.name, key] = row
+
+    def record(self, rows: SystemRows) -> int:
+        """Stores rows of system tables, in order with the commits; gives the ticket."""
+        return self._finish({}, [], rows, [])
+
+    def _finish(
+        self, stored: Changes, changes: Sequence[KeyChange], rows: SystemRows, undo: Undo
+    ) -> int:
+        """Takes over the versions, and queues all that is to be stored."""
+        durable = self._local.database is not None
+        steps: Steps = {}
+        for number, (table, versions, key, entry, version, expires) in enumerate(changes):
+            held = versions.held(key)
+            after = None if version is None else VersionInfo(version, expires, entry is not None)
+            step = VersionChange(key, held, after)
+            versions.step(step)
+            steps.setdefault(versions, []).append(step)
+            if version is None:
+                before = None if held is None else held.version
+                gone = undo[number][2]
+                value = ABSENT if gone is None else gone.value
+                own = self._own.forgotten(
+                    table.name, key, before, self._increment_origin(table), value
+                )
+                if own is not None and table.durable:
+                    stored[_system_table_name(OWN_TABLE), own[0]] = _system_row(*own)
+            if durable and table.durable:
+                place = (_version_table_name(table.name), key)
+                if version is None or (table.textual and key_encodes_version(key, version, entry)):
+                    stored[place] = None
+                else:
+                    check = row_checksum(stored[table.name, key])
+                    stored[place] = version_row(key, version, check, expires)
+        if not durable:
+            return DURABLE
+        for (name, key), value in rows.items():
+            self.system_table(name)
+            stored[_system_table_name(name), key] = _system_row(key, value)
+        if not stored:
+            return DURABLE
+        stored[_system_table_name(NODE), "clock"] = _system_row(
+            "clock", encode_version(Version(self.replica.last))
+        )
+        return self._versioning.enqueue(stored, undo, steps)
+
+    def on_durable(self, ticket: int, told: Told) -> None:
+        """Calls back when a ticket is stored or lost, at once if it is; in the order of tickets."""
+        self._commits.on_durable(ticket, told)
+
+
+def describe_local_data(shared: ReplicatedStore) -> DataInventory:
+    """What an opened data directory holds of the memory that its program shares."""
+    found = DataInventory()
+    for name in shared.replica.tables:
+        table = shared.replicated(name)
+        if table is not None and table[0].visible():
+            found.entries[name] = table[0].visible()
+    return found
+
+
+def key_encodes_version(key: str, version: Version, entry: TableEntry | None) -> bool:
+    """Whether the key of a log record says what its version is."""
+    return entry is not None and version == Version(record_timestamp(key))
+
+
+def _check_size_limit(writes: Sequence[Write]) -> None:
+    """Raises SomaError for more than one message may carry."""
+    size = sum(size_of(write) + len(write.value.encode()) - len(write.value) for write in writes)
+    if size > limits.REPLICATED_BYTES:
+        raise too_many_bytes(size, limits.REPLICATED_BYTES)
+
+
+def _version_table_name(name: str) -> str:
+    return f"{name}{STAMPS}"
+
+
+def _system_table_name(name: str) -> str:
+    return f"{SYSTEM}{name}"
+
+
+def _system_row(key: str, value: str | bytes | None) -> Row:
+    return None if value is None else (key, value, "string", 0, 0)

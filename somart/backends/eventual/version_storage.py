@@ -1,0 +1,276 @@
+"""Where the versions of replicated tables lie: in memory while they are few, on disk when not.
+
+`{table}#stamps` is what every version of Soma reads and writes. A large table has a second copy of
+its versions, in the order that replication asks for (`protocols/replica/disk_versions.py`), written
+in the same commits. That copy counts only while it bears the number of the node's last start:
+whoever has used the directory without keeping it has not renewed that mark, and then it is made
+anew.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from itertools import islice
+from typing import TYPE_CHECKING
+
+from ...base import limits
+from ...errors import SomaError
+from ...protocols.replica.disk_versions import VersionsOnDisk
+from ...protocols.replica.key_versions import (
+    Version,
+    decode_version,
+    encode_version,
+    record_timestamp,
+)
+from ...protocols.replica.version_table import (
+    VersionChange,
+    VersionInfo,
+    VersionsInMemory,
+    VersionTable,
+)
+from ...protocols.wire.ring_hash import SEGMENTS, segment_of
+from ...storage.table import Key, Table, TableEntry
+from .standalone_import import GONE, VersionedTable
+
+if TYPE_CHECKING:
+    from ...storage.disk_table import RowStore
+    from ..sqlite.database import Changes, Storage
+    from ..sqlite.engine import StandaloneEngine
+    from ..sqlite.undo_log import Undo
+
+VERSION_BYTES = 400
+"""About what a version takes in memory."""
+RECENT_MOST = 10_000
+"""How many versions a table on disk keeps in memory at most."""
+LOOK_EVERY = 1_000
+"""Versions in memory are counted after so many writes at the latest."""
+PACE = 4
+"""A commit copies so many versions to disk for each key that it writes, and whole segments."""
+
+_COPY = "#cluster.versions."
+"""Begins the name of the second copy. It is one of the cluster's own tables, so it is in no backup,
+and goes when the directory forgets its cluster."""
+_MARK = "!"
+_Records = Callable[[Table], Iterator[tuple[Key, TableEntry]]]
+
+Steps = dict[VersionTable, list[VersionChange]]
+"""What one commit does to versions."""
+
+
+@dataclass(slots=True)
+class _DiskSpill:
+    """A table on its way to disk. Until all of it is stored, `source` answers. The segments before
+    `next` have been copied, and writes to them go to both."""
+
+    table: Table
+    source: VersionTable
+    target: VersionsOnDisk
+    next: int = 0
+
+
+class VersionStore:
+    """The versions of all replicated tables of `local`. Those of durable tables take a quarter as
+    much memory as its cache."""
+
+    def __init__(self, local: StandaloneEngine) -> None:
+        self.tables: dict[Table, VersionTable] = {}
+        self._local = local
+        self._room = local.cache.bound // 4 // VERSION_BYTES
+        self._movable: dict[Table, RowStore] = {}
+        """Durable tables in memory, each with the empty rows that wait for its versions."""
+        self._move: _DiskSpill | None = None
+        self._until_look = 0
+        self._boot = 0
+
+    def add(self, table: Table) -> None:
+        """A replicated table of the program; the data directory is not open yet."""
+        self.tables[table] = VersionsInMemory(table.name)
+        if table.durable:
+            self._local.internal_table(_COPY + table.name)
+
+    # --- opening ---------------------------------------------------------------------------------
+
+    def renew(self, kept: Sequence[VersionedTable], last_boot: str | None, boot: int) -> Changes:
+        """Takes up the copies that the start `last_boot` has left, unless their tables are small by
+        now; None: others have written since. Gives the marks, to be stored together with the number
+        of this start."""
+        self._boot, self._movable, self._move = boot, {}, None
+        marks: Changes = {}
+        for one in kept:
+            self.tables[one.table] = VersionsInMemory(one.table.name)
+            with suppress(SomaError):  # the database tells of what is damaged
+                rows = self._rows(one.table)
+                mark = None if rows is None else rows.read(_MARK)
+                if rows is None or mark is None or mark.value != last_boot:
+                    continue
+                versions = self._open_disk_versions(one.table, rows)
+                if len(versions) > self._room // 8:
+                    self.tables[one.table] = versions
+                    self._mark(one.table.name, marks)
+        return marks
+
+    def open(self, kept: Sequence[VersionedTable]) -> None:
+        """The other tables are read when they are first used, or copied now if they are large."""
+        for one in kept:
+            versions = self.tables[one.table]
+            if isinstance(versions, VersionsInMemory):
+                versions.load_lazily(partial(self._stored, one, _scan))
+                with suppress(SomaError):  # no room, or damaged: it stays in memory in this life
+                    self._rebuild(one)
+
+    def _rebuild(self, kept: VersionedTable) -> None:
+        table, rows = kept.table, self._rows(kept.table)
+        if rows is None:
+            return
+        copy = self._local.internal_table(_COPY + table.name)
+        if rows.more_than(0):
+            self._database.rewrite(copy, [])
+        if not self._is_large(kept):
+            self._movable[table] = rows
+            return
+        self._local.tell(f"cluster: the versions of '{table.name}' are sorted on disk, once")
+        try:
+            self.tables[table] = self._copy_all(kept, rows)
+        except SomaError:
+            self._database.rewrite(copy, [])  # what has filled the disk must not keep its room
+            raise
+
+    def _copy_all(self, kept: VersionedTable, rows: RowStore) -> VersionsOnDisk:
+        table = kept.table
+        target, stored = self._open_disk_versions(table, rows), self._stored(
+            kept, self._database.load
+        )
+        while page := list(islice(stored, max(self._room // 4, limits.ROWS_PER_PAGE))):
+            steps = [
+                VersionChange(key, None, VersionInfo(decode_version(text), expires, present))
+                for key, text, expires, present in page
+            ]
+            for step in steps:
+                target.step(step)
+            changes = _changes(target, steps)
+            self._store_now(dict(sorted(changes.items())))  # neighbours share pages of the file
+            target.stored(steps)
+        self._store_now(self._mark(table.name, {}))
+        return target
+
+    def _store_now(self, changes: Changes) -> None:
+        ticket = self._local.enqueue(changes, [])
+        self._local.flush()
+        self._local.check(ticket)
+
+    def _stored(
+        self, kept: VersionedTable, records: _Records
+    ) -> Iterator[tuple[str, str, int, bool]]:
+        """See `versiontable.Loader`. A record of a log needs no row: its key is its version."""
+        table, stamps, stamped = kept
+        known = set()
+        for key, entry in self._database.load(stamps):
+            if stamped:
+                known.add(key)
+            yield key, entry.value, entry.expires, entry.written != GONE
+        if stamped:
+            for key, entry in records(table):
+                if key not in known:
+                    yield key, encode_version(Version(record_timestamp(key))), entry.expires, True
+
+    def _is_large(self, kept: VersionedTable) -> bool:
+        tables = (kept.stamps, kept.table) if kept.stamped else (kept.stamps,)
+        found = [self._database.rows_of(table) for table in tables]
+        return any(rows is not None and rows.more_than(self._room) for rows in found)
+
+    @property
+    def _database(self) -> Storage:
+        assert self._local.database is not None
+        return self._local.database
+
+    def _rows(self, table: Table) -> RowStore | None:
+        return self._database.rows_of(self._local.internal_table(_COPY + table.name))
+
+    def _open_disk_versions(self, table: Table, rows: RowStore) -> VersionsOnDisk:
+        return VersionsOnDisk(table.name, rows, min(RECENT_MOST, self._room // 8 + 1))
+
+    def _mark(self, name: str, changes: Changes) -> Changes:
+        changes[_COPY + name, _MARK] = (_MARK, str(self._boot), "string", 0, 0)
+        return changes
+
+    # --- commits ---------------------------------------------------------------------------------
+
+    def enqueue(self, changes: Changes, undo: Undo, steps: Steps) -> int:
+        """Queues a commit whose steps have been made, with all rows that they need; gives its
+        ticket."""
+        written = sum(map(len, steps.values()))
+        self._until_look -= written
+        if written and self._move is None and self._until_look < 0:
+            self._maybe_spill()
+        move = self._move
+        first = 0 if move is None else move.next
+        if written and move is not None:
+            self._copy(move, steps, PACE * written, changes)
+        on_disk = [versions for versions in steps if isinstance(versions, VersionsOnDisk)]
+        for versions in on_disk:
+            changes.update(_changes(versions, steps[versions]))
+        ticket = self._local.enqueue(changes, undo, partial(_undo_steps, steps, move, first))
+        if on_disk:
+            arrives = move if move is not None and first < move.next == SEGMENTS else None
+            self._local.commits.on_durable(ticket, partial(self._on_commit_result, steps, arrives))
+        return ticket
+
+    def _maybe_spill(self) -> None:
+        """Begins to move the largest table in memory, if all of them together have outgrown it."""
+        sizes = {table: len(self.tables[table]) for table in self._movable}
+        spare = self._room - sum(sizes.values())
+        self._until_look = min(spare, LOOK_EVERY)
+        if spare < 0:
+            table = max(sizes, key=sizes.__getitem__)
+            rows = self._movable.pop(table)
+            with suppress(SomaError):  # the commit must go on: the table stays in memory
+                self._move = _DiskSpill(
+                    table, self.tables[table], self._open_disk_versions(table, rows)
+                )
+
+    def _copy(self, move: _DiskSpill, steps: Steps, most: int, changes: Changes) -> None:
+        """Adds to a commit what it writes in the segments that are copied, and the next ones."""
+        source, first = move.source, move.next
+        own = [step for step in steps.get(source, ()) if segment_of(step.key) < first]
+        copied: list[VersionChange] = []
+        while move.next < SEGMENTS and len(copied) < most:
+            if move.next in source.digests:
+                copied += [
+                    VersionChange(key, None, source.held(key)) for key in source.keys_of(move.next)
+                ]
+            move.next += 1
+        steps[move.target] = own + copied
+        for step in steps[move.target]:
+            move.target.step(step)
+        if first < move.next == SEGMENTS:
+            self._mark(move.table.name, changes)
+
+    def _on_commit_result(self, steps: Steps, arrives: _DiskSpill | None, ok: bool) -> None:
+        if not ok:
+            return
+        for versions, made in steps.items():
+            if isinstance(versions, VersionsOnDisk):
+                versions.stored(made)
+        if arrives is not None and arrives is self._move:
+            self.tables[arrives.table], self._move = arrives.target, None
+
+
+def _scan(table: Table) -> Iterator[tuple[Key, TableEntry]]:
+    table.ready()
+    return table.scan()
+
+
+def _changes(versions: VersionsOnDisk, steps: list[VersionChange]) -> Changes:
+    name = _COPY + versions.name
+    return {(name, key): row for key, row in versions.rows_for(steps).items()}
+
+
+def _undo_steps(steps: Steps, move: _DiskSpill | None, first: int) -> None:
+    for versions, made in steps.items():
+        for step in reversed(made):
+            versions.take_back(step)
+    if move is not None:
+        move.next = first

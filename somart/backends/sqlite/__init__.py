@@ -1,0 +1,1 @@
+"""The single-node backend: tables stored in one SQLite file."""

@@ -1,0 +1,545 @@
+"""The SQLite file of a data directory: tables by name, batches of changes, one owner at a time.
+
+Schema, version 1: `soma_meta(key, value)`; `soma_tables(name, tbl)` gives each Soma table
+(`Cell.slot`, `Parent.Child.slot#log`) an SQL table of its own, so that `A_b`.`c` and `A`.`b_c`,
+or names that differ only in case, never meet; and those tables
+`(key PRIMARY KEY, value, type, written, expires)`.
+"""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from functools import lru_cache
+from itertools import chain, repeat
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+
+import apsw
+
+from ...base import limits
+from ...base.atomic_files import make_folder, make_private, private_opener
+from ...errors import UNKNOWN, SomaError
+from ...storage.encryption import Cipher, check_key, load_key
+from ...storage.sqlite_connection import connect
+from ...storage.table import Key, StoredRows, Table, TableEntry
+from ...storage.value_codec import decode, decode_batch, encode
+from . import staging_tables
+from .disk_health import WAY_OUT, StorageHealth, damaged_error, storage_error
+
+if TYPE_CHECKING:
+    from ...storage.disk_table import RowStore
+
+T = TypeVar("T")
+Row = tuple[Any, ...] | None
+Changes = StoredRows
+
+DATABASE = "soma.db"
+RESTORING = "soma.restoring"
+"""The folder in a data directory in which a backup is made a database of."""
+
+_SEALED = "sealed"
+_VERSION = "1"
+
+
+def _guarded(action: Callable[[], T], doing: str) -> T:
+    try:
+        return action()
+    except (OSError, apsw.Error) as error:
+        raise _failure(doing, error) from error
+
+
+def _failure(doing: str, error: Exception) -> SomaError:
+    return storage_error(f"{doing}: {getattr(error, 'strerror', None) or error}")
+
+
+@lru_cache(maxsize=1_024)
+def _upsert_sql(table: str) -> str:
+    """The statement that stores a row: the same object each time, which apsw finds sooner."""
+    return (
+        f'INSERT INTO "{table}" VALUES (?, ?, ?, ?, ?) ON CONFLICT(key) DO UPDATE SET '
+        "value = excluded.value, type = excluded.type, written = excluded.written, "
+        "expires = excluded.expires"
+    )
+
+
+def _error_code(error: apsw.Error) -> int:
+    return getattr(error, "extendedresult", 0)  # those that are made in Python have none
+
+
+def _noop() -> None:
+    return
+
+
+class _CommitOutcomeUnknown(Exception):
+    """A COMMIT has failed, and nobody knows whether it counts when the file is opened again."""
+
+
+class Storage(Protocol):
+    """What an engine needs of a database: `Database` has it, and the simulator's stand-in."""
+
+    path: Path
+    opens: int
+    condition: StorageHealth
+    on_wait: Callable[[], None]
+
+    def prepare(self, tables: Iterable[Table]) -> None: ...
+
+    def has_integer_keys(self, table: Table) -> bool: ...
+
+    def rows(self, table: Table) -> list[tuple[Any, ...]]: ...
+
+    def rewrite(self, table: Table, rows: Iterable[Row]) -> None: ...
+
+    def load(self, table: Table) -> Iterator[tuple[Key, TableEntry]]: ...
+
+    def rows_of(self, table: Table, successor: bool = False) -> RowStore | None: ...
+
+    def row(self, table: Table, key: Key, entry: TableEntry) -> Row: ...
+
+    def write(self, changes: Changes) -> None: ...
+
+    def recover(self) -> None: ...
+
+    def purge_replaced_rows(self) -> bool: ...
+
+    def proof(self) -> bytes | None: ...
+
+    def close(self) -> None: ...
+
+
+DatabaseFactory = Callable[[Path, Path | None], Storage]
+"""From a data directory and a key file."""
+
+
+class Database:
+    """An open data directory. Raises SomaError when another process has it."""
+
+    def __init__(self, folder: Path, key_file: Path | None = None) -> None:
+        self.path = folder / DATABASE
+        self.condition = StorageHealth()
+        self._key_file = key_file or folder / "soma.key"
+        self._own_key = key_file is None
+        self._cipher: Cipher | None = None
+        self._lock = threading.Lock()
+        self.on_wait: Callable[[], None] = _noop
+        """Called again and again while a read waits for a write: others may wait for this node."""
+        self.opens = 0
+        """How often this file has been opened, this time counted."""
+        self._sql: dict[str, str] = {}
+        self._recorded = False
+        """Whether the catalogue knows of this start."""
+        self._owed: dict[str, Table] = {}
+        """Tables that have yet to be created: the disk had no room for them."""
+        _guarded(lambda: self._create_file(folder), f"cannot create '{folder}'")
+        self._connection = _guarded(lambda: connect(str(self.path)), f"cannot open '{self.path}'")
+        self._cursor = self._connection.cursor()
+        """For who holds the lock: to make one for each statement costs a fifth of a short one."""
+        try:
+            self._acquire_lock()
+        except BaseException:
+            self._connection.close()
+            raise
+
+    def _create_file(self, folder: Path) -> None:
+        make_folder(folder)
+        if self.path.exists():
+            return
+        if (folder / RESTORING).exists():
+            raise storage_error(
+                f"'{folder}' holds a backup that was not restored to its end: "
+                f"`soma restore FILE --data {folder}` begins anew"
+            )
+        open(self.path, "ab", opener=private_opener).close()  # SQLite gives its log the same rights
+
+    def _acquire_lock(self) -> None:
+        """Reading takes the exclusive lock, so that a full disk does not keep a node from it."""
+        self._connection.set_busy_timeout(limits.LOCK_WAIT_MS)
+        try:
+            for pragma in ("locking_mode=EXCLUSIVE", "journal_mode=WAL", "synchronous=FULL"):
+                self._connection.execute(f"PRAGMA {pragma}")
+            self._connection.execute(f"PRAGMA cache_size = -{limits.DATABASE_CACHE_KIB}")
+            known = self._connection.execute("SELECT 1 FROM sqlite_master").fetchall()
+            try:
+                self._run_deferred_setup()
+            except apsw.FullError as error:
+                if not known:
+                    raise
+                self._read_catalogue()
+                self.condition.full = str(error)
+        except (apsw.BusyError, apsw.LockedError) as error:
+            raise storage_error(
+                f"the data directory '{self.path.parent}' is in use by another process"
+            ) from error
+        except apsw.CorruptError as error:
+            raise storage_error(f"'{self.path}' is damaged ({error}): {WAY_OUT}") from error
+        except apsw.Error as error:
+            raise storage_error(f"cannot use '{self.path}': {error}") from error
+
+    def _record_start(self) -> None:
+        run = self._connection.execute
+        run("CREATE TABLE IF NOT EXISTS soma_meta(key TEXT PRIMARY KEY, value NOT NULL)")
+        run("CREATE TABLE IF NOT EXISTS soma_tables(name TEXT PRIMARY KEY, tbl TEXT NOT NULL)")
+        run("INSERT OR IGNORE INTO soma_meta VALUES ('schema', ?)", (_VERSION,))
+        run("INSERT OR REPLACE INTO soma_meta VALUES ('opened', strftime('%s', 'now'))")
+        run("INSERT OR IGNORE INTO soma_meta VALUES ('opens', 0)")
+        run("UPDATE soma_meta SET value = value + 1 WHERE key = 'opens'")
+        staging_tables.retire_staging_tables(run)
+        self._read_catalogue()
+
+    def _read_catalogue(self) -> None:
+        self.opens = int(self._meta("opens"))
+        found = self._meta("schema")
+        if found != _VERSION:
+            raise storage_error(f"'{self.path}' has schema {found}, this version reads {_VERSION}")
+        self._sql.update(self._connection.execute("SELECT name, tbl FROM soma_tables"))
+
+    def _meta(self, key: str) -> Any:
+        row = self._connection.execute("SELECT value FROM soma_meta WHERE key = ?", (key,))
+        return next((value for (value,) in row), None)
+
+    # --- tables ----------------------------------------------------------------------------------
+
+    def prepare(self, tables: Iterable[Table]) -> None:
+        """Creates what is missing, in one transaction. Raises SomaError for a wrong key."""
+        tables = list(tables)
+        with self._lock:
+            self._owed.update((t.name, t) for t in tables if t.name not in self._sql)
+            try:
+                _guarded(self._run_deferred_setup, f"cannot write '{self.path}'")
+            except SomaError as error:
+                if not isinstance(error.__cause__, apsw.FullError):
+                    raise
+                self.condition.full = str(error.__cause__)
+            sealed = any(table.rules.encrypted for table in tables)
+            if sealed and (not self._owed or self.proof() is not None):
+                self._unlock(create=True)
+
+    def _run_deferred_setup(self) -> None:
+        """Records the start and creates what is missing, unless that is done: a full disk may have
+        had no room for it. Raises apsw.Error."""
+        if self._recorded and not self._owed:
+            return
+        known = dict(self._sql)
+        try:
+            with self._connection:
+                if not self._recorded:
+                    self._record_start()
+                for table in self._owed.values():
+                    self._create(table)
+        except BaseException:
+            self._sql = known
+            raise
+        self._recorded, self._owed = True, {}
+
+    def _create(self, table: Table) -> None:
+        self._add(self._sql, table.name, table.log and not table.textual)
+
+    def _add(self, sql: dict[str, str], table: str, numbered: bool) -> str:
+        stem = re.sub(r"[^A-Za-z0-9_]", "_", table)
+        taken = {name.lower() for name in sql.values()}
+        name, number = stem, 2
+        while name.lower() in taken or name.lower().startswith(("soma_", "sqlite_")):
+            name, number = f"t{number}_{stem}", number + 1
+        self._connection.execute("INSERT INTO soma_tables VALUES (?, ?)", (table, name))
+        self._create_sql(name, numbered)
+        sql[table] = name
+        return name
+
+    def _add_staging_table(self, sql: dict[str, str], table: str, numbered: bool) -> None:
+        """Its rows are counted from the first one on: there may be many when it takes over."""
+        from .table_rows import row_count_script
+
+        self._connection.execute(row_count_script(self._add(sql, table, numbered), ends=True))
+
+    def _create_sql(self, name: str, numbered: bool) -> None:
+        key = "INTEGER" if numbered else "TEXT"
+        self._connection.execute(
+            f'CREATE TABLE "{name}"(key {key} PRIMARY KEY, value NOT NULL, type TEXT NOT NULL, '
+            "written INTEGER NOT NULL, expires INTEGER NOT NULL)"
+        )
+
+    def has_integer_keys(self, table: Table) -> bool:
+        """Whether the stored keys of a table are integers: a log of a standalone node."""
+        if table.name not in self._sql:
+            return table.log and not table.textual
+        columns = self._connection.execute(f'PRAGMA table_info("{self._sql[table.name]}")')
+        return any(name == "key" and kind == "INTEGER" for _, name, kind, *_ in columns)
+
+    def rewrite(self, table: Table, rows: Iterable[Row]) -> None:
+        """Stores a table anew, with the kind of keys that it has now, or leaves it as it was."""
+        name = self._sql[table.name]
+
+        def replace() -> None:
+            with self._connection:
+                self._connection.execute(f'DROP TABLE "{name}"')
+                self._create_sql(name, table.log and not table.textual)
+                insert = f'INSERT INTO "{name}" VALUES (?, ?, ?, ?, ?)'
+                self._connection.executemany(insert, (row for row in rows if row is not None))
+
+        _guarded(replace, f"cannot write '{self.path}'")
+
+    # --- reading ---------------------------------------------------------------------------------
+
+    def load(self, table: Table) -> Iterator[tuple[Key, TableEntry]]:
+        """All entries of a table, in order of first insertion, read as they are asked for. Raises
+        SomaError when they are damaged."""
+        return chain.from_iterable(self._entries(table, page) for page in self._pages(table))
+
+    def _entries(self, table: Table, page: list[Any]) -> Iterable[tuple[Key, TableEntry]]:
+        keys, stored, tags, written, expires, _ = zip(*page, strict=True)
+        values = self._values(table, keys, tags, stored)
+        return zip(keys, map(TableEntry, values, written, expires), strict=True)
+
+    def rows_of(self, table: Table, successor: bool = False) -> RowStore | None:
+        """The rows of a prepared table, or of its successor, to be read one by one, wherever they
+        are moved; None while the disk has no room for it."""
+        name = self._sql.get(table.name + staging_tables.NEXT if successor else table.name)
+        if name is None:
+            return None
+        from .table_rows import SqlRows
+
+        return SqlRows(table, name, self._ask, self._run_script, self._value, self._values)
+
+    def _values(
+        self, table: Table, keys: Sequence[Key], tags: Sequence[str], stored: Sequence[Any]
+    ) -> Sequence[Any]:
+        return decode_batch(tags, stored) or list(
+            map(self._value, repeat(table), keys, tags, stored)
+        )
+
+    def _value(self, table: Table, key: Key, tag: str, value: Any) -> Any:
+        try:
+            if tag != _SEALED:
+                return decode(tag, value)
+            return self._decrypt(table.name, key, value)
+        except SomaError as error:
+            damage = self._mark_damaged(table, str(error))
+            raise (error if tag == _SEALED else damage) from error
+
+    def _ask(self, table: Table, sql: str, args: Sequence[Any]) -> list[Any]:
+        """What a statement gives that reads a table."""
+        if table.name in self.condition.damaged:
+            raise damaged_error(table.name)
+        while not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
+            self.on_wait()
+        try:
+            return self._cursor.execute(sql, args).fetchall()
+        except (apsw.CorruptError, apsw.NotADBError, apsw.IOError) as error:
+            raise self._mark_damaged(table, str(error)) from error
+        except apsw.Error as error:
+            raise storage_error(f"cannot read '{self.path}': {error}") from error
+        finally:
+            self._lock.release()
+
+    def _run_script(self, script: str) -> None:
+        """Runs a script that changes what is beside the rows."""
+        with self._lock:
+            _guarded(lambda: self._run_script_atomically(script), f"cannot write '{self.path}'")
+
+    def _run_script_atomically(self, script: str) -> None:
+        with self._connection:
+            self._connection.execute(script)
+
+    def rows(self, table: Table) -> list[tuple[Any, ...]]:
+        """The rows of a prepared table as they are stored, in order of first insertion."""
+        return [row[:-1] for page in self._pages(table) for row in page]
+
+    def _pages(self, table: Table) -> Iterator[list[Any]]:
+        name = self._sql.get(table.name)
+        if name is None:
+            return  # a full disk has no room for it yet
+        sql = (
+            f'SELECT key, value, type, written, expires, rowid FROM "{name}" WHERE rowid > ? '
+            "ORDER BY rowid LIMIT ?"
+        )
+        last: Any = -(1 << 63)
+        while page := self._ask(table, sql, (last, limits.ROWS_PER_TURN)):
+            yield page
+            if len(page) < limits.ROWS_PER_TURN:
+                return
+            last = page[-1][-1]
+
+    def _mark_damaged(self, table: Table, why: str) -> SomaError:
+        self.condition.damaged[table.name] = why
+        return damaged_error(table.name)
+
+    # --- rows ------------------------------------------------------------------------------------
+
+    def row(self, table: Table, key: Key, entry: TableEntry) -> Row:
+        """The row of an entry. Raises SomaError for what has no stored form."""
+        stored = entry.value
+        if stored.__class__ is str and stored.isascii():  # as `encode` has it, only sooner
+            tag = "string"
+        elif stored.__class__ is int:
+            tag, stored = "int", str(stored)
+        else:
+            tag, stored = encode(stored)
+        value: str | bytes = stored
+        if table.rules.encrypted:
+            place = f"{table.name}\0{key}"
+            value, tag = self._unlock(create=True).seal(f"{tag}\n{stored}", place), _SEALED
+        return (key, value, tag, entry.written, entry.expires)
+
+    def _decrypt(self, name: str, key: Key, value: Any) -> Any:
+        tag, _, stored = self._unlock(create=False).open(value, f"{name}\0{key}").partition("\n")
+        return decode(tag, stored)
+
+    def _unlock(self, create: bool) -> Cipher:
+        if self._cipher is None:
+            proof = self._meta("proof")
+            key = load_key(self._key_file, create and self._own_key and proof is None)
+            if self._own_key:
+                with suppress(OSError):  # a copy that was put there by hand may be open to others
+                    make_private(self._key_file)
+            cipher = Cipher(key)
+            if proof is None:
+                sealed = cipher.seal("soma", "proof")
+                insert = "INSERT INTO soma_meta VALUES ('proof', ?)"
+                _guarded(
+                    lambda: self._connection.execute(insert, (sealed,)),
+                    f"cannot write '{self.path}'",
+                )
+            else:
+                check_key(cipher, proof, self._key_file)
+            self._cipher = cipher
+        return self._cipher
+
+    def proof(self) -> bytes | None:
+        """A text that the key of the encrypted slots has sealed, None without such slots."""
+        found: bytes | None = self._meta("proof")
+        return found
+
+    def set_key_check(self, proof: bytes) -> None:
+        """Rows that are sealed with that key are about to be restored."""
+        insert = "INSERT OR REPLACE INTO soma_meta VALUES ('proof', ?)"
+        _guarded(lambda: self._connection.execute(insert, (proof,)), f"cannot write '{self.path}'")
+
+    # --- writing ---------------------------------------------------------------------------------
+
+    def write(self, changes: Changes) -> None:
+        """Stores all of it, durably, or nothing. Raises SomaError when it could not be stored; one
+        whose `definite` is False when it may be there after a restart."""
+        try:
+            with self._lock:
+                self._write(changes)
+        except (OSError, apsw.Error) as error:
+            raise _failure(f"cannot write '{self.path}'", error) from error
+        except _CommitOutcomeUnknown as error:
+            may = f"cannot write '{self.path}': {error}: the write may have happened"
+            raise storage_error(may, UNKNOWN) from error
+
+    def _write(self, changes: Changes) -> None:
+        condition = self.condition
+        if condition.doubt:
+            self._overwrite_failed_commit()
+        try:
+            if not self._recorded or self._owed:
+                self._run_deferred_setup()
+            self._store(changes)
+        except apsw.FullError as error:
+            condition.full = str(error)
+            if not self._checkpoint_wal():
+                raise
+            self._run_deferred_setup()
+            self._store(changes)
+        if condition.full:
+            condition.full = ""
+
+    def _checkpoint_wal(self) -> bool:
+        """Moves what the write-ahead log holds into the database. Its room serves again then: a
+        deletion needs some of it, too. False: there is none to win."""
+        try:
+            ((_, records, moved),) = self._connection.execute("PRAGMA wal_checkpoint")
+        except apsw.Error:
+            return False
+        return bool(0 < records == moved)
+
+    def _store(self, changes: Changes) -> None:
+        puts: dict[str, list[Any]] = {}
+        deletes: dict[str, list[Any]] = {}
+        for (name, key), row in changes.items():
+            if row is None:
+                deletes.setdefault(name, []).append((key,))
+            elif name in puts:
+                puts[name].append(row)
+            else:
+                puts[name] = [row]
+        steps = puts.pop(staging_tables.STEPS, None)
+        cursor, sql, name = self._cursor, self._sql, ""
+        try:
+            if puts and len(changes) == 1:  # one statement is a transaction by itself
+                name, (row,) = puts.popitem()
+                self._commit(_upsert_sql(sql[name]), row)
+                return
+            cursor.execute("BEGIN IMMEDIATE")
+            if steps is not None:
+                sql = staging_tables.apply_staging_steps(
+                    self._connection.execute, sql, steps, self._add_staging_table
+                )
+            for name, rows in deletes.items():
+                cursor.executemany(f'DELETE FROM "{sql[name]}" WHERE key = ?', rows)
+            for name, rows in puts.items():
+                cursor.executemany(_upsert_sql(sql[name]), rows)
+            name = ""
+            self._commit()
+            self._sql = sql
+        except BaseException as error:
+            if name and isinstance(error, apsw.CorruptError):
+                self.condition.damaged[name] = str(error)
+            if self._connection.in_transaction:
+                self._connection.execute("ROLLBACK")
+            raise
+
+    def _commit(self, statement: str = "COMMIT", row: Row = None) -> None:
+        """After an error while it syncs, a commit may lie whole in the log, and would count when
+        the file is opened again. Another one in its place rules that out, if the disk takes it."""
+        try:
+            self._cursor.execute(statement, row)
+        except apsw.Error as error:
+            if self._connection.in_transaction:
+                self._connection.execute("ROLLBACK")
+            if isinstance(error, apsw.FullError) or _error_code(error) == apsw.SQLITE_IOERR_WRITE:
+                raise  # the last record, which makes it count, cannot be in the log
+            self.condition.doubt = str(error)
+            try:
+                self._overwrite_failed_commit()
+            except apsw.Error:
+                raise _CommitOutcomeUnknown(str(error)) from error
+            raise
+
+    def _overwrite_failed_commit(self) -> None:
+        """Writes a record over what a failed commit has left in the log. Raises apsw.Error."""
+        insert = "INSERT OR REPLACE INTO soma_meta VALUES ('ruled out', hex(randomblob(8)))"
+        self._connection.execute(insert)
+        self.condition.doubt = ""
+
+    def recover(self) -> None:
+        """Finds out whether a disk that has failed, or was full, takes writes again."""
+        if not (self.condition.doubt or self.condition.full):
+            return
+        with self._lock, suppress(apsw.Error):
+            if self.condition.doubt:
+                self._overwrite_failed_commit()
+            if self.condition.full:
+                self._run_deferred_setup()
+                self._overwrite_failed_commit()
+                self.condition.full = ""
+
+    def purge_replaced_rows(self) -> bool:
+        """Deletes some rows of tables that others have replaced. Whether there are more."""
+        if self.condition.doubt or self.condition.full or not self._lock.acquire(blocking=False):
+            return False
+        try:
+            return staging_tables.purge_replaced_rows(self._connection, self._sql)
+        except apsw.Error:
+            return False  # a full disk, or a damaged one: later, or with the next start
+        finally:
+            self._lock.release()
+
+    def close(self) -> None:
+        """Gives the directory up, whatever the disk says: what was acknowledged is in the log."""
+        with self._lock:
+            self._connection.close(True)

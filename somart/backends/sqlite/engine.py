@@ -1,0 +1,507 @@
+"""One node: tables in memory or on disk, and the commits that change them.
+
+A commit is applied in memory at once and gets a ticket; `group_commit.py` keeps it until the disk
+has stored it. When that fails, memory goes back to what is stored. A node of a cluster has such an
+engine, too, for all that it keeps itself (`backends/cluster_engine.py`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Protocol
+
+from ...base import limits
+from ...errors import SomaError
+from ...storage.durable_table import StoredTable
+from ...storage.index_file import IndexJournal
+from ...storage.row_cache import RowCache
+from ...storage.table import HistorySink, Key, Table, TableEntry, TransitionEntry
+from ...storage.value_codec import check_key
+from ...txn.slot_properties import SlotRules
+from ...txn.transaction import Transaction
+from ..engine import DURABLE, Conflict
+from .disk_health import damaged_error
+from .disk_writer import Disk, LocalDisk
+from .group_commit import CommitQueue, PendingCommit
+from .undo_log import EvictionOrderUndo, Places, Undo, apply_undo
+
+if TYPE_CHECKING:
+    from .database import Changes, DatabaseFactory, Row, Storage
+
+_DURABLE_RULES = SlotRules(persistent=True)
+
+
+class DeferredWriter(Protocol):
+    """Who changes a table in memory without a commit, and stores the rows later: the log."""
+
+    @property
+    def revision(self) -> int:
+        """That of its last change."""
+
+    def unflushed_keys(self) -> Iterable[tuple[str, Key]]:
+        """The tables and keys of the rows that it has yet to store."""
+
+
+def wall_clock() -> int:
+    """Milliseconds since the epoch."""
+    return time.time_ns() // 1_000_000
+
+
+class StandaloneEngine:
+    """The engine of a single node. Without a data directory everything is in memory only. `cache`
+    bounds what tables with a data directory take in memory, in bytes. Without `alone` others store
+    later what they have agreed on, so that indexes cannot be kept for the next process."""
+
+    def __init__(
+        self,
+        data_dir: str | Path | None = None,
+        *,
+        key_file: str | Path | None = None,
+        clock: Callable[[], int] = wall_clock,
+        database_factory: DatabaseFactory | None = None,
+        cache: int = limits.CACHE_BYTES,
+        disk: Disk | None = None,
+        alone: bool = True,
+    ) -> None:
+        self.clock = clock
+        self.cache = RowCache(cache)
+        self.tracks = False
+        self.fences = False
+        self.disk = LocalDisk(database_factory) if disk is None else disk
+        self.commits = CommitQueue(self)
+        self.data_dir = None if data_dir is None else Path(data_dir)
+        self._alone = alone
+        self._key_file = None if key_file is None else Path(key_file)
+        self.database: Storage | None = None
+        """None without a data directory, and until a durable table has made it necessary."""
+        self._tables: dict[str, Table] = {}
+        self._own: dict[str, Table] = {}
+        self._ahead: dict[Table, DeferredWriter] = {}
+        self._besides: list[HistorySink] = []
+        self.revision = 1
+        """Counts the commits of this process."""
+        self.tell: Callable[[str], None] = _ignore_line
+        """Gets lines for whoever looks after the node: what is wrong with its disk."""
+        self._reported: list[str] = []
+        self._journal: IndexJournal | None = None
+        """Of the indexes that lie on disk."""
+        if self.data_dir is not None and self.disk.has_files:
+            self._journal = IndexJournal(self.data_dir, self.commits, keep=alone)
+
+    @property
+    def database_path(self) -> Path | None:
+        """The SQLite file, once a durable table has made it necessary."""
+        return None if self.database is None else self.database.path
+
+    # --- for backups -----------------------------------------------------------------------------
+
+    @property
+    def tables(self) -> tuple[Table, ...]:
+        """The tables of the program."""
+        return tuple(self._tables.values())
+
+    @property
+    def last_ticket(self) -> int:
+        """That of the last commit."""
+        return self.commits.last
+
+    def row(self, table: Table, key: Key, entry: TableEntry) -> Row:
+        """An entry as it is stored, sealed if its slot is encrypted. Raises SomaError."""
+        assert self.database is not None, "only what is durable has a stored form"
+        return self.database.row(table, key, entry)
+
+    def proof(self) -> bytes | None:
+        """What shows whether a key is that of the encrypted slots; None without any."""
+        return None if self.database is None else self.database.proof()
+
+    # --- tables ----------------------------------------------------------------------------------
+
+    def table(
+        self, name: str, rules: SlotRules, log: bool = False, ahead: DeferredWriter | None = None
+    ) -> Table:
+        """The table of that name; without a data directory it is never durable."""
+        found = self._tables.get(name)
+        if found is None:
+            if self.data_dir is None and rules.persistent:
+                rules = _in_memory(rules)
+            # Also those that never lie on disk are of this class: one for all is quicker to call.
+            found = self._tables[name] = StoredTable(name, rules, log, self.cache)
+            found.journal = self._journal
+            if ahead is not None:
+                self._ahead[found] = ahead
+        return found
+
+    def known(self, name: str) -> Table | None:
+        """The table of that name, if somebody has asked for it before."""
+        return self._tables.get(name)
+
+    def internal_table(self, name: str) -> Table:
+        """A durable table of the runtime's own. Its owner reads it from the database row by row,
+        and keeps it in another form."""
+        found = self._own.get(name)
+        if found is None:
+            found = self._own[name] = Table(name, _DURABLE_RULES)
+            if self.database is not None:
+                self.database.prepare([found])
+        return found
+
+    def open_late(self, table: Table) -> None:
+        """Makes a table usable that has come after `open`."""
+        if self.database is not None:
+            self.database.prepare([table])
+            self._load_lazily(table)
+
+    def sharded(self, table: Table) -> bool:
+        """Never: all keys are here."""
+        return False
+
+    def sums(self, table: Table) -> bool:
+        """Never: nobody else adds."""
+        return False
+
+    async def fetch(self, transaction: Transaction, table: Table, key: Key) -> None:
+        """Nothing is elsewhere."""
+
+    async def fetch_all(self, transaction: Transaction, table: Table, values: bool) -> None:
+        """Nothing is elsewhere."""
+
+    async def fetch_count(self, transaction: Transaction, table: Table) -> None:
+        """Nothing is elsewhere."""
+
+    def id_after(self, table: Table, last: int) -> int:
+        """1, 2, 3 …"""
+        return last + 1
+
+    def record_key(self, table: Table) -> Key:
+        """The key of the next record of a log: 1, 2, 3 …"""
+        table.ready()
+        if table.textual:
+            return self._key_after(table)
+        key = table.next_key
+        table.next_key = key + 1
+        return key
+
+    def _key_after(self, table: Table) -> Key:
+        """A node of a cluster has used this data directory: go on as it does."""
+        from ...protocols.replica.key_versions import later_record_key
+
+        table.next_key = later_record_key(str(table.next_key), self.clock())
+        return table.next_key
+
+    def open(self) -> None:
+        """Opens the data directory if a table is durable. Raises SomaError when it cannot."""
+        durable = [table for table in self._tables.values() if table.durable]
+        if self.data_dir is None or not (durable or self._own):
+            return
+        fresh = self.database is None
+        if self.database is None:
+            if self._journal is not None:
+                self._journal.look()
+            self.database = self.disk.open(self.data_dir, self._key_file)
+        self._besides = [table.beside for table in durable if table.beside is not None]
+        histories = [table for beside in self._besides for table in (beside.pages, beside.shelves)]
+        try:
+            self.database.prepare([*self._own.values(), *durable, *histories])
+        except SomaError:
+            self.close_database()
+            raise
+        for beside in self._besides:
+            beside.open(self.database)
+        for table in durable:
+            if table.log and not table.textual:
+                table.textual = not self.database.has_integer_keys(table)
+            self._load_lazily(table)
+        if fresh and self._journal is not None:
+            self._journal.begin(self.database, durable)
+        self._report_disk_health()
+
+    def _load_lazily(self, table: Table) -> None:
+        database = self.database
+        assert database is not None
+        assert isinstance(table, StoredTable)
+        table.load_from(database.rows_of(table), lambda: database.load(table))
+
+    def stored(self) -> Iterable[Table]:
+        """The durable tables that the program's handlers use."""
+        return [table for table in self._tables.values() if table.durable]
+
+    async def load(self) -> None:
+        """Reads the tables into memory that fit, in turns with whoever else has something to do: to
+        be awaited before the node is ready. What is damaged is left out, see `health_problem`."""
+        import trio
+
+        for table in self.stored():  # the first rows show which of them stay on disk
+            with suppress(SomaError):
+                table.load_some(limits.ROWS_PER_TURN)
+        for table in self.stored():
+            with suppress(SomaError):
+                while table.load_some(limits.ROWS_PER_TURN):
+                    await trio.lowlevel.checkpoint()
+        for beside in self._besides:
+            with suppress(SomaError):
+                beside.ready()
+        self._report_disk_health()
+
+    # --- the disk --------------------------------------------------------------------------------
+
+    def health_problem(self) -> str:
+        """Why the data of this node had better not be used; empty if they may."""
+        return "" if self.database is None else self.database.condition.unready
+
+    def _report_disk_health(self) -> None:
+        """Tells what has changed for the worse, once."""
+        if self.database is not None:
+            lines = self.database.condition.report(self.database.path)
+            for line in lines:
+                if line not in self._reported:
+                    self.tell(line)
+            self._reported = lines
+
+    # --- commits ---------------------------------------------------------------------------------
+
+    def commit(self, transaction: Transaction) -> int:
+        """Applies in memory; the ticket says what the answer has to wait for."""
+        if transaction.tracking and not transaction.valid():
+            raise Conflict
+        ticket = transaction.wait_for
+        if transaction.writes:
+            changes = self.changes(transaction)
+            undo = self.apply(transaction)
+            if changes:
+                ticket = self.enqueue(changes, undo)
+        return ticket if ticket > self.commits.settled or self.commits.failed else DURABLE
+
+    def changes(self, transaction: Transaction) -> Changes:
+        """The rows that a transaction wants stored. Raises SomaError for bad values."""
+        changes: Changes = {}
+        database = self.database
+        if database is None:
+            return changes
+        damaged = database.condition.damaged
+        for table, pending in transaction.writes.items():
+            if not table.rules.persistent:
+                continue
+            name = table.name
+            if damaged:
+                self.check_not_damaged(table)
+            for key in table.dead:
+                changes[name, key] = None
+            for key, entry in pending.data.items():
+                if not (table.log or key.isascii()):
+                    check_key(key)
+                changes[name, key] = None if entry is None else database.row(table, key, entry)
+            if table.dead:
+                table.dead = []
+        return changes
+
+    def check_not_damaged(self, table: Table) -> None:
+        """Raises SomaError for a table that cannot be written, or whose histories cannot: that
+        would take the commits of others along."""
+        assert self.database is not None
+        beside = table.beside
+        for one in (table,) if beside is None else (table, beside.shelves, beside.pages):
+            if one.name in self.database.condition.damaged:
+                raise damaged_error(one.name)
+
+    def apply(self, transaction: Transaction) -> Undo:
+        """Changes the tables in memory."""
+        revision = self.revision = self.revision + 1
+        undo: Undo = []
+        places: Places = {}
+        for table, pending in transaction.writes.items():
+            if (order := table.order) is not None:
+                places.update(((order, key), order.rank(key)) for key in pending.data)
+            for key, entry in pending.data.items():
+                if entry is None:
+                    undo.append((table, key, table.drop(key), None))
+                else:
+                    entry.revision = revision
+                    undo.append((table, key, table.put(key, entry), entry))
+                    if (
+                        entry.__class__ is TransitionEntry
+                        and entry.news
+                        and table.beside is not None
+                    ):
+                        table.beside.add(entry.news, self.commits.last + 1)
+                        entry.news = ()
+        if transaction.uses is not None:
+            places.update((place, before) for place, (before, _) in transaction.uses.items())
+        return EvictionOrderUndo(undo, places) if places else undo
+
+    def enqueue(
+        self,
+        changes: Changes,
+        undo: Undo,
+        take_back: Callable[[], None] | None = None,
+        unnoticed: bool = False,
+    ) -> int:
+        """Queues rows for the disk, and gives their ticket; see `PendingCommit`. With `unnoticed`
+        the caller sees to it that they are written."""
+        commits, cache = self.commits, self.cache
+        ticket = commits.last = commits.last + 1
+        for table, _, _, _ in undo:
+            if table.rules.persistent:
+                table.ticket = ticket
+        commits.waiting.append(PendingCommit(ticket, changes, undo, take_back))
+        if on_disk := cache.large:
+            for name, key in changes:
+                if name in on_disk:
+                    on_disk[name].queued(key, ticket)
+        cache.written += len(changes)
+        if cache.written >= cache.every:
+            cache.look(self._move_to_disk)
+        if self.disk.eager and not unnoticed:
+            self.disk.queued(commits)
+        return ticket
+
+    def _disk_tables(self) -> Iterator[StoredTable]:
+        for table in self._tables.values():
+            if isinstance(table, StoredTable) and not table.resident:
+                yield table
+
+    def _move_to_disk(self, table: StoredTable) -> None:
+        ahead, name = self._ahead.get(table), table.name
+        unstored = (
+            {} if ahead is None else {key: 0 for of, key in ahead.unflushed_keys() if of == name}
+        )
+        for commit in (*self.commits.writing, *self.commits.waiting):
+            unstored.update((key, commit.ticket) for of, key in commit.changes if of == name)
+        revision = self.revision if ahead is None else max(1, ahead.revision)
+        table.move_to_disk(unstored, revision, self._alone)
+
+    def sweep(self) -> None:
+        """Forgets entries whose time is over, in memory and with the next write in storage. A disk
+        that has failed is tried again."""
+        changes: Changes = {}
+        if self.database is not None:
+            self.database.recover()
+            self._report_disk_health()
+        for table in self._tables.values():
+            if table.beside is not None:
+                table.beside.sweep(changes)
+            if table.rules.ttl is not None:
+                try:
+                    table.ready()
+                    table.expire(self.clock())
+                except SomaError:
+                    continue  # it is damaged
+                changes.update({(table.name, key): None for key in table.dead})
+                table.dead = []
+        if self.database is not None and (changes or any(one.waits for one in self._besides)):
+            self.enqueue(changes, [])
+
+    def sweep_on(self) -> int:
+        """See `Engine.sweep_on`."""
+        before = self.commits.last
+        if any(table.behind for table in self._tables.values()):
+            self.sweep()
+        return DURABLE if self.commits.last == before else self.commits.last
+
+    def index_some(self) -> bool:
+        """See `Engine.index_some`."""
+        if self.database is not None and self.database.purge_replaced_rows():
+            return True
+        tables = self._tables.values()
+        return any(table.indexes.index_some() for table in tables if table.indexes is not None)
+
+    def confirm(self, transaction: Transaction) -> int:
+        """What a failed transaction has read is true once it is durable."""
+        return transaction.wait_for
+
+    # --- durability ------------------------------------------------------------------------------
+
+    def check(self, ticket: int) -> None:
+        """Raises the SomaError with which a commit failed."""
+        if self.commits.failed:
+            self.commits.check(ticket)
+
+    def flush(self) -> None:
+        """Writes all waiting commits now. Failures are for `check`."""
+        self.disk.flush(self.commits)
+
+    def try_flush_inline(self, ticket: int) -> bool:
+        """See `Engine.try_flush_inline`."""
+        return ticket <= self.commits.settled or self.disk.flush_if_fast(self.commits, True)
+
+    def pause_after(self, conflicts: int) -> float:
+        """Nobody else is there to wait for."""
+        return 0.0
+
+    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
+        """Nobody else decides on commits of this node."""
+        return False
+
+    async def wait_durable(self, ticket: int) -> None:
+        """Returns when the ticket is durable. Raises SomaError when it could not be stored."""
+        commits = self.commits
+        if ticket > commits.settled:
+            await self.disk.settle(commits, ticket)
+        if commits.failed:
+            commits.check(ticket)
+
+    def complete(self, group: list[PendingCommit]) -> None:
+        """See `Holder.complete`: the histories of entities. The files of indexes are told, too."""
+        if self._journal is not None and self._journal.users:
+            self._journal.announce()
+        for beside in self._besides:
+            beside.writes(group[-1].ticket, group[-1].changes)
+
+    def write(self, changes: Changes) -> None:
+        """See `Holder.write`."""
+        assert self.database is not None
+        self.database.write(changes)
+
+    def written(self, group: list[PendingCommit]) -> None:
+        """See `Holder.written`."""
+        for beside in self._besides:
+            beside.settled(stored=True)
+        if on_disk := self.cache.large:  # these keep in memory what is not stored yet
+            for commit in group:
+                for (name, key), row in commit.changes.items():
+                    if name in on_disk:
+                        on_disk[name].stored(key, commit.ticket, row)
+        if self._journal is not None and self._journal.keeps:
+            self._journal.stored(self.commits.settled)
+
+    def lost(self, commits: list[PendingCommit]) -> None:
+        """See `Holder.lost`."""
+        for commit in reversed(commits):
+            apply_undo(commit.undo)
+        for beside in self._besides:
+            beside.settled(stored=False)
+        if self.cache.large:
+            self.revision += 1
+            for table in self._disk_tables():
+                table.take_back(self.revision)
+        if self._journal is not None:
+            self._journal.settled = self.commits.settled
+        self._report_disk_health()
+
+    def close(self) -> None:
+        """Writes what waits and gives up the data directory."""
+        if self.database is not None:
+            self.flush()
+            self.close_database()
+            for table in self._tables.values():
+                if self._journal is not None and table.indexes is not None:
+                    table.indexes.leave()
+
+    def close_database(self) -> None:
+        """Gives up the data directory as it is."""
+        self._report_disk_health()
+        if self.database is not None:
+            self.database.close()
+        self.database = None
+
+
+def _ignore_line(_line: str) -> None:
+    return
+
+
+def _in_memory(rules: SlotRules) -> SlotRules:
+    from dataclasses import replace
+
+    return replace(rules, persistent=False)

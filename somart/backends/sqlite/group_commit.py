@@ -1,0 +1,146 @@
+"""Commits on their way to the disk: their tickets, their groups, and what became of them. No I/O.
+
+A commit is applied in memory before it gets here. Commits that have come together are written as
+one group. When that fails, they and all that wait behind them are lost, since these may have read
+what the first ones wrote.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass
+from heapq import heappop, heappush
+from itertools import count
+from typing import TYPE_CHECKING, Protocol
+
+from ...base import limits
+from ...errors import SomaError
+from ..engine import DURABLE
+from .disk_health import storage_error
+
+if TYPE_CHECKING:
+    from .database import Changes
+    from .undo_log import Undo
+
+Told = Callable[[bool], None]
+"""True: stored; False: lost, with all commits after it."""
+
+
+@dataclass(slots=True)
+class PendingCommit:
+    """Rows to be stored, and how memory goes back if they are not: by `undo` the tables, then by
+    `take_back` whatever else has changed with them."""
+
+    ticket: int
+    changes: Changes
+    undo: Undo
+    take_back: Callable[[], None] | None = None
+
+
+class CommitHost(Protocol):
+    """Who has the commits in memory, and the database that they go to."""
+
+    def complete(self, group: list[PendingCommit]) -> None:
+        """These commits are about to be written together: adds to them what goes along."""
+
+    def write(self, changes: Changes) -> None:
+        """Stores all of it or, raising SomaError, nothing. It may be called in another thread."""
+
+    def written(self, group: list[PendingCommit]) -> None:
+        """These commits are durable."""
+
+    def lost(self, commits: list[PendingCommit]) -> None:
+        """These commits will never be stored: memory has to go back to what it was before."""
+
+
+class CommitQueue:
+    """The commits of one node. Tickets count up from 1, and are settled in this order."""
+
+    def __init__(self, holder: CommitHost) -> None:
+        self._holder = holder
+        self.writing: list[PendingCommit] = []
+        self.waiting: list[PendingCommit] = []
+        self.last = DURABLE
+        """The ticket of the newest commit."""
+        self.settled = DURABLE
+        """Up to this ticket commits are stored or lost."""
+        self.large = DURABLE
+        """The ticket of the newest commit that takes long to write, however quick the disk is."""
+        self.failed: deque[tuple[int, int, SomaError]] = deque(maxlen=limits.FAILED_RANGES)
+        """The first and the last ticket of commits that were lost together, and why."""
+        self.undoing = False
+        """Whether memory is going back to what is stored, right now."""
+        self._told: list[tuple[int, int, Told]] = []
+        self._order = count()
+
+    def check(self, ticket: int) -> None:
+        """Raises the SomaError with which a commit was lost."""
+        for low, high, error in self.failed:
+            if low <= ticket <= high:
+                raise SomaError(str(error), error.kind) from error
+
+    def is_lost(self, ticket: int) -> bool:
+        """Whether the disk has refused this commit."""
+        return any(low <= ticket <= high for low, high, _ in self.failed)
+
+    def on_durable(self, ticket: int, told: Told) -> None:
+        """Calls back when a ticket is stored or lost, at once if it is; in the order of tickets."""
+        if ticket <= self.settled:
+            told(not self.is_lost(ticket))
+        else:
+            heappush(self._told, (ticket, next(self._order), told))
+
+    # --- for the disk ----------------------------------------------------------------------------
+
+    def take_group(self) -> Changes:
+        """Begins to write the oldest commits, and gives their rows."""
+        group = self.writing = self.waiting[: limits.BATCH_TRANSACTIONS]
+        self.waiting = self.waiting[limits.BATCH_TRANSACTIONS :]
+        self._holder.complete(group)
+        return merge_commit_rows(group)
+
+    def write(self, changes: Changes) -> SomaError | None:
+        """Stores the rows of a group, and gives why that has failed. It changes nothing in memory,
+        so it may run in another thread."""
+        try:
+            self._holder.write(changes)
+        except SomaError as error:
+            return error
+        return None
+
+    def settle(self, failure: SomaError | None) -> None:
+        """The group that was being written is stored, or has failed."""
+        group, self.writing = self.writing, []
+        if failure is None:
+            self.settled = group[-1].ticket
+            self._holder.written(group)
+        else:
+            self._roll_back_group(group, failure)
+        while self._told and self._told[0][0] <= self.settled:
+            heappop(self._told)[2](failure is None)
+
+    def _roll_back_group(self, group: list[PendingCommit], failure: SomaError) -> None:
+        lost, self.waiting = group + self.waiting, []
+        last, tried = lost[-1].ticket, group[-1].ticket
+        self.settled = last
+        if failure.definite is False and tried < last:  # of those that waited nothing is on disk
+            self.failed.append((tried + 1, last, storage_error("a write before this has failed")))
+            last = tried
+        self.failed.append((lost[0].ticket, last, failure))
+        self.undoing = True
+        self._holder.lost(lost)
+        self.undoing = False
+        for commit in reversed(lost):
+            if commit.take_back is not None:
+                commit.take_back()
+
+
+def merge_commit_rows(group: list[PendingCommit]) -> Changes:
+    """What commits leave when they are stored one after the other."""
+    if len(group) == 1:
+        return group[0].changes
+    changes: Changes = {}
+    for commit in group:
+        changes.update(commit.changes)
+    return changes

@@ -1,0 +1,240 @@
+"""The rows of one table in the SQLite file, read when they are asked for.
+
+Once a table has become too large for the memory, the file counts its rows: `soma_counts(tbl,
+visible, reserved)`, which triggers of the table keep. A version that knows nothing of it keeps it
+right, too; where it has made the table anew, the triggers are gone, and rows are counted again.
+Tables whose entries end get an index on their ends.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import cached_property, lru_cache
+from typing import TYPE_CHECKING, Any
+
+from ...errors import SomaError
+from ...storage.row_cache import size_of
+
+if TYPE_CHECKING:
+    from ...storage.cached_row import Kept
+    from ...storage.disk_table import Items, StoredCounts
+    from ...storage.table import Key, Table
+
+Ask = Callable[["Table", str, Sequence[Any]], list[tuple[Any, ...]]]
+"""Runs a statement that reads a table, and gives its rows. Raises SomaError, for damage too."""
+Reveal = Callable[["Table", "Key", str, Any], Any]
+"""The value of a table's row: from its key, its tag, and what is stored."""
+RevealAll = Callable[["Table", Sequence["Key"], Sequence[str], Sequence[Any]], Sequence[Any]]
+"""The same for many rows."""
+
+_RESERVED = "{0} >= '__' AND {0} < '_`'"
+"""Keys that begin with two underscores: what follows an underscore is a backquote."""
+
+
+class SqlRows:
+    """See `memory.ondisk.Rows`. `name` is that of the SQL table, `change` runs a script in one
+    transaction."""
+
+    def __init__(
+        self,
+        table: Table,
+        name: str,
+        ask: Ask,
+        change: Callable[[str], None],
+        reveal: Reveal,
+        reveal_all: RevealAll,
+    ) -> None:
+        self._ends = table.rules.ttl is not None
+        self._name = name
+        self._table = table
+        self._ask = ask
+        self._change = change
+        self._reveal = reveal
+        self._reveal_all = reveal_all
+        self._one = f'SELECT value, type, written, expires FROM "{name}" WHERE key = ?'
+        self._any = f'SELECT 1 FROM "{name}" WHERE key = ?'
+
+    def _run(self, sql: str, args: Sequence[Any]) -> list[tuple[Any, ...]]:
+        return self._ask(self._table, sql, args)
+
+    # --- numbers ---------------------------------------------------------------------------------
+
+    def more_than(self, number: int) -> bool:
+        """See `Rows`. Row ids end at the number of rows that there ever were."""
+        if (known := self._stored_counts()) is not None:
+            return sum(known) > number
+        if self._value(f'SELECT max(rowid) FROM "{self._name}"', 0) <= number:
+            return False
+        some = f'SELECT count(*) FROM (SELECT 1 FROM "{self._name}" LIMIT ?)'
+        return bool(self._run(some, (number + 1,))[0][0] > number)
+
+    def count(self, known: StoredCounts | None = None) -> tuple[int, int]:
+        """See `Rows`."""
+        found = self._stored_counts()
+        if found is None:
+            with suppress(SomaError):  # a full disk: it is tried again at the next start
+                self._change(row_count_script(self._name, self._ends, known))
+            found = self._stored_counts() or self._count()
+        return found
+
+    def _stored_counts(self) -> tuple[int, int] | None:
+        """What the file says, if triggers have kept it."""
+        wanted = ["soma_counts", f"soma_added_{self._name}"]
+        if self._ends:  # also where `ttl` is new
+            wanted.append(f"soma_ends_{self._name}")
+        marks = ", ".join("?" * len(wanted))
+        there = f"SELECT count(*) FROM sqlite_master WHERE name IN ({marks})"
+        if self._run(there, wanted)[0][0] < len(wanted):
+            return None
+        found = self._run("SELECT visible, reserved FROM soma_counts WHERE tbl = ?", (self._name,))
+        return None if not found else (found[0][0], found[0][1])
+
+    def _count(self) -> tuple[int, int]:
+        reserved = self._value(
+            f'SELECT count(*) FROM "{self._name}" WHERE {_RESERVED.format("key")}', 0
+        )
+        return self._value(f'SELECT count(*) FROM "{self._name}"', 0) - reserved, reserved
+
+    def last(self) -> Key | None:
+        """See `Rows`."""
+        return self._run(f'SELECT max(key) FROM "{self._name}"', ())[0][0]
+
+    def _value(self, sql: str, default: int, *args: Any) -> int:
+        found = self._run(sql, args)[0][0]
+        return default if found is None else int(found)
+
+    # --- rows ------------------------------------------------------------------------------------
+
+    @cached_property
+    def _cached_row_class(self) -> type[Kept]:
+        """Imported with the first row, see there."""
+        from ...storage.cached_row import Kept
+
+        return Kept
+
+    def read(self, key: Key) -> Kept | None:
+        """See `Rows`."""
+        table = self._table
+        try:
+            found = self._ask(table, self._one, (key,))
+        except UnicodeEncodeError:
+            return None  # half a character is in no stored key
+        if not found:
+            return None
+        stored, tag, written, expires = found[0]
+        value = self._reveal(table, key, tag, stored)
+        return self._cached_row_class(value, written, expires, size_of(tag, stored))
+
+    def some(self, keys: Sequence[Key]) -> Items:
+        """See `Rows`."""
+        return self._items(self._run(_select_keys_sql(self._name, len(keys)), keys))
+
+    def _items(self, rows: list[tuple[Any, ...]]) -> Items:
+        """Column by column: that leaves the loops to Python's own functions."""
+        if not rows:
+            return []
+        keys, stored, tags, written, expires = zip(*rows, strict=True)
+        values = self._reveal_all(self._table, keys, tags, stored)
+        entries = map(self._cached_row_class, values, written, expires, map(size_of, tags, stored))
+        return list(zip(keys, entries, strict=True))
+
+    def has(self, key: Key) -> bool:
+        """See `Rows`."""
+        try:
+            return bool(self._run(self._any, (key,)))
+        except UnicodeEncodeError:
+            return False
+
+    def page(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
+        """See `Rows`."""
+        rows = self._page("key, value, type, written, expires", after, most, backwards, now)
+        return self._items(rows)
+
+    def keys(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
+        """See `Rows`."""
+        return self._page("key, NULL", after, most, backwards, now)
+
+    def _page(
+        self, what: str, after: Key | None, most: int, backwards: bool, now: int
+    ) -> list[Any]:
+        beyond, order = ("<", "DESC") if backwards else (">", "ASC")
+        wanted, args = [], []
+        if after is not None:
+            wanted.append(f"key {beyond} ?")
+            args.append(after)
+        if now:
+            wanted.append("NOT (expires > 0 AND expires <= ?)")
+            args.append(now)
+        where = f"WHERE {' AND '.join(wanted)}" if wanted else ""
+        sql = f'SELECT {what} FROM "{self._name}" {where} ORDER BY key {order} LIMIT ?'
+        return self._run(sql, (*args, most))
+
+    # --- time ------------------------------------------------------------------------------------
+
+    def over(self, now: int, most: int) -> list[Key]:
+        """See `Rows`."""
+        sql = (
+            f'SELECT key FROM "{self._name}" WHERE expires > 0 AND expires <= ? '
+            "ORDER BY expires LIMIT ?"
+        )
+        return [key for (key,) in self._run(sql, (now, most))] if self._ends else []
+
+    def count_expired(self, now: int) -> int:
+        """See `Rows`."""
+        sql = (
+            f'SELECT count(*) FROM "{self._name}" WHERE expires > 0 AND expires <= ? '
+            f"AND NOT ({_RESERVED.format('key')})"
+        )
+        return self._value(sql, 0, now) if self._ends else 0
+
+    def next_expiry(self, now: int) -> int:
+        """See `Rows`."""
+        sql = f'SELECT min(expires) FROM "{self._name}" WHERE expires > ? AND expires > 0'
+        return self._value(sql, 0, now) if self._ends else 0
+
+
+@lru_cache(maxsize=1_024)
+def _select_keys_sql(name: str, keys: int) -> str:
+    """The statement that reads the rows of so many keys. `IN` would sort them into a tree first."""
+    listed = ", ".join(["(?)"] * keys)
+    return (
+        f"SELECT key, value, type, written, expires FROM (VALUES {listed}) AS wanted "
+        f'CROSS JOIN "{name}" ON key = wanted.column1'
+    )
+
+
+def row_count_script(name: str, ends: bool, known: StoredCounts | None = None) -> str:
+    """A script that counts the rows of an SQL table, and has them counted from now on; with `ends`
+    there is an index on the ends of entries, too."""
+    reserved, rows, visible, hidden = _RESERVED.format("key"), f'"{name}"', 0, 0
+    if known is not None:
+        visible, hidden, others = known
+        rows = f"(SELECT key FROM {rows} WHERE key IN ({', '.join(map(_literal, others))}))"
+    index = f'CREATE INDEX IF NOT EXISTS "soma_ends_{name}" ON "{name}"(expires) WHERE expires > 0;'
+    return f"""
+        CREATE TABLE IF NOT EXISTS soma_counts(
+            tbl TEXT PRIMARY KEY, visible INTEGER NOT NULL, reserved INTEGER NOT NULL);
+        INSERT OR REPLACE INTO soma_counts SELECT '{name}', {visible} + whole - r, {hidden} + r FROM
+            (SELECT count(*) AS whole FROM {rows}),
+            (SELECT count(*) AS r FROM {rows} WHERE {reserved});
+        {_trigger(name, "added", "INSERT", "NEW", "+")}
+        {_trigger(name, "gone", "DELETE", "OLD", "-")}
+        {index if ends else ""}
+    """
+
+
+def _literal(key: Key) -> str:
+    """A key as SQL, in which none of its characters stands."""
+    return f"CAST(x'{key.encode().hex()}' AS TEXT)" if isinstance(key, str) else f"{key:d}"
+
+
+def _trigger(name: str, mark: str, event: str, row: str, sign: str) -> str:
+    reserved = f"({_RESERVED.format(f'{row}.key')})"
+    return f"""
+        CREATE TRIGGER IF NOT EXISTS "soma_{mark}_{name}" AFTER {event} ON "{name}" BEGIN
+            UPDATE soma_counts SET
+                visible = visible {sign} (1 - {reserved}), reserved = reserved {sign} {reserved}
+            WHERE tbl = '{name}';
+        END;
+    """

@@ -1,0 +1,36 @@
+"""What a commit has replaced in memory, so that it can be put back when the disk refuses it."""
+
+from __future__ import annotations
+
+from ...storage.eviction import EvictionOrder
+from ...storage.table import Key, Table, TableEntry
+from ..engine import DURABLE
+
+Undo = list[tuple[Table, Key, TableEntry | None, TableEntry | None]]
+"""Table, key, the entry before, the entry after."""
+
+Places = dict[tuple[EvictionOrder, Key], int | None]
+"""The place of a key in an order of eviction."""
+
+
+class EvictionOrderUndo(list[tuple[Table, Key, TableEntry | None, TableEntry | None]]):
+    """What undoes a commit with its tables' orders of eviction."""
+
+    def __init__(self, undo: Undo, places: Places) -> None:
+        super().__init__(undo)
+        self.places = places
+
+
+def apply_undo(undo: Undo) -> None:
+    """Puts back what a commit that was lost had replaced, unless others have replaced it since."""
+    for table, key, before, after in reversed(undo):
+        table.ticket = DURABLE
+        if not table.resident or table.entry(key) is not after:
+            continue
+        if before is None:
+            table.drop(key)
+        else:
+            table.put(key, before)
+    if isinstance(undo, EvictionOrderUndo):
+        for (order, key), rank in undo.places.items():
+            order.restore_rank(key, rank)

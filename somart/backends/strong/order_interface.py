@@ -1,0 +1,86 @@
+"""What strong memory asks of the log or of what takes its place, and of the node around it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import NamedTuple, Protocol
+
+from ...protocols.raft.messages import ServiceMessage
+from ...protocols.raft.proposal import Key, Proposal, TransactionId
+from ...protocols.raft.service import Done, Ready
+from ...storage.table import Table
+from ...txn.slot_properties import SlotRules
+from ..sqlite.engine import StandaloneEngine
+from .tables import StrongTables
+
+Make = Callable[[TransactionId, int], Proposal]
+"""Gives a proposal, for its id and the oldest number that is in flight."""
+
+
+class ScheduleFence(NamedTuple):
+    """What is known here of who runs schedules: which due times were served and in which term, and
+    whether this node leads, in which term."""
+
+    ticks: Mapping[str, tuple[int, int]]
+    leads: bool
+    term: int
+
+
+class Sequencer(Protocol):
+    """Who decides on the order of transactions and reads: the log, or etcd.
+
+    `tables` are changed by it alone. `carries_events`: all nodes learn from it what transactions
+    have emitted.
+    """
+
+    tables: StrongTables
+    carries_events: bool
+
+    @property
+    def revision(self) -> int:
+        """That of the newest transaction that is applied here."""
+
+    def table(self, local: StandaloneEngine, name: str, rules: SlotRules, log: bool) -> Table:
+        """Makes a strong table among those of the node. Raises SomaError if it cannot be kept."""
+
+    def open(self) -> None:
+        """The data directory is open."""
+
+    def fence(self) -> ScheduleFence | None:
+        """For the timers of strong cells; None while nobody decides."""
+
+    def absent(self) -> str:
+        """Why there is nobody to ask yet; empty if there is."""
+
+    def refusal(self) -> str:
+        """Why no write is taken now; empty if they are."""
+
+    def supports_range_reads(self) -> bool:
+        """Whether a proposal may name the parts of tables that it has read."""
+
+    def propose(self, make: Make, done: Done) -> None:
+        """Proposes what `make` gives; `done` gets what became of it, later. Raises Failure, or
+        SomaError for what can never be proposed."""
+
+    def read(self, ready: Ready) -> None:
+        """Calls `ready` when all that was acknowledged before now is applied here."""
+
+    def overdue(self, table: Table) -> list[Key]:
+        """Keys whose time is over, as many as this node is to delete in one transaction."""
+
+    def breathe(self) -> None:
+        """To be called now and then amid work that holds the event loop up."""
+
+
+class EngineHost(Protocol):
+    """The node around an engine: a process with its bus, or a simulated one."""
+
+    def wake(self) -> None:
+        """There is something to send or to store, at a time when nobody looks for it."""
+
+    def send_immediately(self, messages: list[tuple[str, ServiceMessage]]) -> None:
+        """Sends these to their voters at once, also amid a turn of the event loop."""
+
+    def divergence_reason(self) -> str:
+        """Why strong memory here is not that of the cluster to which the node belongs; empty if it
+        is. Nobody is told anything of it, and nothing is taken, as it would be lost."""

@@ -1,0 +1,289 @@
+"""The embedded log as the order of strong memory: it stores and sends what Raft asks for."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Protocol
+
+from ...base import limits
+from ...protocols.raft.keepalive import PART
+from ...protocols.raft.log_storage import is_slow_write, system_tables
+from ...protocols.raft.messages import ServiceMessage
+from ...protocols.raft.proposal import Key, Row
+from ...protocols.raft.service import ConsensusService, Done, Ready
+from ...protocols.wire.clocks import Clock
+from ...storage.history.write_buffer import SHELVES
+from ...storage.table import Table, TableEntry
+from ...txn.slot_properties import SlotRules
+from ..eventual.replicated_memory import ReplicatedStore
+from ..sqlite.engine import StandaloneEngine
+from .order_interface import EngineHost, Make, ScheduleFence
+from .pending_operations import too_many_rows
+from .tables import StrongTables
+
+if TYPE_CHECKING:
+    from ...storage.disk_table import RowStore
+    from ..sqlite.database import Changes
+    from ..sqlite.database import Row as StoredRow
+
+KEPT = "kept"
+"""The system table with the names of all strong tables that a build of the program had here."""
+
+RETRY_STORE_MS = 1_000
+LONG_STORE_MS = 10_000
+"""For so long a node that stores something large is not given up by the others: a disk that takes
+nothing must not keep a leader in office."""
+APPLY_MS = 5_000
+"""For what follows upon that."""
+FEW = 2
+"""Proposals of a leader that are stored without waiting for others to join."""
+
+FAR = 1 << 60
+SWEPT = 1_000
+"""Expired entries that one proposal deletes."""
+
+
+class QuorumStatus(Protocol):
+    """How a node stands with the others that vote."""
+
+    refusal: str
+    """Why it takes no writes to strong memory now; empty if it does."""
+
+
+class RaftSequencer:
+    """This node's part in the log (an `Order`). `start` gives it the group that it is a member
+    of."""
+
+    carries_events = True
+
+    def __init__(
+        self, local: StandaloneEngine, shared: ReplicatedStore, clock: Clock, shell: EngineHost
+    ) -> None:
+        self._local = local
+        self._shared = shared
+        self._clock = clock
+        self._shell = shell
+        self.tables = StrongTables(self)
+        self.stores = False
+        self.service: ConsensusService | None = None
+        self._standing: QuorumStatus | None = None
+        self.outbox: list[tuple[str, ServiceMessage]] = []
+        self._unstored: Changes | None = None
+        self.queued = False
+        """Whether `store` has something to do."""
+        self._storing = False
+        self.retry_at = FAR
+        """When to call `drive` because a write has failed."""
+        self._long_until = 0
+        """Until when the group is told that this node lives although its disk is at work."""
+
+    def start(self, service: ConsensusService, standing: QuorumStatus) -> None:
+        """From now on the node is a member of a group."""
+        self.service, self._standing = service, standing
+
+    # --- the order -------------------------------------------------------------------------------
+
+    @property
+    def revision(self) -> int:
+        """That of the log's state."""
+        return self._local.revision if self.service is None else self.service.state.revision
+
+    def fence(self) -> ScheduleFence | None:
+        """For the timers of strong cells."""
+        if (service := self.service) is None:
+            return None
+        return ScheduleFence(service.state.ticks, service.is_ready_leader, service.raft.term)
+
+    def absent(self) -> str:
+        """See `Order.absent`."""
+        return "this node is not a member of a cluster yet" if self.service is None else ""
+
+    def refusal(self) -> str:
+        """See `Order.refusal`."""
+        if self.service is None or self._standing is None:
+            return self.absent()
+        why = self.stalled() or self._standing.refusal
+        return f"no quorum: {why}" if why else ""
+
+    def supports_range_reads(self) -> bool:
+        """Only if all members can apply them: during an upgrade some cannot."""
+        if (service := self.service) is None:
+            return False
+        members = service.raft.configuration.members()
+        return bool(members) and all(member in service.spanning for member in members)
+
+    def propose(self, make: Make, done: Done) -> None:
+        """See `Order.propose`."""
+        assert self.service is not None
+        self.service.propose(make, done, self._clock.monotonic())
+
+    def read(self, ready: Ready) -> None:
+        """See `Order.read`."""
+        assert self.service is not None
+        self.service.read(ready, self._clock.monotonic())
+
+    def overdue(self, table: Table) -> list[Key]:
+        """The leader deletes what has expired."""
+        if self.service is None or not self.service.leads or table.rules.ttl is None:
+            return []
+        table.ready()
+        return table.overdue(self._clock.wall())[:SWEPT]
+
+    # --- tables ----------------------------------------------------------------------------------
+
+    def table(self, local: StandaloneEngine, name: str, rules: SlotRules, log: bool) -> Table:
+        """Strong tables are durable, whatever their slot says: a member that forgets is none."""
+        table = local.table(name, replace(rules, persistent=True), log, ahead=self)
+        self.tables.add(table)
+        table.many, table.on_many = PART, self._check_row_limit
+        return table
+
+    def unflushed_keys(self) -> Iterable[tuple[str, Key]]:
+        """What the log has changed is stored now and then: some of it may wait for that."""
+        return (*self.tables.waiting(), *(self._unstored or ()))
+
+    def _check_row_limit(self, count: int) -> None:
+        """A handler writes much: it ends here if it is too much, and not when all is done."""
+        if count % PART == 0:
+            self.breathe()
+        if count > limits.STRONG_ROWS:
+            raise too_many_rows(f"{count:,} rows so far")
+
+    def open(self) -> None:
+        """The data directory is open: it gets the tables of consensus."""
+        if (database := self._local.database) is not None:
+            database.prepare(system_tables())
+            database.on_wait = self.breathe
+            self.stores = True
+            self._register_tables(
+                {name: str(kind) for name, kind in self._shared.stored_rows(KEPT)}
+            )
+
+    def _register_tables(self, known: dict[str, str]) -> None:
+        """Takes up the tables that other builds had here, and leaves word of this one's."""
+        own = {name: table.log for name, table in self.tables.tables.items() if table.durable}
+        fresh = [name for name in sorted(own) if name not in known]
+        if fresh:
+            self._shared.record({(KEPT, name): _table_type(own[name]) for name in fresh})
+        for name, kind in known.items():
+            # An older version keeps the histories of a snapshot as a table that it does not know.
+            if name not in own and not name.endswith(SHELVES):
+                self._register_table(name, kind == _table_type(log=True))
+
+    def unknown(self, name: str, log: bool) -> Table | None:
+        """A table of a newer build, which another node runs already."""
+        if self.service is None:
+            return None
+        self._shared.record({(KEPT, name): _table_type(log)})
+        return self._register_table(name, log)
+
+    def _register_table(self, name: str, log: bool) -> Table:
+        table = self._local.table(name, SlotRules(persistent=True), log, ahead=self)
+        self.tables.add(table)
+        self._local.open_late(table)
+        return table
+
+    def successor(self, table: Table) -> RowStore | None:
+        """See `Keeper.successor`."""
+        assert self._local.database is not None
+        return self._local.database.rows_of(table, successor=True)
+
+    def stored_form(self, table: Table, key: Key, entry: TableEntry, row: Row) -> StoredRow:
+        """See `Keeper.stored_form`."""
+        if table.rules.encrypted:
+            return self._local.row(table, key, entry)
+        return (key, row[0], row[1], row[2], row[3])
+
+    def store_now(self, changes: Changes) -> None:
+        """Stores rows before anything else happens. Raises SomaError when it cannot."""
+        if self.stores:
+            ticket = self._local.enqueue(changes, [])
+            self._local.flush()
+            self._local.check(ticket)
+
+    # --- driving ---------------------------------------------------------------------------------
+
+    def drive(self, now: int) -> None:
+        """Carries out what the group wants: messages to `outbox`, rows to the next commit. `store`
+        has to follow when the messages are out."""
+        service = self.service
+        if service is None:
+            return
+        if self._unstored is not None:
+            if now < self.retry_at:
+                if now < self._long_until:
+                    self.outbox += service.take_heartbeats()
+                return
+            self._store(self._unstored)
+            return
+        turn = service.poll(now)
+        self.outbox += turn.sends
+        if turn.write is not None:
+            self._store(turn.write)
+
+    def breathe(self) -> None:
+        """To be called now and then amid work that holds the event loop up: the others would else
+        elect another leader, or count this node as gone."""
+        if (service := self.service) and (
+            signs := service.keepalive_messages(self._clock.monotonic())
+        ):
+            self._shell.send_immediately(signs)
+
+    def stalled(self) -> str:
+        """Why nothing of the log can be stored here now; empty if it can."""
+        return "the disk of this node takes nothing" if self.retry_at != FAR else ""
+
+    def store(self) -> bool:
+        """Stores what `drive` has queued without a turn of the event loop, if the disk is quick and
+        nobody is at it; else leaves it to the disk. A leader with much in flight waits for that
+        turn: more proposals share the sync. True: `drive` may have more to do.
+        """
+        service, disk, commits = self.service, self._local.disk, self._local.commits
+        if not self.queued or service is None:
+            return False
+        self.queued = False
+        if len(service.pending) <= FEW or not service.leads:
+            self._storing = True
+            try:
+                if disk.flush_if_fast(commits):
+                    return self._unstored is None
+            finally:
+                self._storing = False
+        disk.queued(commits)
+        return False
+
+    def _store(self, changes: Changes) -> None:
+        self._unstored = changes
+        if self.service is not None and is_slow_write(changes):
+            self._long_until = self._clock.monotonic() + LONG_STORE_MS
+            self.service.stores_until = self._long_until
+        if not self.stores:
+            self._stored(stored=True)
+            return
+        ticket = self._local.enqueue(changes, [], unnoticed=True)
+        self.queued = True
+        if self._long_until:
+            self._local.commits.large = ticket
+        self.retry_at = FAR
+        self._local.commits.on_durable(ticket, self._stored)
+
+    def _stored(self, stored: bool) -> None:
+        """A full disk is tried again until it is not: nothing was promised, nothing is lost."""
+        service = self.service
+        if service is None:
+            return
+        now = self._clock.monotonic()
+        if self._long_until:  # to be applied, or to be seen by those who wait
+            self._long_until, service.stores_until = 0, now + APPLY_MS
+        if not stored:
+            self.retry_at = now + RETRY_STORE_MS
+            return
+        self._unstored = None
+        service.written(now)
+        if not self._storing:  # who calls `store` drives again by itself
+            self._shell.wake()
+
+
+def _table_type(log: bool) -> str:
+    return "log" if log else "map"

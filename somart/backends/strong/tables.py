@@ -1,0 +1,256 @@
+"""The tables of strong cells: changed by entries of the log only, alike on every replica."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain
+from typing import TYPE_CHECKING, Protocol
+
+from ...protocols.raft.keepalive import with_keepalive
+from ...protocols.raft.log_storage import Changes
+from ...protocols.raft.proposal import Key, Row
+from ...protocols.raft.snapshot_chunks import Placed
+from ...storage.durable_table import StoredTable
+from ...storage.history.write_buffer import SHELVES
+from ...storage.table import Table, TableEntry
+from ...storage.value_codec import decode, encode
+from ..sqlite.staging_tables import NEXT, STEPS, staging_step
+
+if TYPE_CHECKING:
+    from ...storage.disk_table import RowStore
+    from ..sqlite.database import Row as StoredRow
+
+
+class StrongTableStorage(Protocol):
+    """Who keeps strong tables on this node's disk: the log."""
+
+    @property
+    def stores(self) -> bool:
+        """Whether there is a disk."""
+
+    def stored_form(self, table: Table, key: Key, entry: TableEntry, row: Row) -> StoredRow:
+        """The database's row of an entry, sealed if its slot is encrypted."""
+
+    def successor(self, table: Table) -> RowStore | None:
+        """The rows of a snapshot that are stored beside those of a table."""
+
+    def unknown(self, name: str, log: bool) -> Table | None:
+        """Makes a table that this build of the program does not have: a newer one on another node
+        writes it, and this node must have its rows when it is upgraded, or sends them to others.
+        None: they are passed over."""
+
+    def breathe(self) -> None:
+        """Called now and then while everything is replaced."""
+
+
+class StrongTables:
+    """Tables by name. Without a `keeper` nothing is stored, and other tables are passed over."""
+
+    def __init__(self, keeper: StrongTableStorage | None = None) -> None:
+        self.tables: dict[str, Table] = {}
+        self._keeper = keeper
+        self._rows: Changes = {}
+        self._staged: list[Placed] = []
+        """The rows of a snapshot, where nothing is stored."""
+        self._begun: dict[str, None] = {}
+        """The tables that have a successor."""
+
+    def __contains__(self, table: Table) -> bool:
+        return self.tables.get(table.name) is table
+
+    def add(self, table: Table) -> None:
+        table.agreed = True
+        self.tables[table.name] = table
+
+    def _unknown(self, name: str, log: bool) -> Table | None:
+        return None if self._keeper is None else self._keeper.unknown(name, log)
+
+    def _durable_storage(self) -> StrongTableStorage | None:
+        return self._keeper if self._keeper is not None and self._keeper.stores else None
+
+    def _keepalive(self) -> None:
+        if self._keeper is not None:
+            self._keeper.breathe()
+
+    # --- what the replicated state needs ---------------------------------------------------------
+
+    def has(self, table: str, key: Key) -> bool:
+        """Whether the key is there, expired or not: clocks have no say in what replicas decide."""
+        found = self.tables.get(table)
+        if found is None:
+            return False
+        if found.loading:
+            found.ready()
+        return found.has(key)
+
+    def entry(self, table: str, key: Key) -> TableEntry | None:
+        """The row of a key, likewise."""
+        found = self.tables.get(table)
+        if found is None:
+            return None
+        found.ready()
+        return found.entry(key)
+
+    def next_key(self, table: str) -> Key:
+        """The number of the next record of a log."""
+        found = self.tables.get(table) or self._unknown(table, True)
+        if found is None:
+            return 1
+        found.ready()
+        number: int = found.next_key
+        return number
+
+    def expect(self, tables: set[str]) -> None:
+        """Much is about to be written to these."""
+        for name in tables & self.tables.keys():
+            self.tables[name].invalidate_key_order()
+
+    def write(self, table: str, key: Key, row: Row | None, revision: int) -> None:
+        """Puts a row, or with None takes the key away."""
+        found = self.tables.get(table) or self._unknown(table, isinstance(key, int))
+        if found is None:
+            return
+        keeper = self._durable_storage()
+        if found.loading:
+            found.ready()
+        if row is None:
+            found.drop(key)
+            if keeper is not None:
+                self._rows[table, key] = None
+            return
+        text, kind, written, expires = row
+        entry = TableEntry(decode(kind, text), written, expires, revision)
+        found.put(key, entry)
+        if found.log and isinstance(key, int):
+            found.next_key = max(found.next_key, key + 1)
+        if keeper is not None:
+            self._rows[table, key] = keeper.stored_form(found, key, entry, row)
+
+    def tell(self, table: str, lines: str, mark: int) -> None:
+        """Adds lines to the histories of a table's entities, if this build has their lifecycle."""
+        found = self.tables.get(table)
+        if found is not None and found.beside is not None:
+            found.beside.agree(lines, mark)
+
+    # --- what the service needs ------------------------------------------------------------------
+
+    def take_rows(self) -> Changes:
+        """What the log has changed, to be stored with the next write; the histories go along."""
+        for table in self.tables.values():
+            if table.beside is not None:
+                table.beside.release()
+        rows, self._rows = self._rows, {}
+        return rows
+
+    def waiting(self) -> Iterable[tuple[str, Key]]:
+        """Tables and keys of what `take_rows` will give."""
+        return self._rows
+
+    # --- snapshots -------------------------------------------------------------------------------
+
+    def moment(self) -> tuple[int, Iterator[Placed]]:
+        """How many rows there are, and these as they are now, however slowly they are read."""
+        tables = [self.tables[name] for name in sorted(self.tables)]
+        for table in tables:
+            table.ready()
+        moments = [_snapshot_rows(table.name, table.moment()) for table in tables]
+        number = sum(table.total() for table in tables)
+        for beside in (table.beside for table in tables if table.beside is not None):
+            more, rows = beside.copy()
+            moments.append(_snapshot_rows(beside.shelves.name, rows))
+            number += more
+        return number, chain.from_iterable(moments)
+
+    def stage(self, rows: Iterable[Placed], begin: bool) -> Changes:
+        """Keeps rows of a snapshot beside those that there are; with `begin` they are its first.
+        Gives what is to be stored for that."""
+        rows = [placed for placed in rows if not self._merge_histories(placed)]
+        if (keeper := self._durable_storage()) is None:
+            self._staged = [*rows] if begin else [*self._staged, *rows]
+            return {}
+        changes: Changes = {}
+        if begin:
+            self._begun = {}
+            for table in self.tables.values():
+                self._begin(table, changes)
+        for name, key, row in rows:
+            found = self.tables.get(name) or self._unknown(name, isinstance(key, int))
+            if found is not None:
+                if name not in self._begun:
+                    self._begin(found, changes)
+                entry = TableEntry(decode(row[1], row[0]), row[2], row[3])
+                changes[name + NEXT, key] = keeper.stored_form(found, key, entry, row)
+        return changes
+
+    def _merge_histories(self, placed: Placed) -> bool:
+        """Histories only grow, so those of a snapshot are added to what is here, at once."""
+        name, _, row = placed
+        if not name.endswith(SHELVES):
+            return False
+        found = self.tables.get(name.removesuffix(SHELVES))
+        if found is not None and found.beside is not None:
+            found.beside.hear(row[0])
+        return True
+
+    def _begin(self, table: Table, changes: Changes) -> None:
+        self._begun[table.name] = None
+        changes[STEPS, table.name] = staging_step(table.name, "begin log" if table.log else "begin")
+
+    def give_up(self) -> Changes:
+        """Nobody needs what `stage` has kept."""
+        self._staged, begun, self._begun = [], self._begun, {}
+        return {(STEPS, name): staging_step(name, "give up") for name in begun}
+
+    def install(self, revision: int) -> Changes:
+        """Puts what `stage` has kept, all of which is stored, in place of everything. Gives what
+        is to be stored together with the state that belongs to it."""
+        if (keeper := self._durable_storage()) is None:
+            staged, self._staged = self._staged, []
+            self.replace(staged, revision)
+            return {}
+        self._rows, begun, self._begun = {}, self._begun, {}
+        for name, table in self.tables.items():
+            if name not in begun:  # it has come since: the snapshot has nothing of it
+                self._drop_all_but({}, table, revision)
+                continue
+            rows = keeper.successor(table)
+            assert isinstance(table, StoredTable)
+            assert rows is not None, "the disk had room for it"
+            table.replace(rows, revision, self._keepalive)
+        return {(STEPS, name): staging_step(name, "take") for name in begun}
+
+    def _drop_all_but(self, kept: Mapping[Key, Row], table: Table, revision: int) -> None:
+        table.ready()
+        for key in [key for key, _ in table.scan() if key not in kept]:
+            self.write(table.name, key, None, revision)
+
+    def dump(self) -> Iterable[tuple[str, Key, Row]]:
+        """All rows of all tables, in the order of their tables and keys."""
+        for name in sorted(self.tables):
+            table = self.tables[name]
+            table.ready()
+            for key, entry in table.scan():
+                yield name, key, row_of(entry)
+
+    def replace(self, rows: Iterable[tuple[str, Key, Row]], revision: int) -> None:
+        """Puts these in place of everything: a snapshot of the leader's."""
+        kept: dict[str, dict[Key, Row]] = {}
+        for name, key, row in rows:
+            kept.setdefault(name, {})[key] = row
+        for name, table in self.tables.items():
+            self._drop_all_but(kept.get(name, {}), table, revision)
+        self.expect(set(kept))
+        for name, wanted in kept.items():
+            for key, row in with_keepalive(wanted.items(), self._keepalive):
+                self.write(name, key, row, revision)
+
+
+def _snapshot_rows(name: str, entries: Iterable[tuple[Key, TableEntry]]) -> Iterator[Placed]:
+    for key, entry in entries:
+        yield name, key, row_of(entry)
+
+
+def row_of(entry: TableEntry) -> Row:
+    """An entry as proposals carry it. Raises SomaError for what has no stored form."""
+    kind, text = encode(entry.value)
+    return text, kind, entry.written, entry.expires

@@ -1,0 +1,497 @@
+"""Links between programs: from `link("host:port")`, from `[peers]`, and from other programs that
+dial this one (spec 3 §8.6).
+
+A program sends what it emits over all its links. A signal that arrives calls the handler of its
+name, never a private one, with its list of arguments. If that handler emits the same signal again,
+it is passed on with its origin and number: so no program handles it twice, whichever way it comes,
+and it does not go back where it came from. Signals that cause each other over links end after
+`config.hops` of them.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import OrderedDict, deque
+from collections.abc import Callable, Sequence
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, NamedTuple
+
+import trio
+
+from ...backends.engine import DURABLE, Conflict
+from ...base.log_escaping import printable
+from ...errors import SomaError, no_handler
+from ...model.program_spec import served_cell
+from ...protocols.wire.backoff import Backoff
+from ...protocols.wire.cluster_config import ClusterConfig
+from ...protocols.wire.frames import Received
+from ...protocols.wire.handshake import Hello
+from ...protocols.wire.messages import Handled, Message, Signal
+from ...protocols.wire.transport_security import BusSecurity
+from ...validation.handler_signature import ContractRegistry, ValidationError
+from ...validation.request_type import BUS, request_value, with_request
+from ...values.json_codec import InvalidJSON, parse_json, to_json
+from .channel import Channel, LinkError, dial, innermost_error
+
+if TYPE_CHECKING:
+    from ...executor.app import App, Ended
+    from ...model.cell import Cell
+    from ...txn.event_hub import Event
+    from ...values import Value
+
+ANSWER_EVERY = 64
+"""After so many handled signals an answer is sent even if the commits of others are still on their
+way to disk."""
+
+Log = Callable[[str], None]
+Observe = Callable[[str, str, Message, int], None]
+"""Called with direction, peer, message and its size in bytes, for `bus tail`."""
+
+
+class SignalDeduplicator:
+    """Remembers which signals have come: the last `memory` numbers of the last `origins`
+    origins."""
+
+    def __init__(self, memory: int = 8_192, origins: int = 1_024) -> None:
+        self._memory = memory
+        self._origins = origins
+        self._seen: OrderedDict[str, tuple[set[int], deque[int]]] = OrderedDict()
+
+    def is_new(self, origin: str, number: int) -> bool:
+        """Whether a signal has not come before. From now on it has."""
+        found = self._seen.get(origin)
+        if found is None:
+            found = self._seen[origin] = (set(), deque())
+            if len(self._seen) > self._origins:
+                self._seen.popitem(last=False)
+        else:
+            self._seen.move_to_end(origin)
+        numbers, order = found
+        if number in numbers:
+            return False
+        numbers.add(number)
+        order.append(number)
+        if len(order) > self._memory:
+            numbers.discard(order.popleft())
+        return True
+
+
+class _SignalContext(NamedTuple):
+    """The signal whose handler is running."""
+
+    signal: Signal
+    args: list[Value]
+    channel: Channel
+
+
+_CAUSE: ContextVar[_SignalContext | None] = ContextVar("somart_cause", default=None)
+"""Set by hand: a context manager would cost a tenth of a signal."""
+
+
+class Links:
+    """The links of an app. `me` is whom they introduce; `log` gets a line per trouble.
+
+    Attached to the app's events, it sends on what handlers emit. `run` makes and mends the links
+    that this side dials; those that others make are given to `serve`.
+    """
+
+    def __init__(
+        self,
+        app: App,
+        me: Hello,
+        *,
+        config: ClusterConfig,
+        protection: BusSecurity,
+        rng: random.Random,
+        log: Log,
+    ) -> None:
+        self._app = app
+        self._me = me
+        self._config = config
+        self._protection = protection
+        self._rng = rng
+        self._log = log
+        self._channels: dict[Channel, None] = {}
+        self._dialled: dict[str, Channel | None] = {}
+        self._wanted: deque[tuple[str, Channel | None]] = deque()
+        self._more = trio.Event()
+        self._number = 0
+        self._doublets = SignalDeduplicator()
+        self._told: set[str] = set()
+        self.observe: Observe | None = None
+        self.running = False
+        self._closing = False
+        self._contracts = ContractRegistry(app.spec)
+        served = served_cell(app.spec)
+        self._served = next((c for c in app.top_level if type(c) is served), None)
+        app.events.attach(self)
+
+    @property
+    def instance(self) -> str:
+        """The random name by which other programs know this process."""
+        return self._me.instance
+
+    @property
+    def open(self) -> int:
+        """How many links there are."""
+        return len(self._channels)
+
+    # --- what goes out ---------------------------------------------------------------------------
+
+    def offer(self, event: Event) -> bool:
+        """Sends an event of the app over all links. Always True, which keeps the feed of events
+        attached."""
+        if event.published or not self._channels:
+            return True
+        try:
+            signal, source = self._signal(event)
+        except ValueError as error:
+            self._log(f"[bus] cannot send '{event.name}': {error}")
+            return True
+        if signal.hops > self._config.hops:
+            self._log_once(
+                f"[bus] '{event.name}' is not sent on: signals that cause each other have crossed "
+                f"{self._config.hops} links"
+            )
+            return True
+        for channel in list(self._channels):
+            if channel is not source:
+                self._send(channel, signal)
+        return True
+
+    def close(self) -> None:
+        """The feed of events has ended: links end when what is queued has been sent, for good."""
+        self._closing = True
+        for channel in list(self._channels):
+            channel.finish()
+
+    def _signal(self, event: Event) -> tuple[Signal, Channel | None]:
+        """The signal to send, and the link over which it must not go back."""
+        args = to_json(list(event.args))
+        cause = _CAUSE.get()
+        if cause is None:
+            self._number += 1
+            return Signal(self._me.instance, self._number, event.name, args), None
+        hops = cause.signal.hops + 1
+        if cause.signal.name == event.name and to_json(cause.args) == args:
+            known = cause.signal
+            return Signal(known.origin, known.number, event.name, args, hops=hops), cause.channel
+        self._number += 1
+        return Signal(self._me.instance, self._number, event.name, args, hops=hops), None
+
+    def _send(self, channel: Channel, message: Message, at_once: bool = False) -> None:
+        try:
+            size = channel.post(message) if at_once else channel.send(message)
+        except ValueError as error:
+            self._log(f"[bus] cannot send to {_peer_label(channel)}: {printable(str(error))}")
+            return
+        if at_once:
+            channel.flush()
+        if self.observe is not None and size:
+            self.observe("out", channel.peer.id, message, size)
+
+    # --- what comes in ---------------------------------------------------------------------------
+
+    async def serve(self, channel: Channel) -> None:
+        """Serves a link until its end."""
+        link = _Link(self, channel)
+        self._channels[channel] = None
+        try:
+            await link.run()
+        except Exception as error:  # a fault of the runtime: it costs this link, nobody else
+            self._log(f"[bus] internal error: {printable(repr(innermost_error(error)))}")
+            channel.close("an internal error")
+        finally:
+            self._channels.pop(channel, None)
+        if channel.reason is not None:
+            self._log(f"[bus] link with {_peer_label(channel)} closed: {printable(channel.reason)}")
+
+    def find(self, signal: Signal, dialled: bool) -> Cell:
+        """The cell that handles a signal. Over a link that this side has dialled it is the first
+        one with such a handler, else only the served cell may be called (spec 3 §8.6). Raises
+        SomaError if there is none."""
+        if not signal.name.startswith("_"):
+            served = self._served
+            for cell in self._app.top_level if dialled else () if served is None else (served,):
+                info = cell.soma_handlers.get(signal.name)
+                if info is not None and not info.inner:
+                    return cell
+        raise no_handler(signal.name, "the bus")
+
+    def arguments(self, cell: Cell, signal: Signal) -> list[Value]:
+        """The arguments for the handler of a signal, if the sender may call it. If the handler
+        takes a request, that one says that the call came over the bus, whatever the sender has put
+        there.
+
+        Handlers that ask who calls take signals only on a bus with a secret or TLS: there the
+        sender has proved that it belongs here. On any other bus it could be anybody on this
+        machine. Raises InvalidJSON, Unfit and SomaError.
+        """
+        info = cell.soma_handlers[signal.name]
+        if info.access is not None and not self._protection.authenticates:
+            raise SomaError("it asks who calls, and this bus has neither secret nor TLS")
+        args = parse_json(signal.args, exact=True)
+        if type(args) is not list:
+            raise InvalidJSON("no list of arguments")
+        contract = self._contracts.of(info)
+        if not info.requests:
+            return contract.values(args)
+        try:
+            fitting = contract.values(args)
+        except ValidationError:  # it may have been sent as handlers call each other, with a request
+            named = list(zip(info.params, args, strict=False))
+            requests = [value for name, value in named if name in info.requests]
+            if not info.takes(len(args)) or {*map(type, requests)} != {dict}:
+                raise
+            fitting = contract.values([v for name, v in named if name not in info.requests])
+        return with_request(info, fitting, request_value(BUS))
+
+    def is_new(self, signal: Signal) -> bool:
+        """Whether this process has neither sent nor handled the signal."""
+        if signal.origin == self._me.instance:
+            return False
+        return self._doublets.is_new(signal.origin, signal.number)
+
+    def failed(self, signal: Signal, reason: str | None) -> None:
+        """Logs that a signal was not handled, and why; `reason` None: there is no handler for
+        it."""
+        name = printable(signal.name)
+        if reason is None:
+            self._log_once(f"[bus] no handler for '{name}'")
+        else:
+            self._log(f"[bus] error in '{name}': {printable(reason)}")
+
+    def _log_once(self, line: str) -> None:
+        if line not in self._told and len(self._told) < 1_000:
+            self._told.add(line)
+            self._log(line)
+
+    # --- links that this side makes --------------------------------------------------------------
+
+    async def connect(self, address: str) -> None:
+        """Makes a link with the bus at an address, and keeps it from then on. Raises LinkError if
+        the first attempt fails."""
+        if address in self._dialled:
+            return
+        channel = await self._dial(address)
+        if address not in self._dialled:
+            self._maintain_link(address, channel)
+        else:  # somebody else was quicker
+            channel.finish()
+            self._maintain_link("", channel)
+
+    def keep(self, address: str) -> None:
+        """Makes a link with the bus at an address as soon as that answers, and keeps it."""
+        if address not in self._dialled:
+            self._maintain_link(address, None)
+
+    def _maintain_link(self, address: str, channel: Channel | None) -> None:
+        if address:
+            self._dialled[address] = channel
+        if channel is not None:
+            self._channels[channel] = None  # what is emitted from now on goes there
+        self._wanted.append((address, channel))
+        self._more.set()
+
+    async def run(self) -> None:
+        """Makes and serves the links that this side dials, until cancelled."""
+        self.running = True
+        try:
+            async with trio.open_nursery() as nursery:
+                while True:
+                    while self._wanted:
+                        address, channel = self._wanted.popleft()
+                        if address:
+                            nursery.start_soon(self._reconnect_loop, address, channel)
+                        elif channel is not None:
+                            nursery.start_soon(self.serve, channel)
+                    self._more = trio.Event()
+                    await self._more.wait()
+        finally:
+            self.running = False
+            self._dialled.clear()
+            self._wanted.clear()
+            self._channels.clear()
+
+    async def _reconnect_loop(self, address: str, channel: Channel | None) -> None:
+        backoff = Backoff(self._config, self._rng)
+        said = False
+        while not self._closing:
+            if channel is not None:
+                backoff.reset()
+                await self.serve(channel)
+                await trio.sleep(backoff.pause())
+                channel = None
+                continue
+            try:
+                channel = await self._dial(address)
+            except LinkError as error:
+                channel = None
+                if not said:
+                    self._log(f"[bus] cannot connect to {address}: {error}; trying on")
+                said = True
+                await trio.sleep(backoff.pause())
+            else:
+                said = False
+                self._log(f"[bus] connected to {address}")
+
+    async def _dial(self, address: str) -> Channel:
+        return await dial(address, self._me, self._protection, self._config, self._rejection_reason)
+
+    def _rejection_reason(self, peer: Hello) -> str | None:
+        return "it is this process itself" if peer.instance == self._me.instance else None
+
+
+class _Link:
+    """One link. Handlers run in the order of their signals, and are answered in that order.
+
+    A handler that need not wait runs where its signal is read. Its commit becomes durable while the
+    next handlers run, so that several commits are written to disk together.
+    """
+
+    def __init__(self, links: Links, channel: Channel) -> None:
+        self._links = links
+        self._app = links._app
+        self._channel = channel
+        self._running: deque[tuple[_SignalContext, Ended]] = deque()
+        self._room = trio.Semaphore(links._config.signals)
+        self._more: trio.Event | None = None
+        self._drained = trio.Event()
+        self._count = self._failed = 0
+
+    async def run(self) -> None:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._complete_runs)
+            await self._channel.run(self._receive)
+            await self._drain()
+            nursery.cancel_scope.cancel()
+
+    async def _receive(self, batch: Sequence[Received]) -> None:
+        links = self._links
+        for message, size in batch:
+            if links.observe is not None:
+                links.observe("in", self._channel.peer.id, message, size)
+            if isinstance(message, Signal):
+                await self._handle(message)
+            elif not isinstance(message, Handled):
+                self._channel.close(f"{type(message).__name__} is nothing for a link")
+                return
+        if not self._running:
+            self._send_ack()
+
+    async def _handle(self, signal: Signal) -> None:
+        if not self._links.is_new(signal):
+            return await self._mark_handled()
+        try:
+            cell = self._links.find(signal, self._channel.dialled)
+        except SomaError:
+            return await self._mark_handled(signal, None)
+        try:
+            args = self._links.arguments(cell, signal)
+        except (InvalidJSON, ValidationError, SomaError) as error:
+            return await self._mark_handled(signal, str(error))
+        cause = _SignalContext(signal, args, self._channel)
+        token = _CAUSE.set(cause)
+        try:
+            ended = self._app.begin(cell.soma_name, signal.name, args, BUS)
+            if ended is None:
+                await self._drain()
+                await self._app.invoke(cell.soma_name, signal.name, args, BUS)
+            elif self._running or ended[2] != DURABLE:
+                return await self._defer_completion(cause, ended)
+            else:
+                return self._complete_run(signal, ended, None)
+        except SomaError as error:
+            return await self._mark_handled(signal, str(error))
+        finally:
+            _CAUSE.reset(token)
+        await self._mark_handled()
+
+    async def _mark_handled(self, signal: Signal | None = None, reason: str | None = None) -> None:
+        """Counts a signal as handled, or as failed if it is given, after all signals before it."""
+        await self._drain()
+        if signal is not None:
+            self._links.failed(signal, reason)
+            self._failed += 1
+        self._count += 1
+
+    async def _defer_completion(self, cause: _SignalContext, ended: Ended) -> None:
+        try:
+            self._room.acquire_nowait()  # without a turn of the event loop
+        except trio.WouldBlock:
+            await self._room.acquire()
+        self._running.append((cause, ended))
+        if self._more is not None:
+            self._more.set()
+
+    async def _drain(self) -> None:
+        """Waits for the runs that are on their way to disk."""
+        while self._running:
+            self._drained = trio.Event()
+            await self._drained.wait()
+
+    async def _complete_runs(self) -> None:
+        running = self._running
+        while True:
+            if not running:
+                self._drained.set()
+                self._send_ack()
+                self._more = trio.Event()
+                await self._more.wait()
+                self._more = None
+            cause, ended = running[0]
+            await self._wait_durable(cause, ended)
+            running.popleft()
+            self._room.release()
+            if self._count >= ANSWER_EVERY:
+                self._send_ack()
+
+    async def _wait_durable(self, cause: _SignalContext, ended: Ended) -> None:
+        """Waits until the commit of a handler is durable. After a conflict with another transaction
+        the handler runs once more."""
+        lost: SomaError | None = None
+        again = False
+        try:
+            if ended[2] != DURABLE:
+                await self._app.engine.wait_durable(ended[2])
+        except SomaError as error:
+            lost = error
+        except Conflict:
+            again = True
+        token = _CAUSE.set(cause)
+        try:
+            if again:
+                await self._retry_handler(cause)
+            else:
+                self._complete_run(cause.signal, ended, lost)
+        finally:
+            _CAUSE.reset(token)
+
+    async def _retry_handler(self, cause: _SignalContext) -> None:
+        self._count += 1
+        signal = cause.signal
+        try:
+            cell = self._links.find(signal, self._channel.dialled)
+            await self._app.invoke(cell.soma_name, signal.name, cause.args)
+        except SomaError as error:
+            self._links.failed(signal, str(error))
+            self._failed += 1
+
+    def _complete_run(self, signal: Signal, ended: Ended, lost: SomaError | None) -> None:
+        self._count += 1
+        try:
+            if lost is not None:
+                raise lost
+            self._app.end(ended)
+        except SomaError as error:
+            self._links.failed(signal, str(error))
+            self._failed += 1
+
+    def _send_ack(self) -> None:
+        if self._count:
+            self._links._send(self._channel, Handled(self._count, self._failed), at_once=True)
+            self._count = self._failed = 0
+
+
+def _peer_label(channel: Channel) -> str:
+    return printable(channel.peer.id or channel.peer.address or "a peer")

@@ -1,0 +1,172 @@
+"""SWIM's failure detector: a node probes one member per interval, and asks others to do so when
+that one does not answer.
+
+"SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol" (Das, Gupta and
+Motivala, 2002), §3 and §4.3 (shuffled round-robin). However many members there are, a node sends
+and answers one probe per interval on average, and each member is probed within two rounds.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from random import Random
+from typing import NamedTuple, Protocol
+
+from ...protocols.wire.clocks import Clock
+from ...protocols.wire.cluster_config import ClusterConfig
+from ...protocols.wire.messages import Alive, Heartbeat, MemberState, Message, ProbeRequest
+from ...protocols.wire.timer_queue import TimerQueue
+
+MOST_RELAYED = 256
+"""The most probes for other members that may be under way; further requests are ignored."""
+
+
+class ProbeContext(Protocol):
+    """What the detector needs of the membership around it."""
+
+    def candidates(self) -> list[str]:
+        """The other members that are live, in a fixed order."""
+
+    def is_candidate(self, id: str) -> bool:
+        """Whether a member is still to be probed."""
+
+    def indirect_probers(self, target: str) -> list[str]:
+        """The live members with a link, without `target`."""
+
+    def is_linked(self, id: str) -> bool:
+        """Whether a message to the member can be sent at all."""
+
+    def news(self, receiver: str) -> list[MemberState]:
+        """Gossip for a message to the receiver."""
+
+    def send(self, to: str, message: Message) -> None:
+        """Sends a message."""
+
+    def on_probe_timeout(self, id: str) -> None:
+        """A member has answered neither this node nor those that were asked to probe it."""
+
+
+class _RelayedProbe(NamedTuple):
+    requester: str
+    number: int
+    target: str
+    until: int
+
+
+class Prober:
+    """Probes members in turn, answers probes, and probes members for others."""
+
+    def __init__(
+        self, me: str, config: ClusterConfig, clock: Clock, rng: Random, around: ProbeContext
+    ) -> None:
+        self._me = me
+        self._config = config
+        self._clock = clock
+        self._rng = rng
+        self._around = around
+        self._round: list[str] = []
+        self._count = 0
+        self._number = 0
+        self._target = ""
+        self._answered = True
+        self._relayed: dict[int, _RelayedProbe] = {}
+
+    def begin(self, agenda: TimerQueue) -> None:
+        """Judges the probe of the interval that has ended and sends the next one."""
+        if not self._answered:
+            self._answered = True
+            if self._around.is_candidate(self._target):
+                self._around.on_probe_timeout(self._target)
+        self._target = self._next_target()
+        if not self._target:
+            return
+        self._answered = False
+        self._number = self._next_sequence()
+        if self._around.is_linked(self._target):
+            self._heartbeat()
+            wait = self._clock.monotonic() + self._config.probe_timeout_ms
+            agenda.add(wait, partial(self._probe_indirectly, self._number))
+        else:
+            self._probe_indirectly(self._number)
+
+    def cancel_probe(self) -> None:
+        """Gives up the probe under way, since this node itself has not run for a while."""
+        self._answered = True
+
+    def probe_next(self, id: str) -> None:
+        """Has this member probed next."""
+        if id in self._round:
+            self._round.remove(id)
+        self._round.append(id)
+
+    def add_to_round(self, id: str) -> None:
+        """Takes a new member into the round under way, at a random place (§4.3)."""
+        self._round.insert(self._rng.randrange(len(self._round) + 1), id)
+
+    def probe_now(self, peer: str) -> None:
+        """Probes a peer at once, out of turn."""
+        self._around.send(peer, Heartbeat(self._next_sequence(), self._around.news(peer)))
+
+    def answer(self, peer: str, number: int) -> None:
+        """Answers a probe."""
+        self._around.send(peer, Alive(number, self._me, self._around.news(peer)))
+
+    def relay(self, peer: str, request: ProbeRequest) -> None:
+        """Probes a member for another one."""
+        self._expire()
+        if len(self._relayed) >= MOST_RELAYED or not self._around.is_linked(request.target):
+            return
+        number = self._next_sequence()
+        until = self._clock.monotonic() + self._config.heartbeat_ms
+        self._relayed[number] = _RelayedProbe(peer, request.number, request.target, until)
+        self._around.send(request.target, Heartbeat(number, self._around.news(request.target)))
+
+    def answered(self, alive: Alive) -> str:
+        """Takes an answer to a probe, and passes it on if the probe was for another member. Returns
+        the member that is alive; empty if the answer belongs to no probe of this node."""
+        relayed = self._relayed.pop(alive.number, None)
+        if relayed is not None and relayed.target == alive.subject:
+            news = self._around.news(relayed.requester)
+            self._around.send(relayed.requester, Alive(relayed.number, relayed.target, news))
+            return relayed.target
+        if alive.number == self._number and alive.subject == self._target:
+            self._answered = True
+            return self._target
+        return ""
+
+    def _heartbeat(self) -> None:
+        news = self._around.news(self._target)
+        self._around.send(self._target, Heartbeat(self._number, news))
+
+    def _probe_indirectly(self, number: int) -> None:
+        if self._answered or number != self._number:
+            return
+        if self._around.is_linked(self._target):
+            self._heartbeat()  # once more: the first may have been lost
+        helpers = self._around.indirect_probers(self._target)
+        chosen = self._rng.sample(helpers, min(len(helpers), self._config.indirect_probes))
+        for helper in chosen:
+            news = self._around.news(helper)
+            self._around.send(helper, ProbeRequest(self._number, self._target, news))
+
+    def _next_target(self) -> str:
+        for _ in range(2):
+            while self._round:
+                id = self._round.pop()
+                if self._around.is_candidate(id):
+                    return id
+            self._round = self._around.candidates()
+            self._rng.shuffle(self._round)
+        return ""
+
+    def _next_sequence(self) -> int:
+        self._count += 1
+        return self._count
+
+    def _expire(self) -> None:
+        now = self._clock.monotonic()
+        while self._relayed:
+            number = next(iter(self._relayed))  # the oldest
+            if self._relayed[number].until > now:
+                return
+            del self._relayed[number]

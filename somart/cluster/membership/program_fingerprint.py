@@ -1,0 +1,130 @@
+"""What all nodes of a cluster must agree on: replicated slots, lifecycles and `scale`.
+
+Handlers may differ, and one program may add to the other, so that a cluster can be upgraded node
+by node.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from ...protocols.replica.placement import STRONG
+from ...protocols.wire.handshake import DIGESTS_MAX, Hello
+
+if TYPE_CHECKING:
+    from ...model.cell import Cell
+    from ...model.program_spec import ProgramSpec
+
+ITSELF = "it is this node itself"
+_BELONGS = "belongs to the cluster"
+_DIGEST_CHARS = 16
+_SHOWN = 3
+_NAME_CHARS = 200
+CONSENSUS = "consensus"
+"""Stands among the digests if any cell is strong: a cluster without a log does not get one
+later."""
+ENCRYPTED = "encrypted "
+"""Marks encrypted slots by the beginning of their names: a node whose program lacks such a slot
+would store its values as plain text."""
+_NODE_LOCAL = frozenset({"ephemeral", "local"})
+
+
+def digests_of(spec: ProgramSpec) -> dict[str, str]:
+    """By name a digest for each slot, lifecycle, arrow and `scale` section of the cells that spread
+    over nodes."""
+    found: dict[str, str] = {}
+    for cell in spec.all_cells:
+        if cell.soma_scale is not None:
+            found.update(_digests_of_cell(cell))
+            if cell.soma_scale.consistency == STRONG:
+                found[CONSENSUS] = ""
+    if len(found) > DIGESTS_MAX:
+        return {"memory and lifecycles": _digest(sorted(found.items()))}
+    return found
+
+
+def _digests_of_cell(cell: type[Cell]) -> dict[str, str]:
+    path = cell.soma_path or cell.soma_name
+    scale: Any = cell.soma_scale
+    found = {
+        f"scale of {path}": _digest(
+            [scale.shard, scale.consistency, scale.replicas, scale.tolerance]
+        )
+    }
+    for slot in cell.soma_slots.values():
+        props = sorted([prop.name, *map(str, prop.args)] for prop in slot.props)
+        names = {prop[0] for prop in props}
+        if not names & _NODE_LOCAL:
+            sealed = ENCRYPTED if "encrypted" in names else ""
+            found[f"{sealed}slot {slot.name} of {path}"] = _digest([slot.type_text, props])
+    for machine in cell.soma_machines.values():
+        lifecycle = f"lifecycle {machine.name} of {path}"
+        found[lifecycle] = _digest([machine.initial])
+        for arrow in machine.arrows:
+            found[_shorten_name(f"arrow {arrow.source} -> {arrow.target} of {lifecycle}")] = ""
+    return found
+
+
+def _shorten_name(name: str) -> str:
+    """Cuts a long name, since names in a hello are bounded, and adds a digest of the whole."""
+    return name if len(name) <= _NAME_CHARS else f"{name[:_NAME_CHARS]}~{_digest(name)}"
+
+
+def _digest(what: Any) -> str:
+    text = json.dumps(what, separators=(",", ":"))
+    return hashlib.sha256(text.encode()).hexdigest()[:_DIGEST_CHARS]
+
+
+def difference(mine: Mapping[str, str], theirs: Mapping[str, str]) -> str | None:
+    """What two programs do not agree on, as a phrase for the log; None when they fit together.
+
+    One program may have slots, lifecycles, arrows and cells that the other lacks, so that a
+    compatible change can be rolled out node by node. What both have must be the same.
+    """
+    names = sorted({*mine, *theirs})
+    found = [name for name in names if mine.get(name) != theirs.get(name)]
+    if not found or (_extends(mine, theirs) or _extends(theirs, mine)):
+        return None
+    more = f" and {len(found) - _SHOWN} more" if len(found) > _SHOWN else ""
+    return "; ".join(_describe_mismatch(name, mine, theirs) for name in found[:_SHOWN]) + more
+
+
+def _extends(newer: Mapping[str, str], older: Mapping[str, str]) -> bool:
+    """Whether `newer` has all that `older` has, and adds only things that may be added while nodes
+    run without them."""
+    return (
+        bool(older)
+        and all(newer.get(name) == digest for name, digest in older.items())
+        and not any(
+            name == CONSENSUS or name.startswith(ENCRYPTED) for name in newer if name not in older
+        )
+    )
+
+
+def _describe_mismatch(name: str, mine: Mapping[str, str], theirs: Mapping[str, str]) -> str:
+    if name not in theirs:
+        return f"{name} is missing there"
+    return f"{name} is missing here" if name not in mine else f"{name} differs"
+
+
+def is_cluster_mismatch(refusal: str) -> bool:
+    """Whether a node was refused because it belongs to another cluster."""
+    return _BELONGS in refusal
+
+
+def peer_rejection_reason(me: Hello, peer: Hello) -> str | None:
+    """Why a node may not have a link with this one, as a sentence for the log; None if it may."""
+    if peer.id == me.id and peer.instance == me.instance:
+        return ITSELF
+    if me.cluster and peer.cluster and me.cluster != peer.cluster:
+        # Their ids may well be the same. Both sides log this, so it speaks of neither as "it".
+        return f"'{peer.id}' {_BELONGS} {peer.cluster}, '{me.id}' to {me.cluster}"
+    if peer.id == me.id:
+        return f"another process has the id '{me.id}' of this node"
+    differs = difference(me.digests, peer.digests)
+    if differs is None:
+        return None
+    return f"'{peer.id}' runs a program that does not fit this node's: {differs}"

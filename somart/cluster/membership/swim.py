@@ -1,0 +1,610 @@
+"""Who belongs to the cluster, who is alive, and whom to dial: SWIM, without I/O.
+
+"SWIM" (Das, Gupta and Motivala, 2002) finds failures and spreads news at a cost per node that does
+not grow with the cluster; details follow "Lifeguard" (Dadgar, Phillips and Currey, 2018): a node
+that was not running itself accuses nobody, and a suspect is told directly. A dead member keeps its
+place in the ring (decision 012), and may refute its death.
+
+Every node keeps the whole table, and both ends of a new link compare theirs (`member_sync.py`), so
+that partitions heal whoever meets first. Changes are returned as values (`values/field_access.py`),
+in order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import partial
+from random import Random
+
+from msgspec.structs import replace
+
+from ...protocols.replica.hash_ring import HashRing
+from ...protocols.wire.clocks import Clock
+from ...protocols.wire.cluster_config import ClusterConfig
+from ...protocols.wire.io_actions import DropLink, LogLine, Output, Send
+from ...protocols.wire.messages import (
+    Alive,
+    Gossip,
+    Heartbeat,
+    Join,
+    Members,
+    MemberState,
+    Message,
+    ProbeRequest,
+)
+from ...protocols.wire.timer_queue import TimerQueue, WakeupFlag
+from .cluster_id import ClusterIdentity, Missed
+from .duplicate_ids import DuplicateIdDetector
+from .failure_detector import Prober
+from .gossip import GossipQueue
+from .member_sync import MemberTableSync
+from .member_table import (
+    ALIVE,
+    DEAD,
+    JOINING,
+    LEFT,
+    READY,
+    REMOVED,
+    SUSPECT,
+    Change,
+    ClusterNamed,
+    MemberDied,
+    MemberInfo,
+    MemberLeft,
+    MemberRemoved,
+    MemberTable,
+    OwnRecordChanged,
+    RingChanged,
+    Superseded,
+    absence_key,
+    changes_between,
+    is_live,
+    is_valid_state,
+    merge,
+    with_new_epoch,
+)
+from .node_replacement import predecessors
+from .peer_dialer import DialTargets, dial_delay_ms
+
+
+class Membership:
+    """This node's part in the membership of its cluster. Times are ms of `clock.monotonic()`.
+
+    `record` is the last stored `OwnRecordChanged` (or `members.first_record`) with the present
+    address; `known` and `cluster` are the stored members and their cluster's name. After each call
+    the caller carries out what `take` returns; there is nothing unless `bell` has rung since the
+    last.
+    """
+
+    def __init__(
+        self,
+        record: MemberState,
+        config: ClusterConfig,
+        clock: Clock,
+        rng: Random,
+        seeds: Iterable[str] = (),
+        known: Iterable[MemberState] = (),
+        cluster: str = "",
+        missed: Missed | None = None,
+    ) -> None:
+        self.config = config
+        self.id = record.id
+        self.leaving = False
+        self.superseded = False
+        self.established = False
+        """Whether another member has been seen to know this life of this node."""
+        self.agenda = TimerQueue()
+        self.bell = WakeupFlag()
+        self._clock = clock
+        self._rng = rng
+        self._outputs: list[Output] = []
+        self._changes: list[Change] = []
+        self._links: dict[str, str] = {}  # peer: which of its lives greeted over it
+        self._full = self._complete = False
+        self._gossip_from = self._awake_at = self._resumed = self._now()
+        self._gossiping = False
+        self._fresh = record.incarnation == 0
+        self.members = MemberTable(config.members_most)
+        self._rumours = GossipQueue(lambda id: self.members[id].state)
+        self._prober = Prober(self.id, config, clock, rng, self)
+        self._doubles = DuplicateIdDetector(
+            config,
+            clock,
+            self.agenda,
+            self.members,
+            self._links,
+            self._outputs,
+            self._prober.probe_now,
+        )
+        self.me = with_new_epoch(record, f"{rng.getrandbits(64):016x}")
+        self._dialling = DialTargets(self.me.address, seeds, self._outputs, self)
+        others = [state for state in known if state.id != self.id and is_valid_state(state)]
+        first = self._fresh and record.ring == READY
+        newcomer = record.ring == JOINING and not (others or cluster)
+        self.belonging = ClusterIdentity(
+            self.me, cluster, self.members, self._dialling, self.bell, newcomer, first, missed
+        )
+        self._comparing = MemberTableSync(
+            config, clock, self.agenda, self.members, self.send, self.belonging
+        )
+        for state in others:
+            self._put(state, news=False, at_once=True)
+        self._changes.clear()
+        self._ring_ids: tuple[str, ...] = ()
+        self._update_own_state(self.me)
+        self.agenda.add(self._now() + rng.randrange(config.heartbeat_ms), self._probe)
+        self.agenda.add(
+            self._now() + self._jittered(config.compare_ms), self._sync_with_random_peer
+        )
+
+    # --- what is known ---------------------------------------------------------------------------
+
+    @property
+    def ring(self) -> HashRing:
+        """The ring of all members that hold segments: the dead and those that left, too."""
+        return self.members.ring(self.config.virtual_nodes)
+
+    def live(self) -> tuple[str, ...]:
+        """The members of the ring that are alive or suspect, this node included, sorted."""
+        return self.members.live()
+
+    def lowest_live(self) -> str:
+        """The member that runs the schedules, as this node sees it (paper 4.5)."""
+        live = self.live()
+        return live[0] if live else self.id
+
+    @property
+    def outside(self) -> bool:
+        """Whether nobody has let in this node, which was told to join."""
+        return self.me.ring == JOINING and len(self.members) == 1
+
+    def is_linked(self, id: str) -> bool:
+        """Whether there is a link with a member."""
+        return id in self._links
+
+    def count_reachable(self) -> tuple[int, int]:
+        """`MemberTable.count_reachable`, for `phase.phase`."""
+        return self.members.count_reachable()
+
+    def take(self) -> tuple[list[Output], list[Change]]:
+        """The outputs and changes since the last call. An `OwnRecordChanged` among the changes must
+        be stored before any output is carried out."""
+        if self._complete:
+            self.ready()
+        ids = self.members.ring_ids()
+        if ids is not self._ring_ids and ids != self._ring_ids:
+            self._changes.append(RingChanged(self._ring_ids, ids))
+            self._ring_ids = ids
+        if not self.belonging.at_rest():
+            self.belonging.settle(ids)
+            if name := self.belonging.take_new_name():
+                self._changes += [ClusterNamed(name), OwnRecordChanged(self.me)]
+            if self.belonging.greeting_changed():
+                for peer in self._links:
+                    self._comparing.greet(peer, self.me)
+        if not (self._outputs or self._changes):  # after most inputs
+            return [], []
+        outputs, changes = self._outputs.copy(), self._changes.copy()
+        self._outputs.clear()
+        self._changes.clear()
+        return outputs, changes
+
+    # --- inputs ----------------------------------------------------------------------------------
+
+    def tick(self) -> None:
+        """Does what is due. To be called at `agenda.first`, or earlier."""
+        self.agenda.run(self._wake())
+
+    def admit(self, peer: str, boot: str) -> str:
+        """Why a process may not have a link; empty if it may. Asked before `link_up`."""
+        self._wake()
+        if peer != self.id:
+            return self._doubles.admit(peer, boot)
+        same = boot == self.me.boot
+        return "it is this node itself" if same else self._doubles.refuse(peer, boot)
+
+    def link_up(self, peer: str, dialled: str = "") -> None:
+        """There is a link with a peer; `dialled` is the address that led to it, if we dialled."""
+        now = self._wake()
+        self._links[peer] = ""
+        member = self.members.get(peer)
+        if member is not None:
+            self._dialling.reached(peer, member.state.address)
+            self._dialling.review(member.state.address)
+            if not is_live(member.state) or now - member.heard > self.config.dead_ms:
+                self._prober.probe_next(peer)
+        self._dialling.reached(peer, dialled)
+        if not self._is_silent():
+            self._comparing.greet(peer, self.me)
+
+    def link_down(self, peer: str) -> None:
+        """The link with a peer is gone."""
+        now = self._wake()
+        if peer not in self._links:
+            return
+        del self._links[peer]
+        self.belonging.lost(peer)
+        self._comparing.lost(peer)
+        self._dialling.lost(peer)
+        member = self.members.get(peer)
+        if member is None or self._is_silent():
+            return
+        member.lost = now
+        member.dial_from = now + (0 if self.id < peer else self.config.probe_timeout_ms)
+        self.agenda.add(member.dial_from, partial(self._review_dialling, peer))
+        if self._rng.random() * len(self._links) < self.config.indirect_probes:
+            self._prober.probe_next(peer)  # a few of the many that noticed look after it
+
+    def heard(self, peer: str) -> None:
+        """A message of any kind has come from a peer."""
+        self.members.heard(peer, self._now())
+
+    def receive(self, peer: str, message: Message) -> None:
+        """Takes a message from a peer; those that are not about the membership are ignored."""
+        self._wake()
+        if self._is_silent():
+            return
+        self.heard(peer)
+        match message:
+            case Join():
+                self.belonging.heard(peer, message)
+                if peer in self._links and message.member.id == peer:
+                    self._links[peer] = message.member.boot
+                self._merge_states([message.member])
+                self._notify_if_gone(peer)
+                self.established |= self._comparing.on_greeting(peer, message)
+            case Members():
+                self._merge_states(message.members, whole_table=True)
+                if message.digest:  # else more pages come
+                    self.established = True
+                    self._comparing.compared(peer, message)
+            case Gossip():
+                self._merge_states(message.gossip)
+                self._notify_if_gone(peer)
+            case Heartbeat():
+                self._merge_states(message.gossip)
+                self._prober.answer(peer, message.number)
+                if peer not in self.members and peer in self._links:
+                    self._comparing.greet(peer, self.me)  # its own greeting was lost
+            case Alive():
+                self._merge_states(message.gossip)
+                self.heard(self._prober.answered(message))
+            case ProbeRequest():
+                self._merge_states(message.gossip)
+                self._prober.relay(peer, message)
+
+    def ready(self) -> None:
+        """This node has all data of its segments, and serves reads from now on. A node that nobody
+        has let in yet has no data: for that one it takes effect when it is in."""
+        self._complete = self.outside
+        if self.me.ring != READY and not self._complete:
+            self._update_own_state(replace(self.me, ring=READY))
+
+    def rejoin(self) -> None:
+        """The data of this node are an older copy, and count no more than those of a node that was
+        out of the ring: it joins anew (decision 017)."""
+        me = self.me
+        later = me.incarnation + 1
+        self._update_own_state(
+            replace(me, incarnation=later, expelled=me.incarnation, joined=later, ring=JOINING)
+        )
+
+    def leave(self, for_good: bool = False) -> None:
+        """This node stops. `for_good`: it takes its segments out of the ring, and has handed its
+        data over. Everybody with a link is told at once."""
+        if self._is_silent():
+            return
+        self.leaving = True
+        self._dialling.stop()
+        self.agenda.close()
+        status, expelled = (REMOVED, self.me.incarnation) if for_good else (LEFT, self.me.expelled)
+        self._update_own_state(replace(self.me, status=status, expelled=expelled))
+        for peer in self._links:
+            self._outputs.append(Send(peer, Gossip([self.me])))
+
+    def remove(self, id: str) -> str:
+        """Takes a member that is dead or has left out of the ring, by order of an operator. Returns
+        why that cannot be done; empty if it is."""
+        member = self.members.get(id)
+        if member is None:
+            return f"there is no member '{id}'"
+        if member.state.status == SUSPECT:
+            seconds = self.config.dead_ms / 1000
+            return f"'{id}' may be alive: try again when it has been silent for {seconds:g} s"
+        if is_live(member.state):
+            return f"'{id}' is {member.state.status}: stop it first, or let it leave for good"
+        self.bell.rung = True
+        self._expel(member.state)
+        return ""
+
+    # --- states ----------------------------------------------------------------------------------
+
+    def _merge_states(self, states: Iterable[MemberState], whole_table: bool = False) -> None:
+        """Merges what others know. A newcomer does not pass on the table that it was given."""
+        news = self.established or not whole_table
+        for state in states:
+            if not is_valid_state(state) or self._is_silent():
+                continue
+            if state.id == self.id:
+                self._merge_own_state(state)
+                continue
+            member = self.members.get(state.id)
+            if member is None:
+                self._put(state, news, at_once=whole_table)
+            elif member.state != state:
+                doubtful = state.status == DEAD and self._recently_heard_from(member)
+                merged = merge(member.state, replace(state, status=SUSPECT) if doubtful else state)
+                if merged != member.state:
+                    self._put(merged, news)
+
+    def _recently_heard_from(self, member: MemberInfo) -> bool:
+        """Whether this node has lately heard from a member that others call dead, perhaps because
+        they are cut off. Here that member is then only suspected."""
+        heard = self._now() - member.heard < self.config.dead_ms
+        return heard and member.state.id in self._links and is_live(member.state)
+
+    def _put(self, state: MemberState, news: bool, at_once: bool = False) -> None:
+        now = self._now()
+        known = self.members.get(state.id)
+        old = None if known is None else known.state
+        member = self.members.put(state, now)
+        if member is None:
+            if not self._full:
+                self._full = True
+                self._emit_log(f"there are too many members to take in '{state.id}' and others")
+            return
+        if news:
+            self._enqueue_gossip(state.id)
+        if old is None:
+            self._prober.add_to_round(state.id)
+            member.dial_from = (
+                now if at_once else now + dial_delay_ms(self.config, self.id, state.id)
+            )
+        if old is None or not is_live(old):
+            member.heard = now
+        if state.ring == JOINING and (old is None or old.joined != state.joined):
+            member.came = now
+        self._schedule(member, old)
+        self._update_dial_targets(member, old)
+        self._report(old, state)
+
+    def _schedule(self, member: MemberInfo, old: MemberState | None) -> None:
+        """Plans when a suspect counts as dead, and when a dead member leaves the ring."""
+        state = member.state
+        if old is not None and absence_key(old) == absence_key(state):
+            return
+        if state.status == SUSPECT:
+            self.agenda.add(self._death_deadline(member), partial(self._mark_dead, state.id))
+        elif state.status in (DEAD, LEFT):
+            self.agenda.add(
+                self._now() + self.config.forget_ms, partial(self._remove_from_ring, state.id)
+            )
+
+    def _update_dial_targets(self, member: MemberInfo, old: MemberState | None) -> None:
+        """Begins or ends dialling, as the member's address and state ask for it."""
+        state = member.state
+        if old is None or old.address != state.address:
+            self._dialling.moved(state.id, "" if old is None else old.address, state.address)
+        if member.dial_from > self._now():
+            self.agenda.add(member.dial_from, partial(self._review_dialling, state.id))
+        if state.id in self._links:
+            self._dialling.reached(state.id, state.address)
+        self._dialling.review(state.address)
+
+    def _report(self, old: MemberState | None, state: MemberState) -> None:
+        for change in changes_between(old, state):
+            self._changes.append(change)
+            match change:
+                case MemberDied(id):
+                    seconds = f"{self.config.dead_ms / 1000:g}"
+                    self._emit_log(f"node '{id}' removed (no heartbeat for {seconds}s)")
+                    self._disconnect(id)
+                case MemberLeft(id):
+                    self._emit_log(f"node '{id}' left")
+                case MemberRemoved(id):
+                    self._emit_log(f"node '{id}' is out of the ring until it joins anew")
+                case _:
+                    pass
+
+    def _disconnect(self, id: str) -> None:
+        """A member counts as dead: closes its link, which may be full of messages that it never
+        read. If it does speak to this node, it is told instead."""
+        if id not in self._links:
+            return
+        if self._now() - self.members[id].heard >= self.config.suspicion_ms:
+            self._outputs.append(DropLink(id, "no sign of life"))
+        else:
+            self._notify_if_gone(id)
+
+    # --- this node -------------------------------------------------------------------------------
+
+    def _update_own_state(self, me: MemberState) -> None:
+        self.me = me
+        self.bell.rung = True
+        self.members.put(me, self._now())
+        self._enqueue_gossip(me.id)
+        self._changes.append(OwnRecordChanged(me))
+
+    def _merge_own_state(self, state: MemberState) -> None:
+        """Others have told what they know of this node. A new incarnation refutes errors."""
+        if state.boot == self.me.boot:
+            self.established = True
+        elif self.established and self._doubles.is_own_id_duplicated(self.me, state):
+            self._mark_superseded(state)
+            return
+        merged = merge(self.me, state)
+        if merged == self.me:
+            return
+        incarnation = merged.incarnation + 1
+        expelled = merged.expelled
+        forgot = self._fresh and not self.established and state.boot != self.me.boot
+        anew = forgot or expelled >= self.me.joined
+        joined = incarnation if anew else self.me.joined
+        ring = JOINING if anew else self.me.ring
+        self._update_own_state(
+            replace(self.me, incarnation=incarnation, expelled=expelled, joined=joined, ring=ring)
+        )
+
+    def _mark_superseded(self, other: MemberState) -> None:
+        """A later process has taken this node's id while the others could not ask this one."""
+        self.superseded = True
+        self._dialling.stop()
+        self.agenda.close()
+        self._changes.append(Superseded(other))
+        where = other.address
+        self._emit_log(
+            f"another process has taken the id '{self.id}' (at {where}); this node stops"
+        )
+        for peer in self._links:
+            self._outputs.append(DropLink(peer, f"superseded by the process at {where}"))
+
+    # --- failures --------------------------------------------------------------------------------
+
+    def _probe(self) -> None:
+        self.agenda.add(self._now() + self.config.heartbeat_ms, self._probe)
+        if not self.established and self._links:
+            self._comparing.greet(self._rng.choice(list(self._links)), self.me)
+        self._prober.begin(self.agenda)
+        for residents in self._dialling.shared():
+            before = self._now() - self.config.dead_ms
+            for id, heir in list(predecessors(self.members, residents, before)):
+                self._emit_log(f"node '{heir}' takes the place of '{id}' at their address")
+                self._expel(self.members[id].state)
+
+    def on_probe_timeout(self, id: str) -> None:
+        """A member has not answered the prober."""
+        member = self.members[id]
+        if member.state.status != ALIVE or member.heard > self._now() - self.config.heartbeat_ms:
+            return
+        self._put(replace(member.state, status=SUSPECT), news=True)
+        self._notify_if_gone(id)
+
+    def _death_deadline(self, member: MemberInfo) -> int:
+        return member.death_deadline(self.config, member.state.id in self._links, self._resumed)
+
+    def _mark_dead(self, id: str) -> None:
+        member = self.members.get(id)
+        if member is None or member.state.status != SUSPECT:
+            return
+        at = self._death_deadline(member)
+        if at > self._now():
+            self.agenda.add(at, partial(self._mark_dead, id))
+        else:
+            self._put(replace(member.state, status=DEAD), news=True)
+
+    def _remove_from_ring(self, id: str) -> None:
+        """Takes out of the ring a member gone for long; a dead one only where most are alive."""
+        member = self.members.get(id)
+        if member is None or member.state.status not in (DEAD, LEFT):
+            return
+        at = member.since + self.config.forget_ms
+        if at > self._now():
+            return  # a later absence has an entry of its own
+        if member.state.status == DEAD and not self.members.has_live_majority():
+            self.agenda.add(self._now() + self.config.dead_ms, partial(self._remove_from_ring, id))
+        else:
+            self._expel(member.state)
+
+    def _expel(self, state: MemberState) -> None:
+        expelled = max(state.expelled, state.incarnation)
+        self._put(replace(state, status=REMOVED, expelled=expelled), news=True)
+
+    # --- what the prober asks --------------------------------------------------------------------
+
+    def candidates(self) -> list[str]:
+        """The members that are probed, sorted."""
+        return [id for id in sorted(self.members) if self.is_candidate(id)]
+
+    def is_candidate(self, id: str) -> bool:
+        """Whether a member is probed: alive or suspect, and another."""
+        return id != self.id and id in self.members and is_live(self.members[id].state)
+
+    def indirect_probers(self, target: str) -> list[str]:
+        """Live members with a link, that could probe another."""
+        return [id for id in self._links if id != target and self.is_candidate(id)]
+
+    def news(self, receiver: str) -> list[MemberState]:
+        """Gossip for a message. A receiver that counts as gone is told that first."""
+        most = self.config.gossip_entries
+        news = self._rumours.take(receiver, most, self.members.known)
+        member = self.members.get(receiver)
+        if member is not None and member.state.status != ALIVE:
+            return [member.state, *news[: most - 1]]
+        return news
+
+    def send(self, to: str, message: Message) -> None:
+        """Sends a message of the prober."""
+        self._outputs.append(Send(to, message))
+
+    # --- news ------------------------------------------------------------------------------------
+
+    def _enqueue_gossip(self, id: str) -> None:
+        self._rumours.add(id)
+        if not self._gossiping:
+            self._gossiping = True
+            self.agenda.add(max(self._gossip_from, self._now()), self._gossip)
+
+    def _gossip(self) -> None:
+        """One round: a few members at random get the news."""
+        self._gossip_from = self._now() + self.config.gossip_ms
+        live = [id for id in self._links if self.is_candidate(id)]
+        for peer in self._rng.sample(live, min(len(live), self.config.gossip_fanout)):
+            news = self.news(peer)
+            if news:
+                self._outputs.append(Send(peer, Gossip(news)))
+        self._gossiping = bool(self._rumours)
+        if self._gossiping:
+            self.agenda.add(self._gossip_from, self._gossip)
+
+    def _notify_if_gone(self, peer: str) -> None:
+        """Tells a peer that it counts as gone, so that it refutes that, and shows it this node."""
+        member = self.members.get(peer)
+        if member is None or member.state.status == ALIVE or peer not in self._links:
+            return
+        if member.should_notify(self._now(), self.config.gossip_ms):
+            self.send(peer, Gossip([member.state, self.me]))
+
+    def _sync_with_random_peer(self) -> None:
+        self.agenda.add(
+            self._now() + self._jittered(self.config.compare_ms), self._sync_with_random_peer
+        )
+        if self._links:
+            self._comparing.greet(self._rng.choice(list(self._links)), self.me)
+
+    # --- dialling --------------------------------------------------------------------------------
+
+    def should_dial(self, id: str) -> bool:
+        """Whether it is time that a member without a link is dialled."""
+        member = self.members.get(id)
+        if member is None or id == self.id or member.state.status in (LEFT, REMOVED):
+            return False
+        return member.dial_from <= self._now()
+
+    def _review_dialling(self, id: str) -> None:
+        if id in self.members:
+            self._dialling.review(self.members[id].state.address)
+
+    # --- time ------------------------------------------------------------------------------------
+
+    def _now(self) -> int:
+        return self._clock.monotonic()
+
+    def _jittered(self, interval: int) -> int:
+        return interval // 2 + self._rng.randrange(interval)
+
+    def _is_silent(self) -> bool:
+        return self.leaving or self.superseded
+
+    def _wake(self) -> int:
+        """An input begins: returns the time. If this node has not run for long (a stopped process,
+        a sleeping machine), it must not take the others for silent."""
+        self.bell.rung = True
+        now = self._now()
+        if now - self._awake_at > 2 * self.config.heartbeat_ms:
+            self._resumed = now
+            self._prober.cancel_probe()
+        self._awake_at = now
+        return now
+
+    def _emit_log(self, text: str) -> None:
+        self._outputs.append(LogLine(f"cluster: {text}"))

@@ -1,0 +1,121 @@
+"""Puts a node of a cluster together, for a process and for the simulator alike.
+
+What differs between the two is handed in: the engine with its disk, the clock, the random numbers,
+and the host, which moves messages and hears what happens.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from random import Random
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from ..protocols.raft.core import RaftConfig
+from ..protocols.wire.clocks import Clock
+from ..protocols.wire.cluster_config import ClusterConfig
+from .driver import NodeDriver
+from .event_broadcast import ClusterEventFeed
+from .host_interface import NodeHost
+from .job_ownership import ClusterJobOwnership
+from .membership.member_table import first_record
+from .membership.swim import Membership
+from .replication.core import ClusterCore
+from .replication.member_records import stored_cluster, stored_members, stored_record
+from .single_node import NodeAddresses
+from .timer_leadership import TimerLeadership
+
+if TYPE_CHECKING:
+    from ..backends.cluster_engine import ClusterEngine
+    from ..model.program_spec import ProgramSpec
+    from ..protocols.raft.service import ServiceConfig
+    from ..txn.event_hub import EventHub
+
+
+@dataclass(frozen=True, slots=True)
+class NodeSettings:
+    """The circumstances of one life of a node. Without `seeds` it founds a cluster, unless its data
+    know better. `service`: bounds of its log, which a test may want narrower."""
+
+    addresses: NodeAddresses
+    seeds: Sequence[str]
+    config: ClusterConfig
+    clock: Clock
+    rng: Random
+    service: ServiceConfig | None = None
+
+
+class NodeComponents:
+    """Membership, replication and consensus on an engine that is open. `hub` has the events of the
+    program. Raises SomaError when the data cannot be read or written."""
+
+    def __init__(
+        self,
+        spec: ProgramSpec,
+        engine: ClusterEngine,
+        hub: EventHub,
+        setting: NodeSettings,
+        host: NodeHost,
+    ) -> None:
+        shared, config, clock, rng = engine.shared, setting.config, setting.clock, setting.rng
+        self._engine, self._clock = engine, clock
+        self._founds = stored_record(shared) is None and not setting.seeds
+        self.membership = self._create_membership(setting, host)
+        self.core = core = ClusterCore(config, clock, rng, shared, self.membership, host)
+        self._logs = engine.order is engine.log
+        self.driver = NodeDriver(
+            core,
+            engine,
+            clock,
+            rng,
+            ClusterEventFeed(core, hub, shared.origin, shared.boot),
+            host,
+            replicas=voter_count(spec) if self._logs else 0,
+            raft=raft_config(config),
+            service=setting.service,
+        )
+
+    def _create_membership(self, setting: NodeSettings, host: NodeHost) -> Membership:
+        shared, bus, http = self._engine.shared, setting.addresses.bus, setting.addresses.http
+        record = stored_record(shared) or first_record(shared.node_id, bus, http, self._founds)
+        return Membership(
+            replace(record, address=bus, http=http),
+            setting.config,
+            setting.clock,
+            setting.rng,
+            seeds=tuple(setting.seeds),
+            known=stored_members(shared),
+            cluster=stored_cluster(shared),
+            missed=host.missed,
+        )
+
+    def start(self) -> None:
+        """The host is ready to hear of it. Raises SomaError."""
+        if self._logs:
+            self.core.beginning.await_members()
+        self.driver.start()
+        if self._founds:
+            self._engine.flush()  # the name of its cluster: whoever joins keeps it
+
+    def gate(self) -> TimerLeadership:
+        """Who runs the timers."""
+        return TimerLeadership(self.core, self._engine.order, self._clock)
+
+    def job_ownership(self) -> ClusterJobOwnership:
+        """Which stored calls this node carries out."""
+        return ClusterJobOwnership(self.core, self._engine)
+
+
+def voter_count(spec: ProgramSpec) -> int:
+    """How many members vote: the most replicas that a strong cell declares, 0 without one."""
+    strong = (c.soma_scale for c in spec.all_cells if c.soma_scale is not None)
+    return max((s.replicas for s in strong if s.consistency == "strong"), default=0)
+
+
+def raft_config(config: ClusterConfig) -> RaftConfig:
+    """The times of consensus: heartbeats are to elections as in `RaftConfig`."""
+    usual = RaftConfig()
+    heartbeat_ms = max(1, usual.heartbeat_ms * config.election_ms // usual.election_ms)
+    return RaftConfig(election_ms=config.election_ms, heartbeat_ms=heartbeat_ms)

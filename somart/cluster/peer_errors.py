@@ -1,0 +1,40 @@
+"""A node asks another one what goes wrong there, as an operator would: on a link of its own, so
+that nodes of versions that know no such question refuse it and go on."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ..executor.admin.error_stats import TROUBLES
+from ..protocols.wire.cluster_config import ClusterConfig
+from ..protocols.wire.cluster_options import split_address
+from ..protocols.wire.handshake import Hello
+from ..protocols.wire.messages import Command, Message, Status
+from ..protocols.wire.transport_security import BusSecurity, is_loopback
+from .bus.channel import LinkError, dial
+
+
+async def fetch_peer_errors(
+    protection: BusSecurity, config: ClusterConfig, member: str, address: str
+) -> str | None:
+    """The report of a member; None when it cannot be reached, or gives none."""
+    host, _ = split_address(address) or ("", 0)
+    if not (protection.authenticates or is_loopback(host)):
+        return None  # an open bus takes commands from its own machine only
+
+    def judge(peer: Hello) -> str | None:
+        return None if peer.id == member else f"it is not '{member}'"
+
+    try:
+        channel = await dial(address, Hello("admin", "page"), protection, config, judge)
+    except LinkError:
+        return None
+    answers: list[str] = []
+
+    async def receive(batch: Sequence[tuple[Message, int]]) -> None:
+        answers.extend(message.json for message, _ in batch if isinstance(message, Status))
+        channel.finish()
+
+    channel.send(Command(TROUBLES))
+    await channel.run(receive)
+    return answers[0] if answers else None

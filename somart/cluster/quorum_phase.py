@@ -1,0 +1,97 @@
+"""Which phase a node with strong cells is in, and whether it takes writes to them
+(`protocols/cluster_phase.py`).
+
+Only voters of the log count as members. A node that has just started, or has lost the majority,
+counts as behind. It then asks the leader how far the log is decided (a read index), and has caught
+up when it has applied the log up to there: all that was acknowledged is here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+
+from ..protocols.cluster_phase import (
+    PARTITIONED,
+    SINGLE,
+    accepts_writes,
+    can_finish_catch_up,
+    phase,
+    required_members,
+    still_behind,
+)
+from ..protocols.raft.service import ConsensusFailure, ConsensusService
+from ..protocols.replica.placement import STRONG
+
+LOOK_MS = 50
+"""The pause between two looks at which voters can be reached."""
+
+
+class QuorumState:
+    """The standing of one node. `hears` counts the voters that were heard of lately; `others`
+    counts members and reachable ones while no configuration is known."""
+
+    def __init__(
+        self,
+        service: ConsensusService,
+        hears: Callable[[Collection[str]], int],
+        others: Callable[[], tuple[int, int]],
+    ) -> None:
+        self._service = service
+        self._hears = hears
+        self._others = others
+        self.behind = True
+        self.members, self.reachable = 1, 1
+        self._losses = 0
+        self._asking = False
+        self.look_at = 0
+        """When `look` has something to do again."""
+        self.refusal = self._rejection_reason()
+        """Why this node refuses writes to strong memory now; empty if it takes them."""
+
+    @property
+    def phase(self) -> str:
+        """One of `phase.PHASES`, as of the last look."""
+        return phase(self.members, self.reachable, self.behind, STRONG)
+
+    def _rejection_reason(self) -> str:
+        state = self.phase
+        if accepts_writes(state, STRONG):
+            return ""
+        if state == PARTITIONED:
+            return f"{self.reachable} of {self.members} that vote can be reached"
+        return "this node has yet to learn what was decided without it"
+
+    def look(self, now: int) -> None:
+        """Looks which voters can be reached, and asks for what this node has missed."""
+        self.look_at = now + LOOK_MS
+        before = self.members, self.reachable
+        self.members, self.reachable = self._count_reachable()
+        if not (self.behind or self.refusal) and (self.members, self.reachable) == before:
+            return
+        if self.reachable < required_members(self.members, STRONG):
+            self._losses += 1
+        self.behind = still_behind(self.behind, self.members, self.reachable, STRONG)
+        if self.phase == SINGLE:
+            self.behind = False
+        self.refusal = self._rejection_reason()
+        if self.behind and not self._asking and self._can_request_catch_up():
+            self._asking = True
+            losses = self._losses
+            self._service.read(lambda failure: self._on_caught_up(failure, losses), now)
+
+    def _count_reachable(self) -> tuple[int, int]:
+        configuration = self._service.raft.configuration
+        voters = {*configuration.voters, *configuration.outgoing}
+        if not voters:
+            return self._others()
+        return len(voters), self._hears(voters)
+
+    def _can_request_catch_up(self) -> bool:
+        known = bool(self._service.raft.leader)
+        return known and can_finish_catch_up(self.members, self.reachable, STRONG)
+
+    def _on_caught_up(self, failure: ConsensusFailure | None, losses: int) -> None:
+        self._asking = False
+        if failure is None and losses == self._losses:
+            self.behind = False
+            self.refusal = self._rejection_reason()

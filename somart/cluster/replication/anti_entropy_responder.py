@@ -1,0 +1,156 @@
+"""The answering side of anti-entropy (`anti_entropy.py`). It answers each message from what this
+node holds, and remembers nothing."""
+
+from __future__ import annotations
+
+from ...protocols.wire.messages import (
+    SyncDiffers,
+    SyncDone,
+    SyncEntries,
+    SyncRequest,
+    SyncSummary,
+    VersionWire,
+    Write,
+    size_of,
+)
+from .anti_entropy import GROUPS, KEYS, KEYS_MOST, TABLES, page
+from .anti_entropy_sessions import SyncSessions
+from .causal_delivery import Causality
+from .causal_retention import RetainedWrites
+from .context import ReplicationContext
+from .quarantine import Quarantine
+from .segment_digests import SegmentDigests, differing
+from .segment_fetch import SegmentFetcher
+from .tombstone_gc import TombstoneCollector
+
+
+class SyncResponder:
+    """The answering side, for all peers."""
+
+    def __init__(
+        self,
+        context: ReplicationContext,
+        causality: Causality,
+        aside: Quarantine,
+        comparisons: SyncSessions,
+        keeping: RetainedWrites,
+        fetching: SegmentFetcher,
+        collecting: TombstoneCollector,
+    ) -> None:
+        self._context = context
+        self._digests = SegmentDigests(context)
+        self._causality = causality
+        self._aside = aside
+        self._comparisons = comparisons
+        self._keeping = keeping
+        self._fetching = fetching
+        self._collecting = collecting
+
+    def request(self, peer: str, message: SyncRequest) -> None:
+        """A peer has sent digests: answers where those of this node differ."""
+        if message.level == KEYS:
+            self._context.send(peer, self._summary(message))
+            return
+        tables: list[str] = []
+        numbers: list[int] = []
+        known = self._context.replica.placements
+        if message.level == TABLES:
+            tables = [
+                table
+                for table, digest in message.tables
+                if table in known and self._digests.root(peer, table) != digest
+            ]
+        elif message.table in known and message.level == GROUPS:
+            mine = self._digests.groups(peer, message.table)
+            numbers = differing(mine, dict(message.digests))
+        elif message.table in known:
+            mine = self._digests.within(peer, message.table, message.within)
+            numbers = differing(mine, dict(message.digests))
+        settled = self._collecting.tell() if message.settled is not None else None
+        answer = SyncDiffers(
+            message.request,
+            tables,
+            numbers,
+            self._fetching.complete and self._causality.caught_up(),
+            self._causality.vector(),
+            self._causality.has(),
+            settled,
+            self._keeping.released,
+            self._context.fingerprint(),
+        )
+        self._context.send(peer, answer)
+
+    def _summary(self, message: SyncRequest) -> SyncSummary:
+        """The answer at the last level: keys and entries of the first segments, as many as one
+        message carries, but at least one segment."""
+        replica, table = self._context.replica, message.table
+        stated = dict(message.digests)
+        differing: list[int] = []
+        lacking: list[int] = []
+        undecided: list[int] = []
+        listed: list[tuple[str, VersionWire]] = []
+        entries: list[Write] = []
+        through = 0
+        known = table in replica.placements
+        digests = replica.digests(table) if known else {}
+        room = self._context.config.page_bytes
+        aside = self._aside.segments(table)
+        holds = self._fetching.held_predicate(table) if known else lambda _: False
+        for segment in message.within if known else ():
+            digest = digests.get(segment, 0)
+            equal = digest == stated.get(segment, 0)
+            keys = [] if equal else replica.summary(table, segment)
+            full = room <= 0 or len(listed) + len(keys) > KEYS_MOST
+            if keys and full and differing:
+                break
+            through += 1
+            if not holds(segment):
+                lacking.append(segment)
+                if segment in aside:
+                    undecided.append(segment)
+            if equal:
+                continue
+            differing.append(segment)
+            writes: list[Write] = []
+            if segment not in stated:
+                writes = replica.writes_of(table, [key for key, _ in keys])
+            size = sum(map(size_of, writes)) if writes else 64 * len(keys)
+            if writes and size <= max(room, 0):
+                entries.extend(writes)
+            else:
+                listed.extend(keys)
+                size = 64 * len(keys)
+            room -= size
+        collected = self._collecting.gc_horizons(table, message.within[:through])
+        seen = self._causality.vector()
+        return SyncSummary(
+            message.request,
+            table,
+            through,
+            differing,
+            listed,
+            entries,
+            lacking,
+            seen,
+            collected,
+            self._keeping.released,
+            undecided,
+        )
+
+    def entries(self, peer: str, message: SyncEntries) -> None:
+        """A peer has sent entries, and asks for others: it gets them when those that it sent are
+        durable here."""
+
+        def durable(ok: bool) -> None:
+            if ok:
+                writes, _ = page(self._context, message.table, message.wanted)
+                done = SyncDone(
+                    message.request, writes, self._causality.vector(), self._keeping.released
+                )
+                self._context.send(peer, done)
+                self._context.wake()
+
+        if message.writes:
+            self._comparisons.on_push(message.writes, message.seen, durable)
+        else:
+            durable(True)

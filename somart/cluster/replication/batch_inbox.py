@@ -1,0 +1,207 @@
+"""Batches that other nodes have sent: they are applied in order, under `causal` after those that
+they depend on.
+
+A batch that comes too early waits; there is room for two windows per origin. One that had come
+before is acknowledged again. An acknowledgement is sent when the batch is durable, and with it the
+origin's new number in the vector.
+"""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from ...protocols.conflict_resolution import deliverable
+from ...protocols.wire.messages import Batch, Received, Stream
+from .context import ReplicationContext
+from .system_rows import SystemRowCache
+from .version_vector import RECEIVED, VersionVector, load_received, member_of
+
+EVERY = 2**62
+"""A number beyond those of all batches."""
+
+
+class InboxListener(Protocol):
+    """Hears what the streams have brought, and what they cannot bring."""
+
+    def applied(self, batch: Batch) -> None:
+        """A batch of another node is here."""
+
+    def lacks(self, peer: str, entities: list[tuple[str, str]]) -> None:
+        """These have made steps that a peer knows of, and that have not come here."""
+
+    def behind(self) -> None:
+        """A peer no longer has all its batches that are missing here (causal)."""
+
+
+class BatchInbox:
+    """The receiving ends of all streams."""
+
+    def __init__(
+        self,
+        context: ReplicationContext,
+        store: SystemRowCache,
+        seen: VersionVector,
+        recipient: InboxListener,
+    ) -> None:
+        self._context = context
+        self._store = store
+        self._seen = seen
+        self._recipient = recipient
+        self._early: dict[str, dict[int, Batch]] = {}
+        self._durable: dict[str, int] = load_received(store)
+        self._acknowledge: dict[str, bool] = {}
+        self._refused = ""
+        self.current: dict[str, str] = {}
+        """By member its present origin, as far as it has told. Its earlier ones will never send
+        again."""
+        self._first: dict[str, int] = {}
+        """By origin the earliest batch that it can still send, as far as it has told."""
+        self.offered: dict[str, int] = {}
+        """By origin its last batch, as far as it has told."""
+
+    # --- links -----------------------------------------------------------------------------------
+
+    def offer(self, peer: str, message: Stream) -> None:
+        """A peer has said which batches it has. It is told from which one on they are wanted."""
+        if member_of(message.origin) != peer:
+            return
+        self.current[peer] = message.origin
+        self._first[message.origin] = message.first
+        self.offered[message.origin] = max(message.last, self.offered.get(message.origin, 0))
+        have = self._seen.get(message.origin)
+        if self._context.causal and have + 1 < message.first:
+            self._recipient.behind()
+        self.ask(message.origin)
+
+    def ask(self, origin: str) -> None:
+        """Tells the member behind an origin up to which batch this node has its stream, so that it
+        goes on from there."""
+        have = self._durable.get(origin, 0)
+        self._context.send(member_of(origin), Received(origin, have, True))
+
+    def gone(self, origin: str) -> bool:
+        """Whether nobody will ever send batches of that origin again."""
+        member = member_of(origin)
+        if member == self._context.me:
+            return origin != self._store.origin
+        if member not in self._context.ring.ids:
+            return True
+        return self.current.get(member, origin) != origin
+
+    def unsent(self, origin: str) -> int:
+        """Up to which batch of an origin nobody will ever send any again: `EVERY` if the origin is
+        gone, else the last one that its journal no longer has."""
+        if origin == self._store.origin:
+            return self._seen.released
+        return EVERY if self.gone(origin) else self._first.get(origin, 1) - 1
+
+    # --- batches ---------------------------------------------------------------------------------
+
+    def receive_batch(self, peer: str, batch: Batch) -> None:
+        """Takes a batch that its origin has sent."""
+        origin, number = batch.origin, batch.number
+        if member_of(origin) != peer or origin == self._store.origin:
+            return
+        self.offered[origin] = max(number, self.offered.get(origin, 0))
+        if number <= self._seen.get(origin):
+            self._schedule_ack(origin)
+            return
+        early = self._early.setdefault(origin, {})
+        if number in early or len(early) < 2 * self._context.config.window:
+            early[number] = batch
+        self._deliver(origin)
+        if number in early and batch.before > max(
+            self._seen.get(origin), *early.keys() - {number}, 0
+        ):
+            self.ask(origin)
+
+    def _deliver(self, origin: str) -> None:
+        """Applies the batches that can be applied now: those of that origin, and those of others
+        that waited for them."""
+        origins = [origin]
+        while origins:
+            if self._deliver_from(origins.pop()) and self._context.causal:
+                origins = [name for name, early in self._early.items() if early]
+
+    def deliver_all(self) -> None:
+        """The vector has grown by other means than batches: applies the batches that waited for
+        that."""
+        for origin in list(self._early):
+            self._deliver(origin)
+
+    def _deliver_from(self, origin: str) -> bool:
+        early = self._early.get(origin)
+        delivered = False
+        while early:
+            number = min(early)
+            have = self._seen.get(origin)
+            if number <= have:
+                del early[number]
+                continue
+            batch = early[number]
+            if not self._is_deliverable(batch, have):
+                break
+            if not self._apply(batch):
+                break
+            del early[number]
+            delivered = True
+        return delivered
+
+    def _is_deliverable(self, batch: Batch, have: int) -> bool:
+        if not self._context.causal:
+            return batch.before <= have
+        needs = {**batch.depends, batch.origin: batch.number}
+        have_of_needs = {origin: self._seen.get(origin) for origin in needs}
+        return deliverable(have_of_needs, batch.origin, needs)
+
+    def _apply(self, batch: Batch) -> bool:
+        origin, number = batch.origin, batch.number
+        rows = {(RECEIVED, origin): str(number)}
+        merged = self._context.replica.merge(self._context.news(batch.writes), rows)
+        if merged.refused:
+            self._reject(merged.refused)
+            return False
+        self._store.applied(rows)
+        if merged.lacking:
+            self._recipient.lacks(member_of(origin), merged.lacking)
+
+        def durable(ok: bool) -> None:
+            if ok:
+                self._durable[origin] = max(number, self._durable.get(origin, 0))
+                self._schedule_ack(origin)
+                self._context.wake()
+
+        self._store.on_durable(merged.ticket, durable)
+        self._recipient.applied(batch)
+        return True
+
+    def _reject(self, reason: str) -> None:
+        if reason.split(" are ")[0] != self._refused.split(" are ")[0]:  # not for each one
+            self._context.note(f"cluster: {reason}")
+        self._refused = reason
+
+    def waiting(self) -> dict[str, Batch]:
+        """By origin the first batch that waits for others."""
+        return {origin: early[min(early)] for origin, early in self._early.items() if early}
+
+    def reset(self) -> None:
+        """Forgets all that has been received."""
+        self._early.clear()
+        self._durable.clear()
+
+    def raised(self) -> None:
+        """The vector has grown by other means than batches, and that is stored."""
+        for origin, number in load_received(self._store).items():
+            self._durable[origin] = max(number, self._durable.get(origin, 0))
+
+    def _schedule_ack(self, origin: str) -> None:
+        self._acknowledge[origin] = True
+        self._context.bell.rung = True
+
+    def flush(self) -> None:
+        """Sends the acknowledgements that are due, one per origin."""
+        if self._acknowledge:
+            for origin in self._acknowledge:
+                message = Received(origin, self._durable.get(origin, 0))
+                self._context.send(member_of(origin), message)
+            self._acknowledge.clear()

@@ -1,0 +1,60 @@
+"""How a node leaves its cluster for good without taking along the last copy of anything (decision
+012, 34)."""
+
+from __future__ import annotations
+
+from ..membership.member_table import ALIVE, READY
+from .core import ClusterCore
+
+
+def decommission_blocker(core: ClusterCore) -> str:
+    """Why a node cannot leave for good; empty if it can."""
+    if len(core.membership.live()) < 2:
+        return "it is the only one alive: nobody would have the data"
+    replica = core.context.replica
+    single = sorted(table for table in replica.tables if replica.copies(table) == 1)
+    if single:
+        return f"the only copies of a part of {', '.join(single)} lie here (tolerance: 0)"
+    return _unreachable_member(core)
+
+
+def _unreachable_member(core: ClusterCore) -> str:
+    """Names a member that may lack entries which otherwise only this node has; empty if there is
+    none."""
+    for id in core.context.others():
+        state = core.membership.members[id].state
+        if state.status != ALIVE:
+            return (
+                f"'{id}' is {state.status} and may lack what lies here: remove it, or wait for it"
+            )
+        if state.ring != READY:
+            return f"'{id}' has only just joined and may lack what lies here: wait for it"
+    return ""
+
+
+class DepartureDrain:
+    """Waits until the other members have all that lies here. Acknowledged batches do not prove
+    that: a member that has come back, or has got new segments, may never have been sent some
+    entries that it is to hold. So this node compares everything with each of them."""
+
+    def __init__(self, core: ClusterCore) -> None:
+        self._core = core
+        self._before = dict(core.last_sync)
+        self._ring = core.context.ring.ids
+
+    def waiting_for(self) -> list[str]:
+        """The members that have yet to confirm, or to acknowledge batches. To be called again until
+        there are none: each call begins the comparisons that are missing."""
+        core = self._core
+        if core.context.ring.ids != self._ring:  # others hold other segments now
+            self._ring, self._before = core.context.ring.ids, dict(core.last_sync)
+        streams = core.outbox.streams
+        waiting = []
+        for id in core.context.others():
+            shown = core.last_sync.get(id) != self._before.get(id)
+            if not shown:
+                core.compare(id)
+            if not shown or (id in streams and streams[id].pending):
+                waiting.append(id)
+        core.context.wake()
+        return waiting

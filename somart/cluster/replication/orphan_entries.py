@@ -1,0 +1,97 @@
+"""Entries that a node which was out of the ring still has, although others own them now (decision
+012, 29).
+
+They may be the last copies, if the owners of a segment have been taken out or emptied one after the
+other. So the node compares them with an owner. Entries that the owner lacks, and that nobody can
+have deleted, count again and are handed over.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ...protocols.wire.messages import VectorWire, Write
+from .anti_entropy import Confirmed, SyncSession
+from .context import ReplicationContext
+from .quarantine import Quarantine
+
+
+class OrphanSegments:
+    """The segments that lie aside and belong to others, each with the owners that do not have
+    it."""
+
+    def __init__(
+        self,
+        context: ReplicationContext,
+        aside: Quarantine,
+        begin: Callable[[str], SyncSession | None],
+        take: Callable[[list[Write], VectorWire], bool],
+        collected: Callable[[str, int], int],
+    ) -> None:
+        self._context = context
+        self._aside = aside
+        self._begin = begin
+        self._take = take
+        self._collected = collected
+        self._open: dict[str, dict[int, set[str]]] = {}
+
+    def begin(self) -> None:
+        """This node has fetched its own segments. What lies aside in them is out of date, and
+        dropped; for all other segments the owners are to be asked."""
+        context, aside = self._context, self._aside
+        self._open = {}
+        for table in context.replica.tables:
+            sharded = context.replica.copies(table) is not None
+            for segment in sorted(aside.segments(table)):
+                if sharded and not context.owns(table, segment):
+                    self._open.setdefault(table, {})[segment] = set()
+                else:
+                    aside.discard(table, segment)
+        note = aside.told()
+        if note:
+            context.note(note)
+
+    def step(self) -> None:
+        """Asks the owners that can be asked now. To be called again and again."""
+        for table, segments in list(self._open.items()):
+            asked: dict[str, list[int]] = {}
+            for segment, without in list(segments.items()):
+                owners = self._owners(table, segment)
+                if owners <= without:
+                    self._adopt_last_copies(table, segment, self._collected(table, segment))
+                    continue
+                peers = sorted(peer for peer in owners - without if peer in self._context.linked)
+                if peers:
+                    asked.setdefault(peers[0], []).append(segment)
+            for peer, wanted in asked.items():
+                self._ask(peer, table, wanted)
+
+    def _owners(self, table: str, segment: int) -> set[str]:
+        context = self._context
+        owners = {*context.owners(table, segment), *context.ready_owners(table, segment)}
+        return owners - {context.me}
+
+    def _ask(self, peer: str, table: str, segments: list[int]) -> None:
+        comparison = self._begin(peer)
+        if comparison is None:
+            return
+
+        def through(name: str, page: Confirmed, lacking: list[int]) -> None:
+            absent = frozenset(lacking)
+            open_ones = self._open.get(name, {})
+            for segment in page:
+                if segment in absent and segment in open_ones:
+                    open_ones[segment].add(peer)
+                else:
+                    open_ones.pop(segment, None)
+                    self._aside.discard(name, segment)
+
+        comparison.compare_segments(table, segments, through, None)
+
+    def _adopt_last_copies(self, table: str, segment: int, collected: int) -> None:
+        """No owner has a segment: the entries here are the last copies."""
+        del self._open[table][segment]
+        writes = list(self._aside.take_surviving(table, segment, collected))
+        if writes:
+            self._take(writes, self._aside.seen)
+        self._aside.discard(table, segment)

@@ -1,0 +1,231 @@
+"""Reads of keys that lie on other nodes, and the answers to those of others (decision 012, 8).
+
+A read of one key (`read_repair.py`) or of a whole table (`remote_scans.py`) sees the newest state
+that any owner with a link knows. If no node answers for some segment, the read fails with an error
+that names the nodes and the segments: it never returns a shorter list.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from ...errors import SomaError
+from ...protocols.replica.replica_state import to_wire
+from ...protocols.wire.messages import Get, GetReply, Values, ValuesReply, Write, size_of
+from ...protocols.wire.ring_hash import segment_of
+from .anti_entropy import KEYS_MOST
+from .causal_delivery import Causality
+from .context import ReplicationContext
+from .read_repair import KeyRead
+from .remote_scans import DIGESTS, KEYS, LEN, VALUES, ScanPlan, SegmentScan, TableScan
+from .segment_fetch import SegmentFetcher
+from .segment_handoff import SegmentHandoff
+
+
+class ReadCoordinator:
+    """The questions of this node (it is the engine's `engines.remote.Remote`), and its answers to
+    others."""
+
+    def __init__(
+        self,
+        context: ReplicationContext,
+        causality: Causality,
+        fetching: SegmentFetcher,
+        handover: SegmentHandoff,
+    ) -> None:
+        self.context = context
+        self.causality = causality
+        self._fetching = fetching
+        self.handover = handover
+        self.open: dict[int, KeyRead | SegmentScan] = {}
+        self._view: tuple[object, ...] = ()
+        self._viewed: frozenset[int] = frozenset()
+        self._plan = ScanPlan([], {}, [], {})
+
+    # --- questions -------------------------------------------------------------------------------
+
+    def serves(self, table: str, segment: int) -> bool:
+        """Whether this node can speak for a segment now."""
+        if not self.causality.caught_up():
+            return False
+        return self._fetching.serves(table, segment)
+
+    def settled(self, table: str, key: str) -> bool:
+        """Whether this node can answer for a key without asking others."""
+        if not self.serves(table, segment_of(key)):
+            return False
+        replica = self.context.replica
+        return replica.copies(table) is None or replica.version(table, key) is not None
+
+    def whole(self, table: str) -> bool:
+        """Whether this node can speak for all of a table."""
+        context = self.context
+        copies = context.replica.copies(table)
+        others = any(member in context.linked for member in context.others())
+        if copies is None or (len(context.ring.ids) <= copies and not others):
+            return self.causality.caught_up() and self._fetching.has_whole_table(table)
+        return False  # the other owners may know more
+
+    def get(self, table: str, key: str, answer: Callable[[Write | SomaError | None], None]) -> None:
+        """Asks the owners of a key."""
+        KeyRead(self, table, key, answer).begin()
+
+    def entries(
+        self, table: str, values: bool, answer: Callable[[list[Write] | SomaError], None]
+    ) -> None:
+        """Asks for all entries of a table, or for its keys."""
+
+        def listed(found: list[Write] | int | SomaError) -> None:
+            assert not isinstance(found, int)
+            answer(found)
+
+        TableScan(self, table, VALUES if values else KEYS, listed).begin()
+
+    def count(self, table: str, answer: Callable[[int | SomaError], None]) -> None:
+        """Asks for the number of entries."""
+
+        def counted(found: list[Write] | int | SomaError) -> None:
+            assert not isinstance(found, list)
+            answer(found)
+
+        TableScan(self, table, LEN, counted).begin()
+
+    def answered(self, peer: str, message: GetReply | ValuesReply) -> None:
+        """Takes a peer's answer; one that comes too late is ignored."""
+        question = self.open.get(message.request)
+        if question is not None:
+            question.answered(peer, message)
+
+    def disconnected(self, peer: str) -> None:
+        """The link with a peer has gone, so it will not answer."""
+        for request in list(self.open):
+            question = self.open.get(request)  # the end of one may be the end of others
+            if question is not None:
+                question.lost(peer)
+
+    def plan(self, table: str, copies: int) -> ScanPlan:
+        """Which segments can be read here, which ones are asked of which owner, and who else holds
+        them; the rest has no owner with a link. The plan is made anew only when the members have
+        changed."""
+        context = self.context
+        served = self.served_segments(table)
+        view = (copies, context.ring.ids, context.ready_ring.ids, tuple(sorted(context.linked)))
+        if self._view == view and self._viewed is served:
+            return self._plan
+        local: list[int] = []
+        asked: dict[str, list[int]] = {}
+        orphans: list[int] = []
+        checked: dict[str, list[int]] = {}
+        known: dict[tuple[tuple[str, ...], tuple[str, ...]], list[str]] = {}
+        places = zip(context.ready_ring.table(copies), context.ring.table(copies), strict=True)
+        for segment, place in enumerate(places):
+            if place not in known:
+                owners = dict.fromkeys((*place[0], *place[1]))
+                known[place] = [o for o in owners if o in context.linked and o != context.me]
+            others = known[place]
+            if segment in served:
+                local.append(segment)
+            elif others:
+                asked.setdefault(others[0], []).append(segment)
+                others = others[1:]
+            else:
+                orphans.append(segment)
+            for owner in others:
+                checked.setdefault(owner, []).append(segment)
+        self._view, self._viewed = view, served
+        self._plan = ScanPlan(local, asked, orphans, checked)
+        return self._plan
+
+    # --- answers ---------------------------------------------------------------------------------
+
+    def asked(self, peer: str, message: Get) -> None:
+        """Answers a peer's question about a key."""
+
+        def reply(ok: bool) -> None:
+            refused = "not up to date" if not ok else ""
+            write = None
+            if message.table not in self.context.replica.placements:
+                refused = "no such slot"
+            elif ok:
+                write = self.context.replica.write_of(message.table, message.key)
+                if not self.serves(message.table, segment_of(message.key)):
+                    refused = "not held"
+            seen = self.causality.vector()
+            self.context.send(peer, GetReply(message.request, write, refused, seen))
+            self.context.wake()
+
+        self.causality.wait(message.after, reply)
+
+    def handle_scan_request(self, peer: str, message: Values) -> None:
+        """Answers a peer's question for a page of entries."""
+
+        def reply(ok: bool) -> None:
+            if message.table not in self.context.replica.placements:
+                answer = ValuesReply(message.request, [], "", message.segments, "no such slot")
+            elif not ok:
+                answer = ValuesReply(message.request, [], "", message.segments, "not up to date")
+            else:
+                answer = self._page(message)
+            self.context.send(peer, answer)
+            self.context.wake()
+
+        self.causality.wait(message.after, reply)
+
+    def served_segments(self, table: str) -> frozenset[int]:
+        """The segments of a sharded table that this node can speak for now."""
+        return self._fetching.served_segments(table) if self.causality.caught_up() else frozenset()
+
+    def _page(self, message: Values) -> ValuesReply:
+        """Entries from the cursor on, until the page is full; it ends between two segments."""
+        replica, table = self.context.replica, message.table
+        lacking: list[int] = []
+        segments: list[int] = replica.segments(table)
+        if message.segments:
+            served, asked = self.served_segments(table), frozenset(message.segments)
+            lacking = sorted(asked - served)
+            segments = [s for s in segments if s in asked and s in served]
+        elif not self.serves(table, 0):
+            return ValuesReply(message.request, [], "", [0], "not held")
+        begin = int(message.cursor) if message.cursor else 0
+        writes: list[Write] = []
+        told: list[tuple[int, int, int]] = []
+        size = 0
+        cursor = ""
+        for segment in segments:
+            if segment < begin:
+                continue
+            if size > self.context.config.page_bytes or len(writes) >= KEYS_MOST:
+                cursor = str(segment)
+                break
+            found = self.local(table, segment, message.what, message.deleted)
+            writes.extend(found)
+            size += sum(map(size_of, found))
+            if message.segments and not message.deleted:
+                counting = message.what == LEN
+                told.append((segment, *self.told(table, segment, counting)))
+        seen = self.causality.vector()
+        return ValuesReply(message.request, writes, cursor, lacking, "", seen, told)
+
+    def told(self, table: str, segment: int, counting: bool = True) -> tuple[int, int]:
+        """How many keys of a segment are shown here, and the digest of all that are not deleted."""
+        replica = self.context.replica
+        count = replica.count(table, segment) if counting else 0
+        return count, replica.present(table).get(segment, 0)
+
+    def local(self, table: str, segment: int, what: str, deleted: bool = False) -> list[Write]:
+        """The entries of a segment that lie here."""
+        replica = self.context.replica
+        if what in (LEN, DIGESTS):
+            return []
+        keys: Iterable[str] = replica.visible(table, segment)
+        if deleted:
+            keys = [key for key in replica.keys_of(table, segment) if key[:2] != "__"]
+        if what == VALUES:
+            return replica.writes_of(table, keys)
+        listed = []
+        for key in keys:
+            version = replica.version(table, key)
+            if version is not None:
+                kind = None if deleted and not replica.shows(table, key) else ""
+                listed.append(Write(table, key, to_wire(version), kind, ""))
+        return listed

@@ -1,0 +1,204 @@
+"""Entries that lie here and belong to other nodes (decision 012, 3).
+
+A holder of a segment that is no longer its own, or of a key that it wrote itself for others to
+hold, shows it to all present owners, and drops it when they have confirmed that they have as much.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import islice
+from typing import Protocol
+
+from ...protocols.replica.key_versions import Version
+from ...protocols.replica.replica_state import from_wire
+from ...protocols.wire.messages import Batch, Write
+from ...protocols.wire.ring_hash import segment_of
+from .anti_entropy import Begin, Confirmed
+from .context import ReplicationContext
+from .system_rows import SystemRowCache
+
+ByOwner = dict[str, int]
+"""By owner the digest of the segment as it has confirmed to have it."""
+
+DROPPED_AT_ONCE = 2_000
+"""About how many keys are dropped in one go: meanwhile the node serves nobody and stores nothing
+else."""
+BREATH_MS = 20
+
+
+class DropListener(Protocol):
+    """Hears of entries of other owners before they are dropped here."""
+
+    def before_drop_own(self, number: int) -> None:
+        """They were written by this node's batches up to that number."""
+
+    def before_drop_any(self) -> None:
+        """They are a whole segment, which any batch may have written."""
+
+
+class SegmentHandoff:
+    """Shows entries to the nodes that they belong to, and drops them here when all of those have
+    them."""
+
+    def __init__(
+        self,
+        context: ReplicationContext,
+        store: SystemRowCache,
+        begin: Begin,
+        listener: DropListener,
+    ) -> None:
+        self._context = context
+        self._store = store
+        self._begin = begin
+        self._listener = listener
+        self.foreign: dict[tuple[str, int], ByOwner] = {}
+        self._due = False
+        self._acknowledged = 0
+        self._released: dict[str, dict[str, Version]] = {}
+
+    # --- noticing --------------------------------------------------------------------------------
+
+    def wrote(self, writes: Iterable[Write]) -> None:
+        """Notes keys that have been written here, by this node or another, and belong to others."""
+        context = self._context
+        for write in writes:
+            if context.replica.copies(write.table) is not None:
+                segment = segment_of(write.key)
+                if not context.owns(write.table, segment):
+                    self._hold(write.table, segment)
+
+    def _hold(self, table: str, segment: int) -> None:
+        self.foreign.setdefault((table, segment), {})
+        self._schedule_step()
+
+    def ring_changed(self, tables: Iterable[tuple[str, int]]) -> None:
+        """Looks anew which segments here belong to others. What former owners have confirmed no
+        longer counts."""
+        context = self._context
+        self.foreign = {}
+        for table, copies in tables:
+            owned = context.segments_of(context.me, copies)
+            for segment in context.replica.segments(table):
+                if segment not in owned:
+                    self._hold(table, segment)
+
+    def lost(self, peer: str) -> None:
+        """The link with a peer has gone. What it had confirmed is forgotten, as it may come back
+        without it."""
+        for confirmed in self.foreign.values():
+            confirmed.pop(peer, None)
+
+    def _schedule_step(self, delay: int | None = None) -> None:
+        if not self._due:
+            self._due = True
+            usual = 2 * self._context.config.resend_ms
+            self._context.later(usual if delay is None else delay, self._step)
+
+    # --- keys that were acknowledged -------------------------------------------------------------
+
+    def acknowledged(self, batch: Batch) -> None:
+        """All owners have a batch of this node: entries in it that belong to others need not stay
+        here."""
+        context = self._context
+        for write in batch.writes:
+            if context.replica.copies(write.table) is None:
+                continue
+            if not context.owns(write.table, segment_of(write.key)):
+                held = context.replica.version(write.table, write.key)
+                if held is not None and from_wire(write.version) == held:
+                    self._released.setdefault(write.table, {})[write.key] = held
+                    self._acknowledged = batch.number
+                    self._schedule_step()
+
+    def _drop_acknowledged(self) -> int:
+        """Drops some of the acknowledged keys, unless they have been written again or belong to
+        this node by now. Returns how many it has looked at."""
+        if self._released:
+            self._listener.before_drop_own(self._acknowledged)
+        room = DROPPED_AT_ONCE
+        for table, keys in list(self._released.items()):
+            taken = {key: keys.pop(key) for key in list(islice(keys, room))}
+            room -= len(taken)
+            if not keys:
+                del self._released[table]
+            gone = [key for key, held in taken.items() if self._is_done(table, key, held)]
+            self.drop(table, gone)
+            for segment in {segment_of(key): True for key in gone}:
+                if not self._context.replica.size(table, segment):
+                    self.foreign.pop((table, segment), None)
+        return DROPPED_AT_ONCE - room
+
+    def _is_done(self, table: str, key: str, acknowledged: Version) -> bool:
+        context = self._context
+        if context.owns(table, segment_of(key)):
+            return False
+        return context.replica.version(table, key) == acknowledged
+
+    def drop(self, table: str, keys: list[str]) -> None:
+        """Drops keys of a table. If that cannot be stored they are here again, and are held for
+        their owners as before."""
+
+        def stored(ok: bool) -> None:
+            if not ok:
+                for key in keys:
+                    self._hold(table, segment_of(key))
+
+        self._store.on_durable(self._context.replica.forget(table, keys), stored)
+
+    # --- segments --------------------------------------------------------------------------------
+
+    def _step(self) -> None:
+        self._due = False
+        dropped = self._drop_acknowledged()
+        wanted: dict[tuple[str, str], list[int]] = {}
+        for (table, segment), confirmed in list(self.foreign.items()):
+            if dropped >= DROPPED_AT_ONCE:
+                break
+            missing = self._unconfirmed_owners(table, segment, confirmed)
+            if missing is None:
+                dropped += self._drop(table, segment)
+            for peer in missing or ():
+                wanted.setdefault((peer, table), []).append(segment)
+        for (peer, table), segments in wanted.items():
+            self._show(peer, table, segments)
+        if dropped >= DROPPED_AT_ONCE:
+            self._schedule_step(BREATH_MS)
+        elif self.foreign:
+            self._schedule_step()
+
+    def _unconfirmed_owners(self, table: str, segment: int, confirmed: ByOwner) -> list[str] | None:
+        """The owners that have yet to confirm and can be asked; None when the segment can be
+        dropped. It stays while an owner is away: without that one there would be a copy too few."""
+        context = self._context
+        digest = context.replica.digests(table).get(segment, 0)
+        owners = context.owners(table, segment)
+        missing = [owner for owner in owners if confirmed.get(owner, -1) != digest]
+        if digest and (missing or not owners):
+            return [owner for owner in missing if owner in context.present]
+        if digest and not all(owner in context.ready_ring.ids for owner in owners):
+            return []  # others may still come here to read
+        return None
+
+    def _drop(self, table: str, segment: int) -> int:
+        keys = self._context.replica.keys_of(table, segment)
+        if keys:
+            self._listener.before_drop_any()
+            self.drop(table, keys)
+        del self.foreign[table, segment]
+        return len(keys)
+
+    def _show(self, peer: str, table: str, segments: list[int]) -> None:
+        if peer not in self._context.linked:
+            return
+        comparison = self._begin(peer, True, False)
+        if comparison is None:
+            return
+
+        def through(name: str, page: Confirmed, lacking: list[int]) -> None:
+            for segment, digest in page.items():
+                held = self.foreign.get((name, segment))
+                if held is not None:
+                    held[peer] = digest
+
+        comparison.compare_segments(table, segments, through, None)

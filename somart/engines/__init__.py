@@ -1,1 +1,0 @@
-"""Where committed state lives."""

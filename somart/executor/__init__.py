@@ -1,0 +1,1 @@
+"""Runs handlers as transactions on a backend."""

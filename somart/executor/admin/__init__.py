@@ -1,0 +1,1 @@
+"""Node status and operator actions behind the dashboard and the command line."""

@@ -1,0 +1,80 @@
+"""One entity: its state, its data, how it came there, and where it may go (`/__soma/entity/ID`)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from ...base import limits
+from ...base.log_escaping import SECRET_NAME
+from ...errors import SomaError
+from ...txn.async_slot import SharedSlot
+from ...txn.transaction import CURRENT
+from ...values import text
+from ...values.json_codec import to_json
+from .node_overview import machines_of
+
+if TYPE_CHECKING:
+    from ...model.cell import Cell
+    from ..app import App
+
+Json = dict[str, Any]
+
+
+async def describe_entity(app: App, entity: str) -> list[Json]:
+    """What is known under an id, for each lifecycle that has it; or only the data, where no
+    lifecycle has. Empty when nobody knows it."""
+    found, told = [], []
+    now = app.engine.clock()
+    for cell, machine in machines_of(app):
+        machine.table.ready()
+        entry = machine.table.entry(entity)
+        if entry is None and not machine.census.is_new(entity):
+            continue
+        state = machine.decl.initial if entry is None else entry.value
+        told.append(cell)
+        found.append(
+            {
+                "id": entity,
+                "cell": cell.soma_path,
+                "lifecycle": machine.decl.name,
+                "state": state,
+                "since": None if entry is None else entry.written or None,
+                "history": [step._asdict() for step in machine.past.of(entity, now)],
+                "may_go": list(dict.fromkeys(_targets(machine.decl.arrows, state))),
+                "data": await _data(app, cell, entity),
+            }
+        )
+    for cell in app.cells.values():
+        if cell not in told and (data := await _data(app, cell, entity)):
+            found.append({"id": entity, "cell": cell.soma_path, "data": data})
+    return found
+
+
+def _targets(arrows: Any, state: str) -> list[str]:
+    return [arrow.target for arrow in arrows if arrow.source in (state, "*")]
+
+
+async def _data(app: App, cell: Cell, entity: str) -> Json:
+    """The values that the slots of a cell have under an id, as text; sealed ones stay so."""
+    found: Json = {}
+    for decl in cell.soma_slots.values():
+        slot = getattr(cell, decl.attribute)
+        table = (slot.local if isinstance(slot, SharedSlot) else slot).table
+        if table.rules.encrypted or SECRET_NAME.search(decl.name):
+            continue
+
+        async def read(table: Any = table) -> Any:
+            if app.engine.sharded(table):
+                await app.engine.fetch(CURRENT.get(), table, entity)
+            entry = CURRENT.get().read(table, entity)
+            return None if entry is None else entry.value
+
+        try:
+            value = await app.run(cell, True, read)
+        except SomaError as error:
+            found[decl.name] = f"error: {error}"
+            continue
+        if value is not None:
+            shown = to_json(value) if isinstance(value, dict | list) else text(value)
+            found[decl.name] = shown[: limits.DATA_SHOWN]
+    return found

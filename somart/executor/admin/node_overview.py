@@ -1,0 +1,316 @@
+"""What a person on call wants to know of a node, as JSON data for the page and `/__soma/state`.
+
+Nothing is counted here, and nothing is read whole: states and calls are counted where they change,
+so a look costs the same with ten entities and with a million.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from ...base import limits
+from ...errors import SomaError
+from ...storage.history.state_counts import OverdueEntities
+from ...txn.call_metrics import HandlerName, RecentMetrics, to_wall
+from ...txn.job_outbox import job_id_of
+from .error_stats import NodeReport, faults, is_timer, report_of, urgent_errors
+from .operator_actions import PAUSED
+
+if TYPE_CHECKING:
+    from ...model.cell import Cell
+    from ...txn.state_machine import Machine
+    from ..app import App
+
+Json = dict[str, Any]
+T = TypeVar("T")
+
+BAD, WARN, OK = "bad", "warn", "ok"
+_FAR = ("suspect", "dead")
+
+
+def state_of(
+    app: App,
+    cluster: Mapping[str, Any],
+    unready: str | None,
+    others: Mapping[str, NodeReport | None] | None = None,
+    build: str = "",
+) -> Json:
+    """Everything but single entities. `cluster` is `/__soma/cluster`; `unready` says why the node
+    is not ready, None if it is; `others` is what the other nodes have answered."""
+    heard = {node: report for node, report in (others or {}).items() if report is not None}
+    reports = {**heard, str(cluster.get("node")): report_of(app, build, unready)}
+    members = cluster.get("members", [])
+    now = app.engine.clock()
+    recent = app.tallies.recent()
+    lifecycles = machine_summaries(app, starting=unready == "")
+    paused = _readable(_paused(app))
+    attention = [
+        *_lagging_nodes(members, heard, now),
+        *_overdue(lifecycles),
+        *_readable(_failing_jobs(app)),
+        *_errors(app, reports, len(members) > 1),
+        *map(_pause_warning, paused),
+    ]
+    attention.sort(key=lambda item: (item["level"] != BAD, item["since"] or 0))
+    manifest = app.spec.manifest
+    return {
+        "program": app.spec.name,
+        "version": manifest.version,
+        "node": cluster.get("node"),
+        "now": now,
+        "since": app.tallies.since,
+        "verdict": _health_summary(cluster, unready, attention),
+        "attention": attention,
+        "lifecycles": lifecycles,
+        "calls": [_calls(app, name, seen) for name, seen in recent.items()],
+        "paused": paused,
+        "queues": [{"cell": cell, "what": what} for cell, what in app.steering.queues()],
+        "stored": {"waiting": count_jobs(app)},
+        "phase": cluster.get("phase"),
+        "leader": cluster.get("leader"),
+        "nodes": [_node(member, reports.get(member["id"])) for member in members],
+        "unheard": sorted((others or {}).keys() - heard.keys()),
+        "changes": _changes(app, reports),
+    }
+
+
+def machines_of(app: App) -> Iterator[tuple[Cell, Machine]]:
+    """The lifecycles of all cells that run."""
+    live = {cell.soma_path for cell in app.spec.live}
+    for cell in app.cells.values():
+        if cell.soma_path.partition(".")[0] in live:
+            for machine in cell.soma_bound:
+                yield cell, machine
+
+
+def _readable(found: Iterable[T]) -> list[T]:
+    """As much as can be read. The verdict names what is damaged, and the page must show it."""
+    read = []
+    with suppress(SomaError):
+        for one in found:
+            read.append(one)
+    return read
+
+
+def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: list[Json]) -> Json:
+    """One sentence: whether it works, and what that means for callers."""
+    members = cluster.get("members", [])
+    away = [str(one["id"]) for one in members if one.get("status") in _FAR]
+    whole = len(members)
+    if unready is not None:
+        why = unready or "it is starting"
+        here = whole - len(away)
+        also = f"; {here} of {whole} nodes are here" if whole > 1 else ""
+        return {"level": BAD, "word": "Down", "text": f"This node does not serve: {why}{also}."}
+    if away:
+        names = " and ".join(away)
+        text = f"{names} cannot be reached; the other {whole - len(away)} of {whole} serve."
+        return {"level": WARN, "word": "Degraded", "text": text}
+    worst = sum(item["level"] == BAD for item in attention)
+    if worst:
+        things = "thing needs" if worst == 1 else "things need"
+        text = f"Calls are answered, and {worst} {things} attention."
+        return {"level": WARN, "word": "Degraded", "text": text}
+    nodes = f" All {whole} nodes are here." if whole > 1 else ""
+    things = "thing is" if len(attention) == 1 else "things are"
+    look = f" {len(attention)} {things} worth a look." if attention else ""
+    return {"level": OK, "word": "Works", "text": f"Calls are answered.{nodes}{look}"}
+
+
+# --- lifecycles ----------------------------------------------------------------------------------
+
+
+def machine_summaries(app: App, starting: bool = False) -> list[Json]:
+    """The numbers of all lifecycles that can be read. While the node is `starting`, those are left
+    out that it has yet to load: that would keep probes waiting."""
+    found = []
+    for cell, machine in machines_of(app):
+        if not (starting and (machine.table.loading or machine.past.table.loading)):
+            with suppress(SomaError):
+                found.append(_machine_summary(cell, machine, app.engine.clock()))
+    return found
+
+
+def _machine_summary(cell: Cell, machine: Machine, now: int) -> Json:
+    machine.table.ready()
+    decl, counts = machine.decl, machine.census.counts
+    return {
+        "cell": cell.soma_path,
+        "name": decl.name,
+        "initial": decl.initial,
+        "total": sum(counts.values()),
+        "states": [_state(cell, machine, state, counts[state], now) for state in counts],
+        "arrows": [[arrow.source, arrow.target] for arrow in decl.arrows],
+    }
+
+
+def _state(cell: Cell, machine: Machine, state: str, count: int, now: int) -> Json:
+    found: Json = {"name": state, "count": count, "final": state in machine.decl.final}
+    on_disk = machine.home is not None and not (machine.home.resident and machine.table.resident)
+    if (on_disk and state == machine.decl.initial) or not machine.census.counted:
+        found["at_least"] = True  # on disk, those that have never moved are not counted
+    oldest = machine.census.oldest(state)
+    if oldest is None:
+        return found
+    found["oldest"] = {"id": oldest[0], "since": oldest[1]}
+    machine.sample_state_durations(state)
+    usual = machine.census.usual(state)
+    after = [t.milliseconds + limits.LATE_LEAST_MS for t in cell.soma_timers if t.state == state]
+    if usual is not None:
+        found["usual"] = usual.median
+        after.append(usual.late)
+    if after:
+        late: OverdueEntities = machine.census.late(state, now - min(after))
+        found["late"] = late.number
+        found["late_ones"] = [{"id": key, "since": since} for key, since in late.oldest]
+        found["late_after"] = min(after)
+    return found
+
+
+def _overdue(lifecycles: list[Json]) -> Iterator[Json]:
+    for life in lifecycles:
+        for state in life["states"]:
+            if state.get("late"):
+                yield {
+                    "kind": "stuck",
+                    "level": BAD,
+                    "cell": life["cell"],
+                    "lifecycle": life["name"],
+                    "state": state["name"],
+                    "count": state["late"],
+                    "at_least": state["late"] >= limits.LATE_COUNTED,
+                    "usual": state.get("usual"),
+                    "since": state["late_ones"][0]["since"] + state["late_after"],
+                    "entities": state["late_ones"],
+                }
+
+
+# --- calls ---------------------------------------------------------------------------------------
+
+
+def _calls(app: App, name: HandlerName, seen: RecentMetrics) -> Json:
+    tally = app.tallies.handlers[name]
+    return {
+        **name._asdict(),
+        **seen._asdict(),
+        "timer": is_timer(app, name),
+        "total": tally.calls,
+        "last": to_wall(tally.last),
+    }
+
+
+def _errors(app: App, reports: Mapping[str, NodeReport], many: bool) -> Iterator[Json]:
+    """Errors by handler and line; with the nodes that have them, if there are `many`."""
+    told = {(row["cell"], row["handler"]) for t in app.troubled.values() for row in t.rows.values()}
+    for one, nodes in urgent_errors(reports):
+        if (one.cell, one.handler) not in told:  # as a call that was given up
+            yield {
+                "kind": "timer" if one.timer else "errors",
+                "level": WARN if one.refusal and not one.timer else BAD,
+                "cell": one.cell,
+                "handler": one.handler,
+                "at": one.at,
+                "message": one.message,
+                "count": one.number,
+                "since": one.since,
+                "last": one.last,
+                "nodes": nodes if many else [],
+            }
+
+
+def _failing_jobs(app: App) -> Iterator[Json]:
+    """Stored calls that have been given up, and those that fail and are tried again."""
+    for owner, table in app.outboxes.items():
+        table.ready()
+        troubled = app.troubled[table]
+        groups: dict[tuple[str, str, bool], list[tuple[Any, Mapping[str, Any]]]] = {}
+        for key, row in troubled.rows.items():
+            groups.setdefault((row["cell"], row["handler"], row["stopped"]), []).append((key, row))
+        for (cell, handler, stopped), rows in groups.items():
+            yield {
+                "kind": "call",
+                "level": BAD if stopped else WARN,
+                "cell": cell,
+                "handler": handler,
+                "stored_by": owner.soma_path,
+                "stopped": stopped,
+                "count": len(rows),
+                "message": rows[-1][1]["error"],
+                "since": min(row["made"] for _, row in rows),
+                "calls": [
+                    {"key": job_id_of(key), "tried": row["tried"], "made": row["made"]}
+                    for key, row in rows[: limits.LATE_SHOWN]
+                ],
+            }
+
+
+def count_jobs(app: App) -> int:
+    """How many stored calls there are, those included that wait for a person."""
+    count = 0
+    for table in app.outboxes.values():
+        with suppress(SomaError):
+            table.ready()
+            count += table.visible()
+    return count
+
+
+def count_dead_letters(app: App) -> int:
+    """How many stored calls wait for a person."""
+    return sum(item["count"] for item in _readable(_failing_jobs(app)) if item["stopped"])
+
+
+def _paused(app: App) -> Iterator[Json]:
+    """Timers and queues that a person has paused."""
+    deeds = app.steering.deeds()
+    last = {(one.cell, one.kind, one.what): one.step for one in deeds if one.step.state == PAUSED}
+    for (cell, kind, what), step in sorted(last.items()):
+        if app.steering.is_paused(app.cells[cell], kind, what):
+            yield {"cell": cell, "kind": kind, "what": what, "by": step.by, "since": step.at}
+
+
+def _pause_warning(paused: Json) -> Json:
+    """A pause outlives the night in which it was made, and is easily forgotten."""
+    return {**paused, "kind": "paused", "of": paused["kind"], "level": WARN}
+
+
+# --- nodes and news ------------------------------------------------------------------------------
+
+
+def _node(member: Json, report: NodeReport | None) -> Json:
+    return member if report is None else {**member, "build": report.build}
+
+
+def _lagging_nodes(
+    members: list[Json], heard: Mapping[str, NodeReport], now: int
+) -> Iterator[Json]:
+    for member in members:
+        report = heard.get(member["id"])
+        why = None if report is None else report.unready
+        lag = member.get("lag_ms") or 0
+        away = member.get("status") in _FAR
+        if away or why or lag > limits.LAG_SHOWN_MS:
+            yield {
+                "kind": "node",
+                "level": BAD if away else WARN,
+                "node": member["id"],
+                "status": member["status"],
+                "unready": why or None,
+                "count": member.get("outbox") or 0,
+                "since": now - lag if lag else member.get("last_sync"),
+            }
+
+
+def _changes(app: App, reports: Mapping[str, NodeReport]) -> list[Json]:
+    """What has happened, the newest first: to the node, by hand, and the first of each error."""
+    news = _readable(app.news.steps())
+    found: list[Json] = [{"at": step.at, "what": step.state} for step in news]
+    for deed in _readable(app.steering.deeds()):
+        step, what = deed.step, f"{deed.kind} {deed.cell}: {deed.what}"
+        found.append({"at": step.at, "what": f"{what} {step.state} by {step.by or 'an operator'}"})
+    for one in faults(reports):
+        what = f"{one.cell}.{one.handler} began to fail: {one.message}"
+        found.append({"at": one.since, "what": what})
+    found.sort(key=lambda item: -item["at"])
+    return found[: limits.CHANGES_SHOWN]

@@ -1,0 +1,212 @@
+"""What the server says: one line per request, and where a failure happened. On stderr, or in a file
+that can be opened anew."""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+import time
+import traceback
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, TextIO
+
+from ..base.log_escaping import HIDDEN as HIDDEN
+from ..base.log_escaping import SECRET
+from ..base.log_escaping import SECRET_NAME as SECRET_NAME
+from ..base.log_escaping import printable as printable
+from ..txn import trace_context
+from ..txn.call_context import CAUSE, ENTITY
+from ..txn.transaction import CURRENT
+from .log_format import ERROR, INFO, JSON, TEXT, UNNAMED, Fields, as_json, as_text, split_level
+
+_IN_QUERY = re.compile(rf"([?&][^=&]*(?:{SECRET})[^=&]*=)[^&]+", re.IGNORECASE)
+
+LOG_RIGHTS = 0o640
+"""Owner and group: those who collect logs are seldom those who write them."""
+
+
+class LogFile:
+    """A file at whose end lines are written. Tools like logrotate move it away and ask for a new
+    one."""
+
+    def __init__(self, path: Path) -> None:
+        """Raises OSError when the file cannot be written."""
+        self._path = path
+        self._stream = self._open()
+        self._moved = False
+
+    def _open(self) -> TextIO:
+        flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC
+        return open(os.open(self._path, flags, LOG_RIGHTS), "a", encoding="utf-8", newline="\n")
+
+    def write(self, text: str) -> None:
+        if self._moved:
+            self._moved = False
+            self._reopen_stream()
+        self._stream.write(text)
+
+    def flush(self) -> None:
+        self._stream.flush()
+
+    def reopen(self) -> None:
+        """Goes on in the file that has the name now, from the next line on: signal handlers may
+        call this while a line is written. Without such a file it goes on in the old one."""
+        self._moved = True
+
+    def _reopen_stream(self) -> None:
+        try:
+            stream = self._open()
+        except OSError:
+            return
+        self.close()
+        self._stream = stream
+
+    def close(self) -> None:
+        try:
+            self._stream.close()
+        except OSError:  # there is no room for the last line
+            return
+
+
+class ServerLog:
+    """Lines on stderr, or on `stream`. `requests` switches the request log, `verbose` adds what
+    went in and out. `node` stands in each line, as soon as it is known."""
+
+    def __init__(
+        self,
+        requests: bool = True,
+        verbose: bool = False,
+        stream: TextIO | LogFile | None = None,
+        form: str = TEXT,
+        clock: Callable[[], float] = time.time,
+    ) -> None:
+        self.requests = requests
+        self.verbose = verbose
+        self.structured = form == JSON
+        self.node = UNNAMED
+        self._stream = stream
+        self._clock = clock
+
+    def line(self, text: str) -> None:
+        """Writes a line; its words say how grave it is."""
+        for one in text.split("\n"):
+            self.record(*split_level(one))
+
+    def record(self, level: str, text: str, fields: Fields | None = None) -> None:
+        """Writes one line. One that cannot be written is lost: there may be room for the next.
+        `fields` are for machines: people read all that matters in `text`."""
+        stream = self._stream if self._stream is not None else sys.stderr
+        try:
+            stream.write(self.shaped(level, text, fields))
+            stream.flush()
+        except (OSError, ValueError):
+            return
+
+    def shaped(self, level: str, text: str, fields: Fields | None = None) -> str:
+        """The line as it is written."""
+        now = self._clock()
+        if not self.structured:
+            return as_text(now, self.node, level, text)
+        return as_json(now, self.node, level, text, {**_context_fields(), **(fields or {})})
+
+    def output(self, stream: TextIO) -> HandlerStdout:
+        """What handlers print to."""
+        return JsonStdout(stream, self) if self.structured else HandlerStdout(stream)
+
+    def reopen(self) -> None:
+        """Goes on in a new file, if the log is in one."""
+        if isinstance(self._stream, LogFile):
+            self._stream.reopen()
+
+    def close(self) -> None:
+        """The end of the log, if it has a file."""
+        if isinstance(self._stream, LogFile):
+            self._stream.close()
+
+    def request(
+        self,
+        method: str,
+        target: str,
+        status: int,
+        seconds: float,
+        error: str | None,
+        fields: Fields | None = None,
+    ) -> None:
+        """`{METHOD} {url} → {status} {ms}ms`, with the error's text on 500."""
+        if not self.requests:
+            return
+        tail = f" {printable(error)}" if error is not None and status == 500 else ""
+        if "?" in target:
+            target = _IN_QUERY.sub(rf"\1{HIDDEN}", target)
+        method, target = printable(method), printable(target)
+        text = f"{method} {target} → {status} {round(seconds * 1000)}ms{tail}"
+        level = ERROR if status >= 500 else INFO
+        if not self.structured:
+            self.record(level, text)
+            return
+        shown = {"method": method, "path": target, "status": status, "ms": round(seconds * 1e3, 3)}
+        self.record(level, text, {**shown, "error": error, **(fields or {})})
+
+    def place(self, place: str) -> None:
+        """Where in the source the failure just logged came from."""
+        self.record(ERROR, f"  at {printable(place)}")
+
+    def fault(self, error: BaseException) -> None:
+        """A failure of the server itself, with its traceback."""
+        for text in "".join(traceback.format_exception(error)).splitlines():
+            self.record(ERROR, f"internal error: {printable(text)}")
+
+    def detail(self, name: str, value: str) -> None:
+        """A line of `--verbose` under a request."""
+        if self.verbose:
+            self.record(INFO, f"  {name}: {printable(value)}")
+
+
+def _context_fields() -> Fields:
+    """To what a line belongs that is written now, as far as that is known."""
+    trace, transaction = trace_context.CURRENT.get(), CURRENT.get(None)
+    cause = CAUSE.get() if transaction is None else transaction.cause
+    return {
+        "trace": None if trace is None else trace.id,
+        "handler": None if cause is None else f"{cause.cell}.{cause.handler}",
+        "entity": (transaction and transaction.entity) or ENTITY.get(),
+    }
+
+
+class HandlerStdout:
+    """Standard output while a program is served: who reads it, or a full disk, fails no handler."""
+
+    def __init__(self, stream: TextIO) -> None:
+        self._stream = stream
+
+    def write(self, text: str) -> int:
+        try:
+            return self._stream.write(text)
+        except (OSError, ValueError):
+            return len(text)
+
+    def flush(self) -> None:
+        try:
+            self._stream.flush()
+        except (OSError, ValueError):
+            return
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+
+class JsonStdout(HandlerStdout):
+    """The same where logs are read by machines: each printed line is an object, too."""
+
+    def __init__(self, stream: TextIO, log: ServerLog) -> None:
+        super().__init__(stream)
+        self._log = log
+        self._begun = ""
+
+    def write(self, text: str) -> int:
+        *lines, self._begun = (self._begun + text).split("\n")
+        for line in lines:
+            super().write(self._log.shaped(INFO, line, {"printed": True}))
+        return len(text)

@@ -1,0 +1,567 @@
+"""The application behind the servers: a request in, a response out, whatever happens between."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from inspect import isawaitable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Protocol
+
+import trio
+
+from ..errors import UNAVAILABLE, SomaError, as_soma_error
+from ..executor import reentrant_calls
+from ..model.error_location import locate
+from ..model.program_spec import HandlerInfo
+from ..model.program_spec import served_cell as served_cell
+from ..txn import trace_context
+from ..txn.call_context import call_scope
+from ..txn.transaction import CURRENT
+from ..validation.handler_signature import CATCH_ALL, ContractRegistry, ValidationError
+from ..validation.request_type import WEBSOCKET, with_request
+from ..values import Value, text
+from ..values.each_steps import within_async
+from ..values.json_codec import to_json
+from .access_log import HIDDEN, SECRET_NAME, ServerLog
+from .auth.credentials import Credentials, credentials_of
+from .authenticator import NOBODY, Authenticator, Caller
+from .cors import CROSS_SITE, SITE, CorsPolicy, is_forwarded
+from .dashboard.routes import Dashboard
+from .idempotency import HEADER, IdempotencyStore
+from .limits import DEFAULT_LIMITS, ServeLimits
+from .message import Request, RequestRejected, Response
+from .prometheus import MetricFamily, metrics, metrics_response
+from .request_head_cache import FastPath
+from .response_builder import (
+    error_reply,
+    not_ready,
+    plain,
+    rejection_reply,
+    reply,
+    validation_reply,
+)
+from .routing import (
+    DOCS,
+    DOCUMENT,
+    GuardedRoute,
+    HandlerCall,
+    Router,
+    StaticFile,
+    SystemPage,
+    path_of,
+)
+from .static_files import StaticFolder
+from .trusted_proxies import TrustedProxies
+
+if TYPE_CHECKING:
+    from ..executor.app import App, Ended
+    from ..model.cell import Cell
+    from ..txn.transaction import Transaction
+
+
+_PLAIN = frozenset({"health", "ready", "cluster", "metrics", DOCUMENT, DOCS})
+"""Pages of the runtime that need no console."""
+
+JOIN_SECONDS = 5.0
+"""Requests, timers and `on init` wait so long for a node that joins its cluster."""
+
+_NOT_ONE = (
+    "an Idempotency-Key holds for one transaction, and this handler has an `each`, which is many:"
+    " send the request without it, and go on after an error from the number of items it says"
+)
+_CALL_HEADER = reentrant_calls.HEADER.lower().encode()
+_TRACE_HEADER = trace_context.HEADER.encode()
+TOKEN_HEADER = "Soma-Token"
+_TOKEN = TOKEN_HEADER.lower().encode()
+
+
+class NodeStatusSource(Protocol):
+    """What a site asks the node that it belongs to (`cluster.boot.ClusterNode`)."""
+
+    @property
+    def causal(self) -> bool:
+        """Whether clients carry a token from node to node, to read there what they wrote."""
+
+    def unready(self) -> str:
+        """Why the node should get no requests now; empty if it is ready."""
+
+    def outside(self) -> str:
+        """Why no handler may run here, since the node has yet to join its cluster; empty if one
+        may."""
+
+    def status(self) -> dict[str, object]:
+        """What `/__soma/cluster` shows."""
+
+    def token(self) -> str:
+        """What this node has seen, for a client."""
+
+    async def seen(self, token: str) -> None:
+        """Returns when this node has seen as much. Raises SomaError when that takes too long."""
+
+
+@dataclass(frozen=True, slots=True)
+class SiteOptions:
+    """What a site allows. `cors` lists origins, `*` for all; the status page is for this machine
+    only unless `page_everywhere`."""
+
+    static_root: Path | None = None
+    cors: tuple[str, ...] = ()
+    page_everywhere: bool = False
+    limits: ServeLimits = DEFAULT_LIMITS
+    credentials: Credentials | None = None
+    """Without any nobody is known but by sessions, which end with the process."""
+
+
+class Site:
+    """Routes requests to the handlers of the served cell.
+
+    Requests that arrive before `open` wait; after `stop` the site says that it is not ready.
+    """
+
+    def __init__(
+        self,
+        app: App,
+        cell: type[Cell],
+        options: SiteOptions,
+        log: ServerLog,
+        node: NodeStatusSource | None = None,
+        answers: IdempotencyStore | None = None,
+    ) -> None:
+        self.app = app
+        self.cell = cell.soma_name
+        self.has_socket = "ws" in cell.soma_handlers
+        self.limits = options.limits
+        self.log = log
+        self.ready = False
+        self._node = node
+        self._answers = answers
+        self._causal = node if node is not None and node.causal else None
+        self._opened = trio.Event()
+        self._options = options
+        self.origins = CorsPolicy(options.cors)
+        self._cors = bool(options.cors)
+        self._handlers = {
+            (c.soma_name, name): app.lookup(c.soma_name, name)[0]
+            for c in app.spec.live
+            for name in c.soma_handlers
+        }
+        self._contracts = ContractRegistry(app.spec)
+        self._router = self._make_router()
+        self._document: dict[str, Any] | None = None
+        credentials = options.credentials or credentials_of(app.spec)
+        proxies = TrustedProxies(app.spec.manifest.serve.proxies)
+        self.gate = Authenticator(app.spec.name, credentials, self.origins, proxies)
+        self._static = StaticFolder(options.static_root)
+        self.console = Dashboard(
+            app,
+            self.cell,
+            self.gate,
+            lambda: {} if node is None else node.status(),
+            self._unready_reason,
+            options.page_everywhere,
+        )
+
+    def _make_router(self) -> Router:
+        infos = self._handlers
+        guarded = {
+            place: bool(info.requests)
+            for place, info in infos.items()
+            if info.requests or info.access
+        }
+        infos = {place: info for place, info in infos.items() if not info.inner}
+        own = [info.given for (cell, _), info in infos.items() if cell == self.cell]
+        others = [(cell, info.given) for (cell, _), info in infos.items()]
+        records, loose = self._contracts.records, self._contracts.loose
+        return Router(self.cell, own, records, loose, others, guarded)
+
+    def open(self) -> None:
+        """Lets requests through: `on init` has run."""
+        self.console.prepare()
+        self.ready = True
+        self._opened.set()
+
+    def stop(self) -> None:
+        """Says that no new work is welcome. Requests that wait for `open` go on."""
+        self.ready = False
+        self.console.stopping = True
+        self._opened.set()
+
+    async def respond(self, request: Request, local: bool, sender: str = "") -> Response:
+        """The response; never raises for what the client or the program did. `sender` is the
+        address that the connection comes from, `local` whether it is on this machine."""
+        self._trace(request)
+        try:
+            reentrant_calls.accept_call_chain(request.headers.get(_CALL_HEADER))
+            self.origins.check(request)
+            known = request.route
+            route = known if isinstance(known, HandlerCall) else self._router.route(request)
+            request.route = route
+            if isinstance(route, HandlerCall | GuardedRoute):
+                self.origins.check(request, self._mutating_handler(route))
+            if isinstance(route, HandlerCall):
+                response = await self._call(route, request, sender)
+            elif isinstance(route, GuardedRoute):
+                response = await self._call_guarded(route, request, sender)
+            else:
+                near = local and not is_forwarded(request)
+                if isinstance(route, SystemPage) and route.name not in _PLAIN:
+                    response = await self.console.respond(route.name, request, local, sender)
+                else:
+                    response = self._serve_page(route, request, near)
+        except RequestRejected as refusal:
+            response = rejection_reply(
+                refusal.status, refusal.reason, refusal.closes, refusal.headers
+            )
+        except ValidationError as unfit:
+            response = validation_reply(unfit)
+        except reentrant_calls.CallDepthExceeded:
+            response = rejection_reply(508, "too many calls of this server wait for this one")
+        except Exception as error:  # of the program or of the runtime: the client gets its text
+            response = self._error_response(error)
+        if self._cors:
+            self._allow_origin(request, response)
+        return response
+
+    def _trace(self, request: Request) -> None:
+        """Follows the trace that a request names. Only who looks at traces wants one of its own."""
+        if request.trace is None:
+            header = request.headers.get(_TRACE_HEADER)
+            if header is not None:
+                request.trace = trace_context.parse_traceparent(header.decode("latin-1"))
+            if trace_context.recorder is not None and not request.path.startswith("/__soma"):
+                request.span = trace_context.recorder.begin(trace_context.SERVER, request.trace)
+                request.trace = request.span.trace
+            elif request.trace is None and self.log.structured:
+                request.trace = trace_context.begin()
+        trace_context.CURRENT.set(request.trace)
+
+    def handler_of(self, request: Request) -> str | None:
+        """Which handler a request was for, `Cell.handler`; None for pages and files."""
+        route = request.route
+        if isinstance(route, FastPath) and route.contract is not None:
+            return f"{self.cell}.{route.contract.name}"
+        if not isinstance(route, HandlerCall | GuardedRoute):
+            return None
+        return f"{route.cell or self.cell}.{route.handler}"
+
+    def _mutating_handler(self, route: HandlerCall | GuardedRoute) -> str:
+        """The name of a handler that may change something whatever the method is; empty for others.
+        `on request` gets the method, and decides itself what a GET does: it is a whole site, and
+        others have links to its pages."""
+        info = self._handlers[route.cell or self.cell, route.handler]
+        return info.name if info.changes and info.name != CATCH_ALL else ""
+
+    async def _call_guarded(self, route: GuardedRoute, request: Request, sender: str) -> Response:
+        """Calls a handler that asks who calls, or for the request itself."""
+        info = self._handlers[route.cell or self.cell, route.handler]
+        caller = self.gate.admit(info, request, sender)
+        call = route.call()
+        call.cell = route.cell
+        if info.requests:
+            whole = self.gate.value(caller, request, path_of(request), sender)
+            call.args = with_request(info, call.args, whole)
+        response = await self._call(call, request, sender, caller.user)
+        if response.stream is not None and info.access is not None:
+            response.lasts = partial(self._is_authorized, info, request, sender)
+        return self.gate.renew_session(response, caller, request, sender)
+
+    def _is_authorized(self, info: HandlerInfo, request: Request, sender: str) -> bool:
+        """Whether a caller may still go on: sessions end, and keys are taken back."""
+        try:
+            self.gate.admit(info, request, sender)
+        except RequestRejected:
+            return False
+        return True
+
+    async def _call(
+        self, call: HandlerCall, request: Request, sender: str, user: str | None = None
+    ) -> Response:
+        node = self._causal
+        if node is None:
+            return await self._run(call, request, sender, user)
+        if (token := request.headers.get(_TOKEN)) is not None:
+            await _wait_for_token(node, token.decode("latin-1"))
+        return _with_token(await self._run(call, request, sender, user), node)
+
+    async def _run(
+        self, call: HandlerCall, request: Request, sender: str, user: str | None
+    ) -> Response:
+        await self._wait_and_log(call.handler, call.args, call.cell)
+        info, body = self.app.lookup(call.cell or self.cell, call.handler)
+        owner: Cell = body.__self__  # type: ignore[attr-defined]
+        by = user or self.gate.address(request, sender)
+        with call_scope(owner.soma_path, info.name, by):
+            transaction, value = await self._run_to_completion(
+                owner, info, body, call, request, user
+            )
+        return self._reply(request, transaction, value, sender)
+
+    async def _run_to_completion(
+        self,
+        owner: Cell,
+        info: HandlerInfo,
+        body: Callable[..., Any],
+        call: HandlerCall,
+        request: Request,
+        user: str | None,
+    ) -> tuple[Transaction, Value]:
+        """A run of a handler, durable and whole, with its result."""
+        if request.method == "HEAD":
+            ended = await self.app.settled(owner, True, _with_rollback(body), call.args)
+        elif self._answers is None or HEADER not in request.headers:
+            ended = await self.app.settled(owner, info.is_async, body, call.args)
+        elif info.steps:
+            raise RequestRejected(400, _NOT_ONE)
+        else:
+            keeping = self._answers.keeping(request, body, user)
+            ended = await self.app.settled(owner, True, keeping, call.args)
+        transaction = ended[0]
+        request.entity = transaction.entity
+        try:
+            return transaction, await self.app.finish(owner, ended)
+        finally:
+            del ended  # an error in it would keep this frame, and the frame the error
+
+    def _reply(
+        self, request: Request, transaction: Transaction, value: Value, sender: str
+    ) -> Response:
+        """The response to a durable run, with the session that the handler has begun or ended."""
+        response = value if type(value) is Response else reply(value)
+        session = transaction.session
+        if session is not None:
+            self.gate.sign(response, session.data, request, sender)
+        return response
+
+    def attempt(self, request: Request, sender: str = "") -> Ended | None:
+        """Runs the handler of a request up to its commit if nothing has to be waited for.
+
+        `answer` makes the response once the commit is durable. None: call `respond`.
+        """
+        if not self._opened.is_set() or self.log.verbose:
+            return None
+        known = request.shortcut
+        try:
+            if not known.is_open and not self._allows_fast_path(known, request, sender):
+                return None
+            if known.contract is not None and known.ready is not None:
+                ready, args = known.ready, self._router.arguments(known.contract, (), request)
+                request.route = known
+            else:
+                route = request.route = self._router.route(request)
+                if not isinstance(route, HandlerCall):
+                    return None
+                ready, args = self.app.ready(route.cell or self.cell, route.handler), route.args
+            if known.is_traced or self._is_tracing():
+                self._trace(request)
+            return self.app.start(ready, args, known.by)
+        except (RequestRejected, ValidationError, SomaError):
+            return None
+        finally:  # what the event loop does next here is for somebody else
+            if request.trace is not None:
+                trace_context.CURRENT.set(None)
+
+    def _is_tracing(self) -> bool:
+        """Whether each request has a trace, or the one before has left its own in this task."""
+        if self.log.structured or trace_context.recorder is not None:
+            return True
+        return trace_context.CURRENT.get() is not None
+
+    def _allows_fast_path(self, shortcut: FastPath, request: Request, sender: str) -> bool:
+        """Whether the head of a request lets `attempt` go on; notes what else it settles."""
+        if shortcut.is_open is None:
+            headers = request.headers
+            shortcut.is_open = not (
+                request.method == "HEAD"
+                or headers.get(SITE) == CROSS_SITE
+                or _CALL_HEADER in headers
+                or HEADER in headers
+                or b"origin" in headers
+                or (self._causal is not None and _TOKEN in headers)
+            )
+            shortcut.is_traced = _TRACE_HEADER in headers
+            shortcut.by = self.gate.address(request, sender)
+            contract = shortcut.contract = self._router.direct(request)
+            if contract is not None:
+                shortcut.ready = self.app.ready(self.cell, contract.name)
+        return shortcut.is_open
+
+    def answer(
+        self,
+        request: Request,
+        ended: Ended,
+        failure: Exception | None = None,
+        sender: str = "",
+    ) -> Response:
+        """The response to a handler that has run; `failure` is that of its commit."""
+        request.entity = ended[0].entity
+        try:
+            if failure is not None:
+                self.app.tallies.count(ended[0].cause, as_soma_error(failure))
+                raise failure
+            response = self._reply(request, ended[0], self.app.end(ended), sender)
+            if self._causal is not None:
+                _with_token(response, self._causal)
+        except Exception as error:  # of the program or of the runtime: the client gets its text
+            response = self._error_response(error)
+        if self._cors:
+            self._allow_origin(request, response)
+        return response
+
+    def _serve_page(
+        self, route: Response | StaticFile | SystemPage, request: Request, local: bool
+    ) -> Response:
+        if isinstance(route, Response):
+            return route
+        if isinstance(route, StaticFile):
+            return self._static.respond(route.name, request)
+        if route.name in (DOCUMENT, DOCS):
+            return self._documentation(route.name, request)
+        return self._system_page(route, request, local)
+
+    def _documentation(self, name: str, request: Request) -> Response:
+        """What callers can know of the handlers, unless `[serve] docs` is off."""
+        if not self.app.spec.manifest.serve.docs:
+            return self._router.not_found(request)
+        from .api_docs_page import docs_reply  # few processes are asked for it
+        from .openapi import document
+
+        if self._document is None:
+            public = {path: self._handlers[at] for path, at in self._router.paths.items()}
+            self._document = document(self.app.spec.manifest, public, self._contracts)
+        if name == DOCUMENT:
+            return Response(200, to_json(self._document).encode())
+        top = request.path == f"/{DOCS}"
+        return docs_reply(self._document, "./" if top else "../", DOCUMENT)
+
+    def admit(self, handler: str, request: Request, sender: str) -> Caller:
+        """Who sends a message to a handler, by the request that the connection began with. Raises
+        Refused."""
+        info = self._handlers[self.cell, handler]
+        asks = info.requests or info.access is not None
+        return self.gate.admit(info, request, sender) if asks else NOBODY
+
+    def arguments(
+        self, handler: str, message: str, caller: Caller, request: Request, sender: str
+    ) -> list[Value]:
+        """What a message gives to a handler, and the request if it asks for that. Raises Unfit."""
+        info = self._handlers[self.cell, handler]
+        given = self._contracts.of(info).texts([message])
+        if not info.requests:
+            return given
+        whole = self.gate.value(caller, request, path_of(request), sender, WEBSOCKET)
+        return with_request(info, given, whole)
+
+    async def invoke(
+        self, handler: str, args: Sequence[Value], cell: str = "", by: str = ""
+    ) -> Value:
+        """Runs a handler, of the served cell unless another one is named, for whom `by` names.
+        Raises SomaError."""
+        await self._wait_and_log(handler, args, cell)
+        return await self.app.invoke(cell or self.cell, handler, args, by)
+
+    async def _wait_and_log(self, handler: str, args: Sequence[Value], cell: str) -> None:
+        """Waits until the site is open, and logs what is called."""
+        if not self._opened.is_set() and self.app.calls.caller() is None:
+            await self._join()
+        if self.log.verbose:
+            self.log.detail("signal", handler)
+            self.log.detail(
+                "args", ", ".join(_loggable_args(self._handlers[cell or self.cell, handler], args))
+            )
+
+    async def _join(self) -> None:
+        """Waits until the site is open. Raises SomaError when the node does not get into its
+        cluster: what it answered alone would be nobody's."""
+        while not self._opened.is_set():
+            with trio.move_on_after(JOIN_SECONDS):
+                await self._opened.wait()
+            outside = "" if self._node is None else self._node.outside()
+            if outside:
+                raise SomaError(f"cluster: this node is no member yet ({outside})", UNAVAILABLE)
+
+    def _error_response(self, error: Exception) -> Response:
+        failure = as_soma_error(error)
+        response = error_reply(failure)
+        response.place = self.error_location(failure)
+        return response
+
+    def error_location(self, error: SomaError) -> str | None:
+        """Where in a cell file an error came from, for the log."""
+        place = locate(error, self.app.spec.source_map)
+        if place is None:
+            return None
+        return f"{place.file}:{place.line}:{place.column}: {place.text.strip()}"
+
+    def _system_page(self, route: SystemPage, request: Request, local: bool) -> Response:
+        if route.name == "health":
+            return Response(200, b'{"status": "ok"}')
+        if route.name == "ready":
+            reason = self._unready_reason()
+            return Response(200, b'{"status": "ready"}') if reason is None else not_ready(reason)
+        if not (local or self._options.page_everywhere):
+            return plain(403, "forbidden")
+        status = None if self._node is None else self._node.status()
+        if route.name == "cluster":
+            return Response(200, to_json(status or {}).encode())
+        return metrics_response(
+            self.metrics(), request.headers.get(b"accept", b"").decode("latin-1")
+        )
+
+    def metrics(self) -> Iterator[MetricFamily]:
+        """What the node counts, for programs that watch it."""
+        status = {} if self._node is None else self._node.status()
+        return metrics(self.app, self.ready and not self._unready_reason(), status)
+
+    def _unready_reason(self) -> str | None:
+        """Why no requests should come here, None if they may."""
+        reason = "" if self._node is None else self._node.unready()
+        return reason if reason or not self.ready else None
+
+    def _allow_origin(self, request: Request, response: Response) -> None:
+        """CORS headers, where `[serve] cors` allows the origin (mend 15)."""
+        exposed = () if self._causal is None else (TOKEN_HEADER,)
+        given = [h for h in response.headers if h[0].lower() != "access-control-allow-origin"]
+        response.headers = (*given, *self.origins.answer(request, exposed))
+
+
+def _with_rollback(body: Callable[..., Any]) -> Callable[..., Any]:
+    """A handler for HEAD: it gives what GET would get, and takes back what it wrote and emitted."""
+
+    async def run(*args: Value) -> Value:
+        transaction = CURRENT.get()
+        transaction.trial = True
+        mark = transaction.savepoint()
+        value = body(*args)
+        value = await within_async(await value if isawaitable(value) else value)
+        transaction.rollback(mark)
+        return value
+
+    return run
+
+
+def _loggable_args(info: HandlerInfo, args: Sequence[Value]) -> list[str]:
+    """Arguments for the log: neither requests, which hold cookies and keys, nor what is named like
+    a secret."""
+    return [
+        HIDDEN if name in info.requests or SECRET_NAME.search(name) else text(arg)
+        for name, arg in zip(info.params, args, strict=True)
+    ]
+
+
+def _with_token(response: Response, node: NodeStatusSource) -> Response:
+    """Lets the client take along what this node has seen."""
+    if response.stream is None and (token := node.token()):
+        response.headers = (*response.headers, (TOKEN_HEADER, token))
+    return response
+
+
+async def _wait_for_token(node: NodeStatusSource, token: str) -> None:
+    """Waits until the node has seen what the client has. Raises Refused for what is no token."""
+    try:
+        await node.seen(token)
+    except SomaError as error:
+        if error.kind == UNAVAILABLE:
+            raise
+        raise RequestRejected(400, str(error)) from error

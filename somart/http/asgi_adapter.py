@@ -1,0 +1,111 @@
+"""Runs an ASGI application for one request of our own server.
+
+Calls of handlers never come here. What libraries do better than we would (files with ranges and
+conditions, forms) answers as such an application; this is the little that it asks of a server.
+Source: the ASGI specification, HTTP messages, version 2.4.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, MutableMapping
+from typing import Any
+from urllib.parse import unquote
+
+import trio
+
+from .message import Headers, Request, encode_hosted_head
+
+Message = MutableMapping[str, Any]
+Receive = Callable[[], Awaitable[Message]]
+Send = Callable[[Message], Awaitable[None]]
+Application = Callable[[MutableMapping[str, Any], Receive, Send], Awaitable[None]]
+
+
+def scope_of(request: Request) -> dict[str, Any]:
+    """A request as an application sees it."""
+    path = request.path
+    return {
+        "type": "http",
+        "asgi": {"version": "3.0", "spec_version": "2.4"},
+        "http_version": "1.0" if request.http10 else "1.1",
+        "method": request.method,
+        "scheme": "http",
+        "path": unquote(path, errors="replace"),
+        "raw_path": path.encode("latin-1"),
+        "root_path": "",
+        "query_string": request.query.encode("latin-1"),
+        "headers": list(request.headers.items()),
+        "client": None,
+        "server": None,
+    }
+
+
+class HostedResponse:
+    """One answer of an application. `write` sends bytes to the client; it may raise, and ends the
+    application by that. `more` are headers that the server adds."""
+
+    def __init__(
+        self,
+        request: Request,
+        write: Callable[[bytes], Awaitable[None]],
+        keep_alive: bool,
+        more: Headers = (),
+    ) -> None:
+        self._request = request
+        self._write = write
+        self._more = more
+        self._asked = False
+        self._head: bytes | None = None
+        self._chunked = False
+        self.keep_alive = keep_alive
+        """Whether another request may follow on the connection."""
+        self.status = 500
+        self.complete = False
+
+    async def run(self, application: Application) -> None:
+        """Until the application has ended."""
+        await application(scope_of(self._request), self._receive, self._send)
+
+    async def _receive(self) -> Message:
+        if self._asked:
+            await trio.sleep_forever()  # a client that leaves is noticed when it is written to
+        self._asked = True
+        return {"type": "http.request", "body": self._request.body, "more_body": False}
+
+    async def _send(self, message: Message) -> None:
+        if message["type"] == "http.response.start":
+            self._start(message)
+            return
+        body, last = message.get("body", b""), not message.get("more_body", False)
+        if self._request.method == "HEAD" or self.status in (204, 304):
+            body = b""
+        elif self._chunked:
+            body = (b"%x\r\n%b\r\n" % (len(body), body) if body else b"") + b"0\r\n\r\n" * last
+        head, self._head = self._head or b"", None
+        self.complete = self.complete or last
+        if head or body:
+            await self._write(head + body)
+
+    def _start(self, message: Message) -> None:
+        self.status = message["status"]
+        headers = [(name.lower(), value) for name, value in message.get("headers", ())]
+        measured = any(name == b"content-length" for name, _ in headers)
+        empty = self._request.method == "HEAD" or self.status in (204, 304)
+        self._chunked = not (measured or empty or self._request.http10)
+        if not (measured or empty or self._chunked):
+            self.keep_alive = False  # the end of the body is that of the connection
+        self._head = encode_hosted_head(
+            self.status, headers, self._more, self._request, self.keep_alive, self._chunked
+        )
+
+
+async def collect_response(application: Application, request: Request) -> tuple[int, bytes]:
+    """The status and the body that an application gives: for those who have no client."""
+    parts: list[bytes] = []
+
+    async def write(data: bytes) -> None:
+        parts.append(data)
+
+    hosting = HostedResponse(request, write, False)
+    await hosting.run(application)
+    return hosting.status, b"".join(parts).partition(b"\r\n\r\n")[2]

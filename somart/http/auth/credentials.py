@@ -1,0 +1,141 @@
+"""What a program checks its callers with: `[auth]` and `[webhooks.NAME]` of soma.toml, with the
+secrets that these name. Whatever is missing is told when the node starts."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from ...base.atomic_files import make_folder, write_atomic
+from ...model.program_spec import ManifestSpec, ProgramSpec
+from .api_keys import ApiKeyStore, keys_in_file, parse_keys
+from .secrets import MissingSecret, file_of, secret_of
+from .sessions import LIFETIME, SessionSigner
+from .webhook_signatures import WINDOW, WebhookVerifier
+
+SESSION_KEY = "session.key"
+"""In the data directory: the secret of a program that names none."""
+
+_SECRET_BYTES = 32
+_SHORTEST = 16
+
+
+@dataclass(frozen=True, slots=True)
+class Credentials:
+    """What callers can show. `sessions` are always there, for `sign_in`."""
+
+    sessions: SessionSigner
+    keys: ApiKeyStore | None = None
+    webhooks: Mapping[str, WebhookVerifier] = field(default_factory=dict)
+
+
+def credentials_of(
+    spec: ProgramSpec,
+    data: Path | None = None,
+    shared: bytes | None = None,
+    environment: Mapping[str, str] | None = None,
+) -> Credentials:
+    """The credentials of a program whose data lie in `data`; `shared` is the secret that its nodes
+    have in common. Raises MissingSecret, which says what to do."""
+    manifest = spec.manifest
+    secret = _session_secret(spec, data, shared, environment)
+    lifetime = float(manifest.auth.get("session_hours", LIFETIME / 3_600)) * 3_600
+    return Credentials(
+        SessionSigner(secret, spec.name, lifetime),
+        _keys(manifest.auth.get("keys", ""), environment),
+        {
+            name: _webhook(name, section, environment)
+            for name, section in _used_webhooks(spec, manifest).items()
+        },
+    )
+
+
+def _session_secret(
+    spec: ProgramSpec,
+    data: Path | None,
+    shared: bytes | None,
+    environment: Mapping[str, str] | None,
+) -> bytes:
+    named = spec.manifest.auth.get("secret", "")
+    if named:
+        found = secret_of(named, "[auth] secret", environment).encode()
+        if len(found) < _SHORTEST:
+            raise MissingSecret(
+                f"[auth] secret in soma.toml: {named} has {len(found)} bytes, a secret needs at "
+                f"least {_SHORTEST} (try: head -c 32 /dev/urandom | base64)"
+            )
+        return found
+    if shared is not None:
+        return shared
+    if data is None or not _needs_sessions(spec):
+        return secrets.token_bytes(_SECRET_BYTES)
+    return _persistent_secret(data / SESSION_KEY)
+
+
+def _needs_sessions(spec: ProgramSpec) -> bool:
+    """Whether a session would ever be read."""
+    handlers = (info for cell in spec.live for info in cell.soma_handlers.values())
+    return any(info.access is not None or info.requests for info in handlers)
+
+
+def _persistent_secret(path: Path) -> bytes:
+    """A secret that is made once, and kept with the data for their owner only."""
+    try:
+        if path.exists():
+            found = path.read_bytes()
+            if len(found) >= _SHORTEST:
+                return found
+        made = secrets.token_bytes(_SECRET_BYTES)
+        make_folder(path.parent)
+        write_atomic(path, made)
+        return made
+    except OSError as error:
+        reason = f"cannot keep the secret of sessions in '{path}': {error.strerror}"
+        raise MissingSecret(f'{reason}; or name one: [auth] secret = "env:NAME"') from None
+
+
+def _keys(reference: str, environment: Mapping[str, str] | None) -> ApiKeyStore | None:
+    if not reference:
+        return None
+    place = "[auth] keys"
+    path = file_of(reference)
+    try:
+        if path is not None:
+            return ApiKeyStore(keys_in_file(path))
+        found = parse_keys(secret_of(reference, place, environment), reference)
+    except FileNotFoundError:
+        hint = "`soma auth new NAME --keys FILE` makes a key, and the file"
+        raise MissingSecret(f"{place} in soma.toml: there is no '{path}': {hint}") from None
+    except (OSError, ValueError) as error:
+        raise MissingSecret(f"{place} in soma.toml: {error}") from None
+    return ApiKeyStore(lambda: found)
+
+
+def _used_webhooks(spec: ProgramSpec, manifest: ManifestSpec) -> dict[str, Mapping[str, Any]]:
+    """The sections that handlers ask for. Raises MissingSecret for one that is not there."""
+    handlers = (info for cell in spec.live for info in cell.soma_handlers.values())
+    wanted = {name: info.name for info in handlers if info.access for name in info.access.signed}
+    for name, handler in wanted.items():
+        if name not in manifest.webhooks:
+            raise MissingSecret(
+                f"handler '{handler}' is [signed({name})], but soma.toml has no "
+                f'[webhooks.{name}] with secret = "env:NAME"'
+            )
+    return {name: manifest.webhooks[name] for name in wanted}
+
+
+def _webhook(
+    name: str, section: Mapping[str, Any], environment: Mapping[str, str] | None
+) -> WebhookVerifier:
+    place = f"[webhooks.{name}] secret"
+    secret = secret_of(section.get("secret", ""), place, environment)
+    window = float(section.get("window", WINDOW))
+    try:
+        return WebhookVerifier(
+            section.get("scheme", name), secret, section.get("header", ""), window
+        )
+    except ValueError as error:
+        raise MissingSecret(f"[webhooks.{name}] in soma.toml: {error}") from None

@@ -1,0 +1,61 @@
+"""Passwords as they may be stored: scrypt (RFC 7914), its parameters beside each hash.
+
+A hash is `scrypt$n$r$p$salt$hash`, so that the parameters can rise later while old hashes go on
+to count.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import re
+from base64 import b64decode, b64encode
+from contextvars import ContextVar
+
+COST, BLOCK, PARALLEL = 2**14, 8, 5
+"""One of the settings that OWASP recommends; it takes 16 MiB for a moment."""
+
+QUICK: ContextVar[bool] = ContextVar("somart_quick_hashes", default=False)
+"""Set by simulations, whose time is not real: there a hash costs next to nothing, and no thread."""
+
+SALT_BYTES = 16
+HASH_BYTES = 32
+MEMORY_MAX = 64 * 1024 * 1024
+_HASH = re.compile(
+    r"scrypt\$([0-9]{1,8})\$([0-9]{1,3})\$([0-9]{1,3})\$([A-Za-z0-9+/=]+)\$([A-Za-z0-9+/=]+)"
+)
+
+
+def make_password_hash(password: str, salt: bytes) -> str:
+    """The text to store for a password. Takes a while, on purpose."""
+    cost = 2 if QUICK.get() else COST
+    key = _key(password, salt, cost, BLOCK, PARALLEL, HASH_BYTES)
+    texts = (b64encode(part).decode("ascii") for part in (salt, key))
+    return "$".join(("scrypt", str(cost), str(BLOCK), str(PARALLEL), *texts))
+
+
+def verify_password(password: str, stored: str) -> bool:
+    """Whether a stored text belongs to a password. What is no hash belongs to none, but takes as
+    long: the time must not tell which users there are."""
+    found = _HASH.fullmatch(stored)
+    if found is None:
+        make_password_hash(password, b"\0" * SALT_BYTES)
+        return False
+    cost, block, parallel = (int(part) for part in found.group(1, 2, 3))
+    try:
+        salt, key = (b64decode(part, validate=True) for part in found.group(4, 5))
+        return hmac.compare_digest(_key(password, salt, cost, block, parallel, len(key)), key)
+    except ValueError:  # parameters that scrypt refuses, or too much memory
+        return False
+
+
+def _key(password: str, salt: bytes, cost: int, block: int, parallel: int, size: int) -> bytes:
+    return hashlib.scrypt(
+        password.encode("utf-8", "surrogatepass"),
+        salt=salt,
+        n=cost,
+        r=block,
+        p=parallel,
+        maxmem=MEMORY_MAX,
+        dklen=size,
+    )

@@ -1,0 +1,105 @@
+"""Which pages may call a node from a browser: decisions on headers, without I/O.
+
+Browsers let any page send simple requests anywhere, and only keep the answer from it. So a request
+that may change something is refused when a page of elsewhere has sent it (Fetch Standard; the
+headers `Origin` and `Sec-Fetch-Site` cannot be forged by a page). What a GET may change depends on
+its handler: pictures and links of elsewhere send one without an `Origin`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from urllib.parse import urlsplit
+
+from .message import METHODS, Headers, Request, RequestRejected
+
+_SAFE = frozenset({"GET", "HEAD", "OPTIONS"})
+SITE = b"sec-fetch-site"
+CROSS_SITE = b"cross-site"
+_FORWARDED = (b"forwarded", b"x-forwarded-for", b"x-real-ip")
+
+
+def is_forwarded(request: Request) -> bool:
+    """Whether a proxy has passed the request on: then its sender may be anywhere."""
+    return any(name in request.headers for name in _FORWARDED)
+
+
+class CorsPolicy:
+    """The origins of `[serve] cors`; `*` stands for all."""
+
+    def __init__(self, allowed: Sequence[str]) -> None:
+        self._allowed = frozenset(allowed)
+
+    def __bool__(self) -> bool:
+        return bool(self._allowed)
+
+    def allows(self, origin: str | None, host: str) -> bool:
+        """Whether a page of that origin may call: of the same host, or allowed. Clients that are
+        no browsers send no origin."""
+        if origin is None or "*" in self._allowed or origin in self._allowed:
+            return True
+        try:
+            return urlsplit(origin).hostname == urlsplit(f"//{host}").hostname
+        except ValueError:
+            return False
+
+    def trusts(self, request: Request) -> bool:
+        """Whether a page that has sent a request may use the session of whoever looks at it: one of
+        the same host, or one that is listed by name; `*` lists nobody."""
+        origin = request.headers.get(b"origin")
+        if origin is None:
+            return request.headers.get(b"sec-fetch-site") is None  # no browser
+        named = CorsPolicy(tuple(self._allowed - {"*"}))
+        return named.allows(origin.decode("latin-1"), _host_of(request))
+
+    def is_cross_origin(self, request: Request) -> bool:
+        """Whether a page of elsewhere that may not call has made a browser send this."""
+        headers = request.headers
+        site, origin = headers.get(SITE), headers.get(b"origin")
+        if site == b"same-origin":
+            return False
+        if origin is None:
+            return site == CROSS_SITE and "*" not in self._allowed
+        return not self.allows(origin.decode("latin-1"), _host_of(request))
+
+    def check(self, request: Request, changes: str = "") -> None:
+        """Raises Refused for a request of a foreign page that may change something: by its method,
+        or since the handler `changes` does."""
+        if (request.method in _SAFE and not changes) or not self.is_cross_origin(request):
+            return
+        page = request.headers.get(b"origin", b"elsewhere").decode("latin-1")
+        if request.method in _SAFE:
+            reason = f"pages of {page} may not call '{changes}', which changes something"
+        else:
+            reason = f"pages of {page} may not call this node: [serve] cors does not list them"
+        raise RequestRejected(403, reason, closes=False)
+
+    def answer(self, request: Request, exposed: Sequence[str]) -> Headers:
+        """The headers that let a page of an allowed origin read the answer, `exposed` ones too."""
+        origin = request.headers.get(b"origin", b"").decode("latin-1")
+        if "*" in self._allowed:
+            found: Headers = (("Access-Control-Allow-Origin", "*"),)
+        elif origin in self._allowed:
+            found = (("Access-Control-Allow-Origin", origin), ("Vary", "Origin"))
+        else:
+            return (("Vary", "Origin"),)
+        if request.method == "OPTIONS":
+            return found + _preflight(request)
+        if exposed:
+            found += (("Access-Control-Expose-Headers", ", ".join(exposed)),)
+        return found
+
+
+def _host_of(request: Request) -> str:
+    headers = request.headers
+    return (headers.get(b"x-forwarded-host") or headers.get(b"host", b"")).decode("latin-1")
+
+
+def _preflight(request: Request) -> Headers:
+    """What a page asks for is allowed: one that may call may name its headers itself."""
+    asked = request.headers.get(b"access-control-request-headers", b"").decode("latin-1")
+    return (
+        ("Access-Control-Allow-Methods", METHODS),
+        ("Access-Control-Allow-Headers", asked or "Content-Type, Authorization"),
+        ("Access-Control-Max-Age", "86400"),
+    )

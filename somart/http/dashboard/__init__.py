@@ -1,0 +1,1 @@
+"""The dashboard under `/__soma/`."""

@@ -1,0 +1,253 @@
+"""What people and programs ask of a running node below `/__soma/`: its page, the state behind it,
+one entity, a stream of states, and what an operator does.
+
+Looking is for this machine, and for operators from anywhere. Steering is for operators alone: a
+proxy on this machine makes every caller a local one.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from ipaddress import ip_address
+from time import monotonic
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+import trio
+
+from ...errors import SomaError, as_soma_error
+from ...executor.admin.entity_view import describe_entity
+from ...executor.admin.error_stats import encode_report, report_of
+from ...executor.admin.node_events import build_of
+from ...executor.admin.node_overview import machine_summaries, state_of
+from ...executor.admin.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
+from ...jobs.job_admin import drop, retry_jobs
+from ...model.program_spec import AccessPolicy, HandlerInfo
+from ...values.json_codec import to_json
+from ..authenticator import NOBODY, Authenticator, Caller
+from ..body_parsing import decode_percent
+from ..cors import CorsPolicy, is_forwarded
+from ..message import Request, RequestRejected, Response
+from ..response_builder import error_reply
+from .page import dashboard_page
+from .peer_reports import PeerReports
+from .proof_panels import proofs_line
+
+if TYPE_CHECKING:
+    from ...executor.app import App
+    from ...model.cell import Cell
+
+Json = dict[str, Any]
+
+PAGE, STATE, EVENTS, ENTITY, ACT = "", "state", "events", "entity/", "act"
+OPERATOR = "operator"
+"""The role that steers."""
+
+_STEERS = HandlerInfo("steer", (), "", access=AccessPolicy(roles=(OPERATOR,)))
+_SAME_HOST = CorsPolicy(())
+_SECONDS = 1.0
+"""Between two states of a stream."""
+_WATCHERS = 32
+"""Streams at once: each costs some work in every second."""
+_NO_STORE = (("Cache-Control", "no-store"),)
+
+
+class Dashboard:
+    """Answers for one site. `cluster` gives what `/__soma/cluster` shows, `unready` why the node is
+    not ready (None: it is), `serves` whether it goes on."""
+
+    def __init__(
+        self,
+        app: App,
+        served: str,
+        gate: Authenticator,
+        cluster: Callable[[], Mapping[str, Any]],
+        unready: Callable[[], str | None],
+        everywhere: bool = False,
+    ) -> None:
+        self._app = app
+        self._served = served
+        self._gate = gate
+        self._cluster = cluster
+        self._unready = unready
+        self._everywhere = everywhere
+        self._proofs = proofs_line(app.spec)
+        self._build = build_of(app.spec)
+        self.neighbours = PeerReports()
+        self._watchers = 0
+        self._latest = (0.0, "")
+        self.stopping = False
+
+    def prepare(self) -> None:
+        """The first look sorts the entities that were loaded by their ages: better now than while
+        requests wait."""
+        machine_summaries(self._app, starting=True)
+
+    async def respond(self, name: str, request: Request, local: bool, sender: str) -> Response:
+        """The answer to one of these routes. Raises Refused."""
+        if name == ACT:
+            return await self._handle_action(request, sender)
+        self._authorize(name, request, local, sender)
+        if name in (PAGE, STATE):
+            await self._refresh_peers(hurried=name == PAGE)
+        if name == STATE:
+            return _json_response(self.state())
+        if name == EVENTS:
+            return self._events()
+        if name.startswith(ENTITY):
+            wanted = decode_percent(name.removeprefix(ENTITY))
+            return _json_response(to_json({"found": await describe_entity(self._app, wanted)}))
+        return dashboard_page(self._app.spec, self._served, self.state())
+
+    def state(self) -> str:
+        """The state of the node as JSON, made anew twice a second at most."""
+        now = monotonic()
+        if now - self._latest[0] > _SECONDS / 2:
+            others = self.neighbours.reports
+            found = state_of(self._app, self._cluster(), self._unready(), others, self._build)
+            found["proofs"] = self._proofs
+            self._latest = now, to_json(found)
+        return self._latest[1]
+
+    def troubles(self) -> str:
+        """What this node reports to the page of another one."""
+        return encode_report(report_of(self._app, self._build, self._unready()))
+
+    async def _refresh_peers(self, hurried: bool = False) -> None:
+        if await self.neighbours.hear(self._cluster, hurried):
+            self._latest = (0.0, "")
+
+    # --- who may look ----------------------------------------------------------------------------
+
+    def _authorize(self, name: str, request: Request, local: bool, sender: str) -> None:
+        """Raises Refused for those who may not look, and for pages of elsewhere."""
+        if name != PAGE and _SAME_HOST.is_cross_origin(request):
+            raise RequestRejected(403, "pages of elsewhere may not look at this node", closes=False)
+        near = local and not is_forwarded(request) and _is_local_host(request)
+        if near or self._everywhere or OPERATOR in self._caller(request, sender).roles:
+            return
+        raise RequestRejected(403, "forbidden", closes=False)
+
+    def _caller(self, request: Request, sender: str) -> Caller:
+        try:
+            return self._gate.admit(_STEERS, request, sender)
+        except RequestRejected:
+            return NOBODY
+
+    # --- the stream ------------------------------------------------------------------------------
+
+    def _events(self) -> Response:
+        if self._watchers >= _WATCHERS:
+            raise RequestRejected(503, "too many look at this node", closes=False)
+        return Response(application=self._stream(self.state()))
+
+    def _stream(self, first: str) -> Any:
+        """States, one a second. On other event loops than ours one only: the browser comes back for
+        the next."""
+
+        async def application(_scope: Any, _receive: Any, send: Any) -> None:
+            kinds = {"content-type": "text/event-stream", "cache-control": "no-store"}
+            more = {**kinds, "x-accel-buffering": "no"}
+            headers = [(name.encode(), value.encode()) for name, value in more.items()]
+            await send({"type": "http.response.start", "status": 200, "headers": headers})
+            await send(_part(f"retry: 1000\ndata: {first}\n\n"))
+            self._watchers += 1
+            try:
+                while _on_trio() and not self.stopping:
+                    due = trio.current_time() + _SECONDS
+                    await self._refresh_peers()
+                    await trio.sleep_until(due)
+                    await send(_part(f"data: {self.state()}\n\n"))
+            finally:
+                self._watchers -= 1
+            await send(_part("", last=True))
+
+        return application
+
+    # --- steering --------------------------------------------------------------------------------
+
+    async def _handle_action(self, request: Request, sender: str) -> Response:
+        """Does what an operator asks for. Raises Refused for everybody else."""
+        if _SAME_HOST.is_cross_origin(request):
+            raise RequestRejected(403, "pages of elsewhere may not steer this node", closes=False)
+        caller = self._gate.admit(_STEERS, request, sender)
+        try:
+            deed = json.loads(request.body)
+            wanted = {name: str(value) for name, value in deed.items()}
+        except (ValueError, AttributeError):
+            raise RequestRejected(400, "this takes a JSON object", closes=False) from None
+        try:
+            done = await self._apply_action(wanted, caller.user or OPERATOR)
+        except KeyError as error:
+            raise RequestRejected(
+                400, f"{error} is missing, or nobody knows it", closes=False
+            ) from None
+        except SomaError as error:
+            return error_reply(as_soma_error(error))
+        self._latest = (0.0, "")
+        return _json_response(to_json({"done": done}))
+
+    async def _apply_action(self, deed: Json, by: str) -> str:
+        """Raises KeyError for what is not there, SomaError for what is refused."""
+        app, what = self._app, deed["do"]
+        if what in ("retry", "drop"):
+            return await self._review_job(deed["key"], what == "retry", by)
+        cell = app.cells[deed["cell"]]
+        if what == "move":
+            entity, to = deed["entity"], deed["to"]
+            moved = await manual_transition(app, cell, deed["lifecycle"], entity, to, by)
+            return f"{entity} went from {moved['from']} to {moved['to']}."
+        if what not in ("pause", "resume"):
+            raise KeyError(what)
+        kind, name = deed["kind"], deed["what"]
+        _check(app, cell, kind, name)
+        await app.steering.pause(cell, kind, name, by, on=what == "resume")
+        return f"{name} of {cell.soma_path} {'goes on' if what == 'resume' else 'is paused'}."
+
+    async def _review_job(self, key: str, again: bool, by: str) -> str:
+        """Has one stored call tried again, or takes it away."""
+        change, state = (retry_jobs, AGAIN) if again else (drop, DROPPED)
+        if not key or not await change(self._app, key, by):
+            return "No such call waits for a person."
+        return f"The call was {state}." if not again else "The call is tried again."
+
+
+def _check(app: App, cell: Cell, kind: str, name: str) -> None:
+    """Raises KeyError for a timer or a queue that the cell does not have."""
+    timers = {info.title for info in cell.soma_timers}
+    handlers = {f"{c.soma_path}.{one}" for c in app.cells.values() for one in c.soma_handlers}
+    met = (cell.soma_path, name) in app.steering.queues()  # an earlier build may have stored them
+    queue = cell in app.outboxes and (met or name in handlers)
+    if not ((kind == TIMER and name in timers) or (kind == QUEUE and queue)):
+        raise KeyError(name)
+
+
+def _is_local_host(request: Request) -> bool:
+    """Whether the name that was asked for is no public one: a page of elsewhere can make its own
+    name lead to this machine, and would then count as one of ours."""
+    host = request.headers.get(b"host", b"localhost").decode("latin-1")
+    try:
+        name = (urlsplit(f"//{host}").hostname or "").rstrip(".")
+        if "." not in name or name.endswith(".localhost"):
+            return True
+        return bool(ip_address(name))
+    except ValueError:
+        return False
+
+
+def _json_response(content: str) -> Response:
+    return Response(200, content.encode("utf-8", "replace"), headers=_NO_STORE)
+
+
+def _part(text: str, last: bool = False) -> Json:
+    body = text.encode("utf-8", "replace")
+    return {"type": "http.response.body", "body": body, "more_body": not last}
+
+
+def _on_trio() -> bool:
+    try:
+        trio.lowlevel.current_trio_token()
+    except RuntimeError:
+        return False
+    return True

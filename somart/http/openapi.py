@@ -1,0 +1,284 @@
+"""The served program as an OpenAPI 3.1 document: what the door takes, and what is answered, in the
+form in which `replies` makes it. No I/O.
+
+Each public handler is one operation: GET with a query where nothing changes and a URL can carry the
+parameters, else POST with a JSON body. The server takes more (segments of the path, forms), which a
+document for programs need not say twice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from http import HTTPStatus
+from typing import Any
+
+from ..model.program_spec import HandlerInfo, ManifestSpec
+from ..validation.declared_types import (
+    ANYTHING,
+    BytesType,
+    FloatType,
+    ListType,
+    MapType,
+    OptionalType,
+    RecordType,
+    Type,
+    type_of,
+)
+from ..validation.declared_types import StringType as String
+from ..validation.handler_signature import CATCH_ALL, ContractRegistry, HandlerContract, takes_maps
+from ..values.byte_strings import TYPE as BINARY
+from .message import JSON_TYPE
+
+Json = dict[str, Any]
+
+VERSION = "3.1.0"
+_SOMETHING: Json = {"type": ["object", "array"]}
+_ANY_STATUS = "default"
+_ELSEWHERE = "All other paths are answered by the program itself (`on request`)."
+
+
+def document(
+    manifest: ManifestSpec, handlers: Mapping[str, HandlerInfo], contracts: ContractRegistry
+) -> Json:
+    """The whole document; `handlers` are the public ones by their paths."""
+    about = [manifest.description, _ELSEWHERE if f"/{CATCH_ALL}" in handlers else ""]
+    paths = {
+        path: _path(path, info, contracts)
+        for path, info in handlers.items()
+        if info.name != CATCH_ALL
+    }
+    records = {name: record.definition() for name, record in contracts.records.items()}
+    info = {"title": manifest.name, "version": manifest.version}
+    if text := " ".join(filter(None, about)):
+        info["description"] = text
+    return {
+        "openapi": VERSION,
+        "info": info,
+        "paths": paths,
+        "components": {
+            "schemas": {**_SCHEMAS, **records},
+            "responses": _RESPONSES,
+            **(
+                {"securitySchemes": _SCHEMES} if any(map(_requires_user, handlers.values())) else {}
+            ),
+        },
+    }
+
+
+def is_read_only(info: HandlerInfo, contract: HandlerContract) -> bool:
+    """Whether a handler is called by GET: it changes nothing, and a URL can carry what it takes."""
+    return not info.changes and all(kind.plain for kind in contract.types)
+
+
+def _path(path: str, info: HandlerInfo, contracts: ContractRegistry) -> Json:
+    info, contract = info.given, contracts.of(info)
+    name = path[1:].replace("/", ".")
+    operation: Json = {"operationId": name, "summary": signature(info)}
+    reading = is_read_only(info, contract)
+    if reading and info.params:
+        operation["parameters"] = [_field(contract, at) for at in range(len(info.params))]
+    elif info.params:
+        operation["requestBody"] = _body(contract)
+    operation |= _access(info)
+    operation["responses"] = _responses(info, contracts, reading)
+    return {"get" if reading else "post": operation}
+
+
+def _requires_user(info: HandlerInfo) -> bool:
+    return info.access is not None and (info.access.user or bool(info.access.roles))
+
+
+def _access(info: HandlerInfo) -> Json:
+    """Who may call; of several ways, and of several roles, one suffices."""
+    found: Json = {}
+    if info.access is not None and info.access.signed:
+        found["description"] = f"Signed by {' or '.join(info.access.signed)}."
+    if info.access is not None and _requires_user(info):
+        ways = [(way, role) for role in info.access.roles or ("",) for way in _SCHEMES]
+        found["security"] = [{way: [role] if role else []} for way, role in ways]
+    return found
+
+
+def signature(info: HandlerInfo) -> str:
+    """A handler as its source declares it."""
+    types = info.types or ("",) * len(info.params)
+    listed = [f"{name}: {kind}".rstrip(": ") for name, kind in zip(info.params, types, strict=True)]
+    returns = f" -> {info.returns}" if info.returns else ""
+    return f"{info.name}({', '.join(listed)}){returns}"
+
+
+# --- what comes in -------------------------------------------------------------------------------
+
+
+def _schema(contract: HandlerContract, at: int) -> Json:
+    found = dict(contract.types[at].schema())
+    name = contract.params[at]
+    if name in contract.defaults:
+        found["default"] = contract.defaults[name]
+    return found
+
+
+def _is_required(contract: HandlerContract, at: int) -> bool:
+    return not (contract.types[at].optional or contract.params[at] in contract.defaults)
+
+
+def _field(contract: HandlerContract, at: int) -> Json:
+    """A parameter of a query, which has no null."""
+    kind = contract.types[at]
+    schema = kind.inner.schema() if isinstance(kind, OptionalType) else _schema(contract, at)
+    needed = not isinstance(kind, OptionalType) and contract.params[at] not in contract.defaults
+    name = contract.params[at]
+    return {"name": name, "in": "query", "required": needed, "schema": schema or {"type": "string"}}
+
+
+def _body(contract: HandlerContract) -> Json:
+    names = contract.params
+    if len(names) == 1 and takes_maps(contract.types[0]):
+        schema, needed = _schema(contract, 0), [names[0]] if _is_required(contract, 0) else []
+    else:
+        needed = [name for at, name in enumerate(names) if _is_required(contract, at)]
+        schema = {
+            "type": "object",
+            "properties": {name: _schema(contract, at) for at, name in enumerate(names)},
+            "required": needed,
+            "additionalProperties": not contract.strict,
+        }
+    content: Json = {JSON_TYPE: {"schema": schema}}
+    if len(names) == 1 and contract.takes_bytes:
+        content[BINARY] = {}
+    return {"required": bool(needed), "content": content}
+
+
+# --- what is answered ----------------------------------------------------------------------------
+
+
+def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) -> Json:
+    kind = type_of(info.returns, contracts.records) if info.returns else ANYTHING
+    binary = isinstance(kind, BytesType)
+    usual = _response("200", BINARY, {}) if binary else _response("200", JSON_TYPE, _result(kind))
+    found: Json = {"200": usual}
+    for made in info.answers:
+        status, _, media = made.partition(" ")
+        if status == "200" and not media:  # `response(200, …)`: it may say anything
+            found["200"]["content"][JSON_TYPE] = {"schema": _SOMETHING}
+            continue
+        answer = _response(status, media or JSON_TYPE, {} if media else _SOMETHING)
+        found.setdefault(status, answer).get("content", {}).update(answer.get("content", {}))
+    if info.changes:  # invariants, lifecycles and the log of a cluster may refuse it
+        found.setdefault("409", {"$ref": "#/components/responses/Refused"})
+    if info.access is not None:
+        for status in ("401", "403"):
+            found.setdefault(status, {"$ref": f"#/components/responses/{_STRANGERS[status]}"})
+    for status, name in _ALWAYS.items():
+        if not (reading and name in _OF_BODIES):
+            found.setdefault(status, {"$ref": f"#/components/responses/{name}"})
+    return dict(sorted(found.items()))
+
+
+def _response(status: str, media: str, schema: Json) -> Json:
+    if status == _ANY_STATUS:
+        return {"description": "The program computes the status", "content": {"*/*": {}}}
+    try:
+        phrase = HTTPStatus(int(status)).phrase
+    except ValueError:
+        phrase = "Answered by the program"
+    if status == "204":
+        return {"description": phrase}
+    return {"description": phrase, "content": {media: {"schema": schema} if schema else {}}}
+
+
+def _result(kind: Type) -> Json:
+    """The body that `replies.body_of` makes of a value: Maps and Lists as they are, the rest under
+    `result`, and nothing for `()`."""
+    inner = kind.inner if isinstance(kind, OptionalType) else kind
+    if isinstance(inner, ListType | MapType | RecordType):
+        schema = inner.schema()
+        return (
+            schema if inner is kind else {"anyOf": [schema, {"type": "object", "maxProperties": 0}]}
+        )
+    if type(inner) is Type:
+        return _SOMETHING
+    value = inner.schema()
+    if isinstance(inner, FloatType):  # what is no number in JSON is null
+        value = {"type": ["number", "null"]}
+    whole: Json = {"type": "object", "properties": {"result": value}}
+    if inner is kind:
+        whole["required"] = ["result"]
+    if isinstance(inner, String):
+        as_it_is = "A String that is JSON, as it is"
+        others = [{"type": kind, "description": as_it_is} for kind in ("object", "array")]
+        return {"anyOf": [whole, *others]}  # some tools know no list of types in here
+    return whole
+
+
+_ALWAYS = {
+    "400": "Unreadable",
+    "403": "Foreign",
+    "413": "TooLarge",
+    "415": "Packed",
+    "422": "Unfit",
+    "500": "Failed",
+    "503": "Later",
+}
+_STRANGERS = {"401": "Unknown", "403": "Forbidden"}
+_OF_BODIES = frozenset({"Foreign", "TooLarge", "Packed"})
+
+_SCHEMAS: Json = {
+    "Error": {
+        "type": "object",
+        "properties": {
+            "error": {"description": "What went wrong"},
+            "definite": {
+                "type": "boolean",
+                "description": "Whether it is certain that nothing has happened",
+            },
+        },
+        "required": ["error"],
+    },
+    "Unfit": {
+        "type": "object",
+        "properties": {
+            "error": {"type": "string"},
+            "fields": {
+                "type": "array",
+                "items": {
+                    "type": "object",
+                    "properties": {
+                        "field": {"type": "string"},
+                        "got": {"type": "string"},
+                        "wanted": {"type": "string"},
+                    },
+                    "required": ["field", "got", "wanted"],
+                },
+            },
+        },
+        "required": ["error"],
+    },
+}
+
+
+def _error_response(description: str, schema: str = "Error") -> Json:
+    schema_ref = {"$ref": f"#/components/schemas/{schema}"}
+    return {"description": description, "content": {JSON_TYPE: {"schema": schema_ref}}}
+
+
+_SCHEMES: Json = {
+    "key": {"type": "http", "scheme": "bearer", "description": "A key of `soma auth new`"},
+    "header": {"type": "apiKey", "in": "header", "name": "X-API-Key", "description": "The same"},
+}
+"""Sessions need no entry: browsers send the cookie by themselves."""
+
+_RESPONSES: Json = {
+    "Refused": _error_response("The program has refused it; nothing has changed"),
+    "Unknown": _error_response("It is not known who calls"),
+    "Forbidden": _error_response("This caller, or a page of another origin, may not call this"),
+    "Unreadable": _error_response("The request cannot be read"),
+    "Foreign": _error_response("A page of another origin may not call this"),
+    "TooLarge": _error_response("The body is too large"),
+    "Packed": _error_response("The body is compressed"),
+    "Unfit": _error_response(
+        "What came does not fit the declared types; nothing was called", "Unfit"
+    ),
+    "Failed": _error_response("The program has failed; nothing has changed"),
+    "Later": _error_response("Not now: try again after `Retry-After` seconds"),
+}

@@ -1,0 +1,201 @@
+"""What the node counts, for programs that watch it, as Prometheus (0.0.4) or OpenMetrics has it.
+
+Few series, and as many as the program has handlers and states, at most: nothing that comes from a
+caller is a label. The counts themselves are those of `txn/call_metrics.py`.
+"""
+
+from __future__ import annotations
+
+import os
+import resource
+import time
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ..executor.admin.node_overview import count_dead_letters, count_jobs, machine_summaries
+from ..txn.call_metrics import BOUNDS
+from .message import Response
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+
+TEXT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
+OPEN_TYPE = "application/openmetrics-text; version=1.0.0; charset=utf-8"
+_STARTED = time.time()
+
+COUNTER, GAUGE, HISTOGRAM = "counter", "gauge", "histogram"
+
+
+class MetricSample(NamedTuple):
+    """A number with the labels that tell it from others of its family; `ending` belongs to the
+    name (`_total`, `_bucket`)."""
+
+    value: float
+    labels: Mapping[str, str] = {}
+    ending: str = ""
+
+
+class MetricFamily(NamedTuple):
+    """Samples of one kind. The name has its unit at its end, and no `_total`."""
+
+    name: str
+    kind: str
+    help: str
+    samples: Iterable[MetricSample]
+
+
+def metrics(app: App, ready: bool, status: Mapping[str, Any]) -> Iterator[MetricFamily]:
+    """All families of a node; `status` is what `/__soma/cluster` shows."""
+    yield MetricFamily(
+        "soma_ready", GAUGE, "Whether requests may come here.", [MetricSample(ready)]
+    )
+    yield from _calls(app)
+    if ready:  # else tables may have yet to be loaded
+        yield from _entities(app)
+        yield from _job_metrics(app)
+    yield from _cluster(status)
+    yield from _process()
+
+
+def _calls(app: App) -> Iterator[MetricFamily]:
+    tallies = app.tallies.handlers
+    named = [({"cell": n.cell, "handler": n.handler}, tally) for n, tally in tallies.items()]
+    yield MetricFamily(
+        "soma_calls",
+        COUNTER,
+        "Ended calls, timers and stored calls too: ok, refused by the program, or failed.",
+        [
+            MetricSample(count, {**labels, "result": result}, "_total")
+            for labels, tally in named
+            for result, count in (
+                ("ok", tally.calls - tally.refused - tally.failed),
+                ("refused", tally.refused),
+                ("failed", tally.failed),
+            )
+        ],
+    )
+    yield MetricFamily(
+        "soma_call_duration_seconds",
+        HISTOGRAM,
+        "From the call to its durable end.",
+        [
+            sample
+            for labels, tally in named
+            for sample in _histogram(labels, tally.buckets, tally.seconds)
+        ],
+    )
+
+
+def _histogram(labels: dict[str, str], buckets: list[int], total: float) -> Iterator[MetricSample]:
+    below = 0
+    for bound, count in zip((*map(str, BOUNDS), "+Inf"), buckets, strict=True):
+        below += count
+        yield MetricSample(below, {**labels, "le": bound}, "_bucket")
+    yield MetricSample(below, labels, "_count")
+    yield MetricSample(total, labels, "_sum")
+
+
+def _entities(app: App) -> Iterator[MetricFamily]:
+    states = [
+        ({"cell": life["cell"], "lifecycle": life["name"], "state": state["name"]}, state)
+        for life in machine_summaries(app)
+        for state in life["states"]
+    ]
+    if states:
+        counted = [MetricSample(state["count"], labels) for labels, state in states]
+        yield MetricFamily(
+            "soma_entities", GAUGE, "Entities in each state of a lifecycle.", counted
+        )
+        late = [
+            MetricSample(one.get("late", 0), labels) for labels, one in states if not one["final"]
+        ]
+        yield MetricFamily("soma_late_entities", GAUGE, "Those that stay longer than usual.", late)
+
+
+def _job_metrics(app: App) -> Iterator[MetricFamily]:
+    if app.outboxes:
+        stopped = count_dead_letters(app)
+        counts = {"waiting": count_jobs(app) - stopped, "stopped": stopped}
+        samples = [MetricSample(count, {"state": state}) for state, count in counts.items()]
+        text = "Stored calls: on their way, or given up and waiting for a person."
+        yield MetricFamily("soma_stored_calls", GAUGE, text, samples)
+
+
+def _cluster(status: Mapping[str, Any]) -> Iterator[MetricFamily]:
+    members: list[Mapping[str, Any]] = status.get("members") or []
+    states = dict.fromkeys(("alive", "suspect", "dead", "left"), 0)
+    for member in members:
+        states[member["status"]] = states.get(member["status"], 0) + 1
+    yield MetricFamily(
+        "soma_members",
+        GAUGE,
+        "Members of the cluster as this node sees them.",
+        [MetricSample(count, {"status": state}) for state, count in states.items()],
+    )
+    leads = status.get("leader") == status.get("node")
+    yield MetricFamily("soma_leader", GAUGE, "Whether this node leads.", [MetricSample(leads)])
+    unsent = status.get("outbox") or 0
+    text = "Commits of this node that some member has not acknowledged."
+    yield MetricFamily("soma_unsent_commits", GAUGE, text, [MetricSample(unsent)])
+    consensus = status.get("consensus")
+    if consensus:
+        text = "The revision of strong memory: nodes behind have a lower one."
+        yield MetricFamily("soma_revision", GAUGE, text, [MetricSample(consensus["revision"])])
+
+
+def _process() -> Iterator[MetricFamily]:
+    """Under the names that all exporters give them."""
+    used = resource.getrusage(resource.RUSAGE_SELF)
+    seconds = used.ru_utime + used.ru_stime
+    yield MetricFamily(
+        "process_cpu_seconds", COUNTER, "CPU time.", [MetricSample(seconds, {}, "_total")]
+    )
+    text = "Start of the process since the epoch."
+    yield MetricFamily("process_start_time_seconds", GAUGE, text, [MetricSample(_STARTED)])
+    try:
+        with open("/proc/self/statm", encoding="ascii") as file:
+            resident = int(file.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+        files = len(os.listdir("/proc/self/fd"))
+    except OSError:  # not on Linux
+        return
+    yield MetricFamily(
+        "process_resident_memory_bytes", GAUGE, "Memory in use.", [MetricSample(resident)]
+    )
+    yield MetricFamily(
+        "process_open_fds", GAUGE, "Open files and connections.", [MetricSample(files)]
+    )
+
+
+# --- text ----------------------------------------------------------------------------------------
+
+
+def metrics_response(families: Iterable[MetricFamily], accept: str) -> Response:
+    """The answer to a client: OpenMetrics, if its Accept header names that, as Prometheus does."""
+    open_metrics = "application/openmetrics-text" in accept
+    text = exposition(families, open_metrics)
+    return Response(200, text.encode(), OPEN_TYPE if open_metrics else TEXT_TYPE)
+
+
+def exposition(families: Iterable[MetricFamily], open_metrics: bool) -> str:
+    """The text of all families. The formats differ in the names of counters, and in the end."""
+    lines = []
+    for family in families:
+        counts = family.kind == COUNTER and not open_metrics
+        name = f"{family.name}_total" if counts else family.name
+        lines.append(f"# HELP {name} {family.help}")
+        lines.append(f"# TYPE {name} {family.kind}")
+        for sample in family.samples:
+            labels = ",".join(f'{key}="{_quoted(text)}"' for key, text in sample.labels.items())
+            shown = f"{{{labels}}}" if labels else ""
+            lines.append(f"{family.name}{sample.ending}{shown} {_number(sample.value)}")
+    if open_metrics:
+        lines.append("# EOF")
+    return "\n".join(lines) + "\n"
+
+
+def _quoted(text: str) -> str:
+    return text.replace("\\", r"\\").replace("\n", r"\n").replace('"', r"\"")
+
+
+def _number(value: float) -> str:
+    return str(int(value)) if value == int(value) and abs(value) < 1e15 else repr(float(value))

@@ -1,0 +1,82 @@
+"""The request as the value of a parameter `req: Request`. No I/O."""
+
+from __future__ import annotations
+
+from base64 import b64encode
+
+from ..validation.handler_signature import Form
+from ..validation.request_type import request_value
+from ..values import Value
+from .body_parsing import content_of, media_type, parse_query
+from .message import Request
+
+
+def value_of(
+    request: Request, path: str, via: str, hidden: frozenset[bytes] = frozenset()
+) -> dict[str, Value]:
+    """What a handler sees of a request, but for the caller. `hidden` are the headers that have
+    proved who calls: nothing that can be stored or printed shall hold them.
+
+    A body that is no UTF-8 is `()`, since nothing would be a true text of it; `base64` has it then,
+    unless it is a form, whose files are in `files`.
+    """
+    body, files = body_text(request.body), _files(request)
+    headers = {
+        name.decode("latin-1"): value.decode("latin-1")
+        for name, value in request.headers.items()
+        if name not in hidden and name != b"cookie"
+    }
+    return request_value(
+        via,
+        {
+            "method": request.method,
+            "path": path,
+            "query": _query(request),
+            "headers": headers,
+            "cookies": cookies_of(request),
+            "body": body,
+            "base64": "" if body is not None or files else b64encode(request.body).decode("ascii"),
+            "files": files,
+        },
+    )
+
+
+def cookies_of(request: Request) -> dict[str, Value]:
+    """The cookies of a request (RFC 6265 §5.4); of two with one name the first is closer."""
+    found: dict[str, Value] = {}
+    for pair in request.headers.get(b"cookie", b"").decode("latin-1").split(";"):
+        name, equals, value = pair.partition("=")
+        if equals and name.strip():
+            found.setdefault(name.strip(), value.strip().strip('"'))
+    return found
+
+
+def _query(request: Request) -> dict[str, Value]:
+    """By name: a String, or for a field that is repeated the List of them."""
+    found: dict[str, list[Value]] = {}
+    for name, value in parse_query(request.query):
+        found.setdefault(name, []).append(value)
+    return {name: values if len(values) > 1 else values[0] for name, values in found.items()}
+
+
+def body_text(body: bytes) -> str | None:
+    """A body as text; None for one that is none."""
+    try:
+        return body.decode("utf-8")
+    except UnicodeDecodeError:
+        return None
+
+
+def _files(request: Request) -> list[Value]:
+    """Each file of a form: the `name` of its field, its `filename`, and what `file_value` says."""
+    if media_type(request) != "multipart/form-data":
+        return []
+    form = content_of(request)
+    if not isinstance(form, Form):
+        return []
+    return [
+        {**value, "filename": value["name"], "name": field}
+        for field, values in form.items()
+        for value in values
+        if isinstance(value, dict)
+    ]

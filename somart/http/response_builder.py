@@ -1,0 +1,196 @@
+"""What a handler returned, as an HTTP response (spec 3 §8.3). No I/O."""
+
+from __future__ import annotations
+
+import msgspec
+
+from ..errors import (
+    CONFLICT,
+    FINAL,
+    NO_QUORUM,
+    REQUIRE_FAILED,
+    TOO_LARGE,
+    UNAVAILABLE,
+    UNKNOWN,
+    SomaError,
+    type_error,
+)
+from ..validation.handler_signature import ValidationError
+from ..values import Value, text
+from ..values.byte_strings import TYPE as BINARY
+from ..values.json_codec import json_bytes, to_json
+from ..values.markup import is_markup, with_htmx
+from ..values.response_marker import STATUS, STREAM, has_marker
+from .message import (
+    HTML_TYPE,
+    JSON_TYPE,
+    METHODS,
+    TEXT_TYPE,
+    BadHeader,
+    Headers,
+    Response,
+    check_header,
+)
+
+_EMPTY = b"{}"
+_STATUS = {
+    FINAL: 405,
+    REQUIRE_FAILED: 409,
+    CONFLICT: 409,
+    TOO_LARGE: 413,
+    NO_QUORUM: 503,
+    UNAVAILABLE: 503,
+    UNKNOWN: 504,
+}
+_LATER = (("Retry-After", "1"),)
+_OTHERS = (("Allow", METHODS),)
+
+
+def reply(value: Value) -> Response:
+    """The response to a handler's value. Raises SomaError for an unusable status or header."""
+    if type(value) is dict:
+        if STATUS in value and has_marker(value, STATUS):
+            return _explicit(value)
+        if STREAM in value and has_marker(value, STREAM) and value[STREAM] is True:
+            return stream_reply(value)
+        return Response(200, json_bytes(value))
+    if type(value) is bytes:
+        return Response(200, value, BINARY)
+    if is_markup(value):
+        return Response(200, _encode(with_htmx(text(value))), HTML_TYPE)
+    return Response(200, body_of(value))
+
+
+def body_of(value: Value) -> bytes:
+    """The JSON body: Maps, Lists and their JSON as they are, everything else under `result`."""
+    kind = type(value)
+    if kind is dict or kind is list:
+        return json_bytes(value)
+    if value is None:
+        return _EMPTY
+    if kind is str and value[:1] in ("{", "[") and _is_json(value):
+        return _encode(value)
+    return _encode(f'{{"result": {to_json(value)}}}')
+
+
+def _is_json(content: str) -> bool:
+    """Whether a text that begins like JSON is JSON: `[x] buy milk` is none."""
+    try:
+        msgspec.json.decode(content)
+    except (msgspec.DecodeError, UnicodeEncodeError, RecursionError):
+        return False
+    return True
+
+
+def stream_reply(value: dict[str, Value]) -> Response:
+    """The head of an event stream; its names filter the events, none means all."""
+    names = value.get("_streams")
+    chosen = tuple(text(name) for name in names) if isinstance(names, list) else ()
+    # nginx would collect the events, and pass on none, unless it is told not to.
+    headers = (("Cache-Control", "no-cache"), ("X-Accel-Buffering", "no"))
+    return Response(200, content_type="text/event-stream", headers=headers, stream=chosen)
+
+
+def _explicit(value: dict[str, Value]) -> Response:
+    """A Map with `_status`, as `response`, `html` and `redirect` make it."""
+    given = {k: text(v) for k, v in value.items() if not k.startswith("_")}
+    body = value.get("_body")
+    usual = HTML_TYPE if is_markup(body) else BINARY if type(body) is bytes else JSON_TYPE
+    named = next((v for k, v in given.items() if k.lower() == "content-type"), usual)
+    content_type = text(value.get("_content_type", named))
+    headers = tuple((k, v) for k, v in given.items() if k.lower() != "content-type")
+    try:
+        for name, header in (*headers, ("Content-Type", content_type)):
+            check_header(name, header)
+    except BadHeader as error:
+        raise type_error(str(error)) from error
+    if type(body) is bytes:
+        content = body
+    elif "json" in content_type:
+        content = body_of(body)
+    else:
+        content = b"" if body is None else _encode(text(body) if _is_text(body) else to_json(body))
+    return Response(_status(value[STATUS]), content, content_type, headers)
+
+
+def _is_text(body: Value) -> bool:
+    return type(body) is str or is_markup(body)
+
+
+def _status(value: Value) -> int:
+    """The status code; what is no Int means 200 (builtins §12.1)."""
+    if type(value) is not int:
+        return 200
+    if not 200 <= value <= 599:
+        raise type_error(f"response status must be an Int from 200 to 599, got {text(value)}")
+    return value
+
+
+def _encode(content: str) -> bytes:
+    return content.encode("utf-8", "replace")
+
+
+def error_reply(error: SomaError) -> Response:
+    """A refusal of the program, or 500 with the error's text; of a cluster also whether it is
+    certain that nothing has happened (`definite`): then the request can be sent again. A handler
+    that fails in its `each` says how many items are `stored`."""
+    message = str(error)
+    if is_markup(error.value):
+        return Response(error.status or 500, _encode(text(error.value)), HTML_TYPE, error=message)
+    if type(error.value) is list:
+        return Response(error.status or 500, _encode(to_json(error.value)), error=message)
+    told = _error_body(error)
+    if error.definite is not None:
+        told["definite"] = error.definite
+    if error.stored is not None:
+        told["stored"] = error.stored
+    status = error.status or _STATUS.get(error.kind, 500)
+    later = status == 503 and error.definite
+    headers = _LATER if later else _OTHERS if error.kind == FINAL else ()
+    return Response(status, _encode(to_json(told)), headers=headers, error=message)
+
+
+def _error_body(error: SomaError) -> dict[str, Value]:
+    """The value of a `require … else STATUS VALUE` where there is one, else the error's text."""
+    if type(error.value) is dict:
+        return dict(error.value)
+    return {"error": str(error) if error.value is None else error.value}
+
+
+def rejection_reply(
+    status: int, reason: str, close: bool = True, headers: Headers = ()
+) -> Response:
+    """The answer to a request that was refused."""
+    body = _encode(f'{{"error": {to_json(reason)}}}')
+    return Response(status, body, headers=headers, error=reason, close=close)
+
+
+def validation_reply(unfit: ValidationError) -> Response:
+    """422 with each field that does not fit: nothing has been called."""
+    return Response(422, _encode(validation_message(unfit)), error=str(unfit))
+
+
+def validation_message(unfit: ValidationError) -> str:
+    """What a client is told of input that does not fit, by HTTP or WebSocket."""
+    found: dict[str, Value] = {"error": str(unfit)}
+    if unfit.problems:
+        found["fields"] = [problem._asdict() for problem in unfit.problems]
+    return to_json(found)
+
+
+def not_ready(reason: str) -> Response:
+    """503 with what the node is waiting for."""
+    why = f', "reason": {to_json(reason)}' if reason else ""
+    return Response(503, _encode(f'{{"status": "not ready"{why}}}'), headers=_LATER)
+
+
+def plain(status: int, content: str) -> Response:
+    """A short text."""
+    return Response(status, _encode(content), TEXT_TYPE)
+
+
+def page(content: str) -> Response:
+    """An HTML page of the runtime, which may not load anything from elsewhere."""
+    policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'"
+    headers = (("Content-Security-Policy", policy), ("Cache-Control", "no-store"))
+    return Response(200, _encode(content), HTML_TYPE, headers)

@@ -1,0 +1,361 @@
+"""Which handler answers a request, and with which arguments (spec 3 §8.2). No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ..errors import no_handler, wrong_arity
+from ..validation.declared_types import Records, is_bytes
+from ..validation.handler_signature import (
+    CATCH_ALL,
+    Form,
+    HandlerContract,
+    HandlerLike,
+    last_values,
+    takes_maps,
+)
+from ..values import Value
+from ..values.json_codec import to_json
+from .body_parsing import content_of, decode_percent, is_json, media_type, parse_query
+from .message import METHODS, TEXT_TYPE, Request, RequestRejected, Response
+from .request_value import body_text
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+Pairs = Sequence[tuple[str, str]]
+
+_WITH_CONTENT = frozenset({"POST", "PUT", "PATCH", "DELETE"})
+_HOOKS = ("init", "start")
+"""The runtime calls the first of these that there is, once at the start (spec 3 §8.1)."""
+DOCUMENT, DOCS = "openapi.json", "docs"
+_ENTITY = "entity/"
+_CONSOLE = ("", "state", "events", "act")
+_SYSTEM_PAGES = (*_CONSOLE, "health", "ready", "cluster", "metrics", DOCUMENT, DOCS)
+
+
+@dataclass(slots=True)  # not frozen: one is made for each request, and that takes twice as long
+class HandlerCall:
+    """A handler to be invoked with these arguments; without a `cell` it is the served one's."""
+
+    handler: str
+    args: list[Value]
+    cell: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class StaticFile:
+    """A file below `static/`; the name is percent-decoded and not yet confined."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class SystemPage:
+    """A page of the runtime under `/__soma`: one of `_SYSTEM_PAGES`, or `entity/ID`. `openapi.json`
+    and `docs` are also at the top, unless the program answers there."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class GuardedRoute:
+    """A handler that asks who calls, or wants the request itself. Only the path has been read:
+    `call` reads the rest, once the caller may go on. Raises what `Router.route` does."""
+
+    handler: str
+    call: Callable[[], HandlerCall]
+    cell: str = ""
+
+
+Route = HandlerCall | GuardedRoute | StaticFile | SystemPage | Response
+
+
+def start_hook(handlers: Mapping[str, HandlerLike]) -> str | None:
+    """The handler that the runtime calls when a node starts, and nobody else."""
+    return next((n for n in _HOOKS if n in handlers and not handlers[n].params), None)
+
+
+class Router:
+    """The routing table of a served cell. Raises Refused, Unfit and SomaError from `route`.
+
+    `records` are the record types of the program; `loose`: declared types are not checked. `others`
+    are the handlers of all other cells, each with the name of its cell: they lie below that,
+    `/Cell/handler`, as do those of the served cell once more. Those in `guarded`, by the names of
+    cell and handler, are not called before somebody has looked at the request; those with True get
+    the request itself, too.
+    """
+
+    def __init__(
+        self,
+        cell: str,
+        handlers: Iterable[HandlerLike],
+        records: Records | None = None,
+        loose: bool = False,
+        others: Iterable[tuple[str, HandlerLike]] = (),
+        guarded: Mapping[tuple[str, str], bool] | None = None,
+    ) -> None:
+        self._cell = cell
+        self._below_watched = guarded or {}
+        self._watched = {n: whole for (c, n), whole in self._below_watched.items() if c == cell}
+        by_name = {info.name: info for info in handlers}
+        hook = start_hook({n: info for n, info in by_name.items() if not self._watched.get(n)})
+        self._request = by_name.get(CATCH_ALL)
+        self._handlers = {
+            name: HandlerContract(info, records or {}, loose)
+            for name, info in by_name.items()
+            if name != hook
+        }
+        self.public = [name for name in self._handlers if not name.startswith("_")]
+        paths = {f"/{name}": self._handlers[name] for name in self.public}
+        self._direct = {path: one for path, one in paths.items() if one.name not in self._watched}
+        self._guarded = {path: one for path, one in paths.items() if one.name in self._watched}
+        self._below = {(cell, name): self._handlers[name] for name in self.public}
+        for other, info in others:
+            if other != cell and not info.name.startswith("_"):
+                self._below.setdefault(
+                    (other, info.name), HandlerContract(info, records or {}, loose)
+                )
+
+    @property
+    def paths(self) -> dict[str, tuple[str, str]]:
+        """Where each public handler is, with its cell and its name. Those of other cells are out of
+        reach where `on request` answers, or a handler has the name of their cell."""
+        own = {f"/{name}": (self._cell, name) for name in self.public}
+        if self._request is not None:
+            return own
+        below = {
+            f"/{cell}/{name}": (cell, name) for cell, name in self._below if cell != self._cell
+        }
+        return own | {path: at for path, at in below.items() if f"/{at[0]}" not in own}
+
+    def route(self, request: Request) -> Route:
+        """The first rule that matches; HEAD is routed like GET.
+
+        Raises Refused (400, 405) for what is no request for us, SomaError for wrong arguments.
+        """
+        method = request.method
+        if method == "OPTIONS":
+            return Response(204, headers=(("Allow", METHODS),))
+        if method in ("CONNECT", "TRACE"):
+            raise RequestRejected(405, f"method {method} is not served")
+        path = path_of(request)
+        handler = self._direct.get(path)
+        if handler is not None:
+            return self._call_handler(handler, [], request)
+        return self._route_path(path, request)
+
+    def direct(self, request: Request) -> HandlerContract | None:
+        """The handler of exactly this path, whatever the body is. Raises Refused."""
+        return None if request.method == "OPTIONS" else self._direct.get(path_of(request))
+
+    def _route_path(self, path: str, request: Request) -> Route:
+        if path.startswith("/static/"):
+            return _static(path, request.method)
+        name = _system_name(path)
+        if name is not None:
+            return _system(name, request)
+        if path.startswith("/signal/"):
+            return self._signal(path, request)
+        segments = [part for part in path.split("/") if part]
+        name = f"/{decode_percent(segments[0])}" if segments else ""
+        handler = self._direct.get(name)
+        if handler is not None:
+            return self._call_handler(handler, [decode_percent(s) for s in segments[1:]], request)
+        handler = self._guarded.get(name)
+        if handler is not None:
+            words = [decode_percent(s) for s in segments[1:]]
+            fill = self._call_with_request if self._watched[handler.name] else self._call_handler
+            return GuardedRoute(handler.name, partial(fill, handler, words, request))
+        if self._request is not None:
+            call = partial(self._call_request, path, request, self._request)
+            return GuardedRoute(CATCH_ALL, call) if CATCH_ALL in self._watched else call()
+        found = self._call_qualified(segments, request)
+        if found is None and path in (f"/{DOCUMENT}", f"/{DOCS}"):
+            return _system(path[1:], request)
+        return found or self.not_found(request)
+
+    def not_found(self, request: Request) -> Response:
+        """404 with the names of the public handlers."""
+        message = to_json(f"no handler for '{request.target}'")
+        others = [f"{cell}/{name}" for cell, name in self._below if cell != self._cell]
+        available = to_json([", ".join([*self.public, *others])])
+        body = f'{{"error": {message}, "available": {available}}}'
+        return Response(404, body.encode())
+
+    def _signal(self, path: str, request: Request) -> Route:
+        name = decode_percent(path.removeprefix("/signal/"))
+        if name.startswith("_"):
+            message = to_json(f"no handler for '{request.target}'")
+            return Response(404, f'{{"error": {message}}}'.encode())
+        handler = self._handlers.get(name)
+        if handler is None:
+            raise no_handler(name, self._cell)
+        if name not in self._watched:
+            return HandlerCall(name, handler.arguments((), parse_query(request.query), None))
+        query = _own_query(handler, request) if self._watched[name] else parse_query(request.query)
+        return GuardedRoute(name, lambda: HandlerCall(name, handler.arguments((), query, None)))
+
+    def _call_handler(
+        self, handler: HandlerContract, words: list[str], request: Request
+    ) -> HandlerCall:
+        return HandlerCall(handler.name, self.arguments(handler, words, request))
+
+    def arguments(
+        self, handler: HandlerContract, words: Sequence[str], request: Request
+    ) -> list[Value]:
+        """What a request gives to a handler behind the `words` of the path. Raises Refused and
+        Unfit."""
+        query = parse_query(request.query) if request.query else ()
+        content: Value | Form | None = None
+        if request.method in _WITH_CONTENT:
+            raw = handler.takes_bytes and _is_raw(handler, words, query, request)
+            content = request.body if raw else content_of(request)
+        return handler.arguments(words, query, content)
+
+    def _call_qualified(
+        self, segments: list[str], request: Request
+    ) -> HandlerCall | GuardedRoute | None:
+        """The handler of any cell by both names, when no path of the served cell has matched."""
+        if len(segments) < 2:
+            return None
+        cell, name, *words = [decode_percent(part) for part in segments]
+        handler = self._below.get((cell, name))
+        if handler is None:
+            return None
+        whole = self._below_watched.get((cell, name))
+        if whole is not None:
+            fill = self._call_with_request if whole else self._call_handler
+            return GuardedRoute(name, partial(fill, handler, words, request), cell)
+        call = self._call_handler(handler, words, request)
+        call.cell = cell
+        return call
+
+    def _call_with_request(
+        self, handler: HandlerContract, words: list[str], request: Request
+    ) -> HandlerCall:
+        """For a handler that gets the request itself a body that no parameter waits for is no
+        mistake, nor the rest of the query: it can read them there."""
+        query = _own_query(handler, request)
+        named = {name for name, _ in query}
+        left = [name for name in handler.params[len(words) :] if name not in named]
+        content = _content_for(handler, left, request) if request.method in _WITH_CONTENT else None
+        return HandlerCall(handler.name, handler.arguments(words, query, content))
+
+    def _call_request(self, path: str, request: Request, handler: HandlerLike) -> HandlerCall:
+        if self._watched.get(CATCH_ALL) and not handler.params:
+            return HandlerCall(handler.name, [])  # all that there is to say is in the request
+        method = "GET" if request.method == "HEAD" else request.method
+        content = content_of(request)
+        if isinstance(content, Form):
+            content = last_values(content)
+        args: list[Value] = [method, path, "" if content is None else content]
+        if len(handler.params) == 4:
+            args.append(dict(parse_query(request.query)))
+        if len(args) != len(handler.params):
+            raise wrong_arity(handler.name, len(handler.params), len(args))
+        return HandlerCall(handler.name, args)
+
+
+def _is_raw(handler: HandlerContract, words: Sequence[str], query: Pairs, request: Request) -> bool:
+    """Whether the body itself is the last parameter that is open."""
+    left = handler.params[len(words) :]
+    named = {name for name, _ in query}
+    if named.isdisjoint(left):
+        left = left[len(query) :]
+    left = tuple(name for name in left if name not in named)
+    return len(left) == 1 and _takes_raw(handler, left[0], request)
+
+
+def _takes_raw(handler: HandlerContract, name: str, request: Request) -> bool:
+    """A parameter for Bytes gets any body that is no form with files and does not say that it is
+    JSON."""
+    kind = media_type(request)
+    plain = kind != "multipart/form-data" and not is_json(kind)
+    return plain and bool(request.body) and is_bytes(handler.types[handler.params.index(name)])
+
+
+def _own_query(handler: HandlerContract, request: Request) -> list[tuple[str, str]]:
+    """The fields of the query that are named like parameters."""
+    return [pair for pair in parse_query(request.query) if pair[0] in handler.params]
+
+
+def _content_for(
+    handler: HandlerContract, left: list[str], request: Request
+) -> Value | Form | None:
+    """What of a body is for the parameters that are `left`. Where they may all be missing, it has
+    to name one of them, or be the Map that the only one takes: any other body is the handler's to
+    read. Raises Refused."""
+    if not left:
+        return None
+    if len(left) == 1 and _takes_raw(handler, left[0], request):
+        return request.body
+    needed = any(map(handler.waits_for, left))
+    if (
+        not needed
+        and body_text(request.body) is None
+        and media_type(request) != "multipart/form-data"
+    ):
+        return None
+    content = content_of(request)
+    if isinstance(content, Form):
+        content = _without_files(handler, content)
+    if needed or (isinstance(content, dict) and not content.keys().isdisjoint(left)):
+        return content
+    kind = handler.types[handler.params.index(left[0])]
+    takes = isinstance(content, dict) and len(left) == 1 and takes_maps(kind)
+    return content if takes else None
+
+
+def _without_files(handler: HandlerContract, form: Form) -> Form:
+    """A form without the files that no parameter is named for: the request has them."""
+    return Form(
+        (name, values)
+        for name, values in form.items()
+        if name in handler.params or not any(isinstance(value, dict) for value in values)
+    )
+
+
+def path_of(request: Request) -> str:
+    """The path of any form of request target (RFC 9112 §3.2)."""
+    path = request.path
+    if not path.startswith("/"):
+        scheme, separator, rest = path.partition("://")
+        if not separator or scheme.lower() not in ("http", "https"):
+            raise RequestRejected(400, "unusable request target")
+        path = f"/{rest.partition('/')[2]}"
+    if "#" in request.target:
+        raise RequestRejected(400, "request target with a fragment")
+    return path
+
+
+def _static(path: str, method: str) -> Route:
+    if method not in ("GET", "HEAD"):
+        return method_not_allowed("GET, HEAD")
+    return StaticFile(decode_percent(path.removeprefix("/static/")))
+
+
+def _system_name(path: str) -> str | None:
+    """The page of the runtime that a path asks for; None when it asks for none."""
+    if path != "/__soma" and not path.startswith("/__soma/"):
+        return None
+    name = path.removeprefix("/__soma/")
+    if name.startswith(_ENTITY) and name != _ENTITY:
+        return name
+    name = path.removeprefix("/__soma").strip("/")
+    return name if name in _SYSTEM_PAGES else None
+
+
+def _system(name: str, request: Request) -> Route:
+    allowed = ("POST",) if name == "act" else ("GET", "HEAD")
+    if request.method not in allowed:
+        return method_not_allowed(", ".join(allowed))
+    return SystemPage(name)
+
+
+def method_not_allowed(allowed: str) -> Response:
+    """405, with what would be allowed."""
+    return Response(405, b"method not allowed", TEXT_TYPE, (("Allow", allowed),))

@@ -1,0 +1,183 @@
+"""The HTTP/1.1 server: listeners, limits, deadlines, shutdown. Decisions lie elsewhere."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+
+import trio
+
+from ..txn.trace_context import TraceSpan
+from .application import Site
+from .commit_waiter import CommitWaiter
+from .connection import HttpConnection
+from .limits import ServeLimits
+from .listener_drain import block_new_connections
+from .message import Request, Response, encode
+from .response_builder import rejection_reply
+from .socket_poller import Poller, make_poller, pipe_for
+from .socket_streams import Disconnected, Pipe
+
+_TURN_AWAY_SECONDS = 1.0
+_LATE_SECONDS = 1.0
+_LAST_SECONDS = 0.1
+
+
+class _UnclosedListener(trio.abc.Listener[trio.abc.Stream]):
+    """A listener that `serve_listeners` does not close: there may be clients waiting on it."""
+
+    def __init__(self, listener: trio.abc.Listener[trio.abc.Stream]) -> None:
+        self._listener = listener
+
+    async def accept(self) -> trio.abc.Stream:
+        return await self._listener.accept()
+
+    async def aclose(self) -> None:
+        await trio.lowlevel.checkpoint()
+
+
+class HttpServer:
+    """Serves a site on listeners until it is told to stop."""
+
+    def __init__(self, site: Site, limits: ServeLimits) -> None:
+        self.site = site
+        self.limits = limits
+        self.stopping = False
+        self.now = 0.0
+        self.settler = CommitWaiter(site.app.engine)
+        self._poller: Poller | None = None
+        self._connections: set[HttpConnection] = set()
+        self._accepting = trio.CancelScope()
+        self._all_gone = trio.Event()
+
+    def log_request(self, request: Request, response: Response, started: float) -> None:
+        """The request's line, and with `--verbose` the body of the response."""
+        log = self.site.log
+        if request.span is not None:
+            self._end(request.span, request, response)
+        if log.requests:
+            seconds = time.perf_counter() - started
+            fields = self._fields(request, response) if log.structured else None
+            status, error = response.status, response.error
+            log.request(request.method, request.target, status, seconds, error, fields)
+            if response.place is not None and not log.structured:
+                log.place(response.place)
+        if log.verbose:
+            log.detail("response body", response.body.decode("utf-8", "replace"))
+
+    def _end(self, span: TraceSpan, request: Request, response: Response) -> None:
+        """The names are those of OpenTelemetry's conventions for HTTP."""
+        handler = self.site.handler_of(request)
+        attributes = {
+            "http.request.method": request.method,
+            "http.response.status_code": response.status,
+            "url.path": request.path,
+            "http.route": handler,
+            "soma.entity": request.entity,
+        }
+        error = response.error if response.status >= 500 else None
+        span.end(f"{request.method} {handler}" if handler else request.method, attributes, error)
+
+    def _fields(self, request: Request, response: Response) -> dict[str, object]:
+        """What machines are told beside the line."""
+        return {
+            "handler": self.site.handler_of(request),
+            "entity": request.entity,
+            "trace": None if request.trace is None else request.trace.id,
+            "place": response.place,
+        }
+
+    async def serve(self, listeners: Sequence[trio.abc.Listener[trio.abc.Stream]]) -> None:
+        """Accepts connections until `stop`; returns when they have ended or the grace is over."""
+        self.now = trio.current_time()
+        self._poller = make_poller(self.limits.turn_reads)
+        try:
+            await self._serve(listeners, self._poller)
+        finally:
+            if self._poller is not None:
+                self._poller.close()
+
+    async def _serve(
+        self, listeners: Sequence[trio.abc.Listener[trio.abc.Stream]], poller: Poller | None
+    ) -> None:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._reap)
+            nursery.start_soon(self.settler.run)
+            if poller is not None:
+                nursery.start_soon(poller.run)
+            with self._accepting:
+                kept = [_UnclosedListener(listener) for listener in listeners]
+                await trio.serve_listeners(self.handle, kept, handler_nursery=nursery)
+            for listener in listeners:
+                await self._drain_backlog(listener, nursery)
+                await listener.aclose()
+            with trio.move_on_after(self.limits.grace_seconds):
+                while self._connections:
+                    self._all_gone = trio.Event()
+                    await self._all_gone.wait()
+            nursery.cancel_scope.cancel()
+
+    async def _drain_backlog(
+        self, listener: trio.abc.Listener[trio.abc.Stream], nursery: trio.Nursery
+    ) -> None:
+        """Who has connected already is answered still: the system would reset the connection, and
+        the client could not know whether its request was carried out. Nobody else comes meanwhile,
+        where that can be had: then this ends when nobody is left, however many have waited."""
+        nobody_new = isinstance(listener, trio.SocketListener) and block_new_connections(
+            listener.socket
+        )
+        latest = trio.current_time() + _LAST_SECONDS
+        while nobody_new or trio.current_time() < latest:
+            with trio.move_on_after(_LAST_SECONDS) as patience:
+                nursery.start_soon(self.handle, await listener.accept())
+            if patience.cancelled_caught:
+                return
+
+    def stop(self) -> None:
+        """No new connections, idle ones end now, the others after the answer they wait for."""
+        self.stopping = True
+        self._accepting.cancel()
+        for connection in self._connections:
+            if connection.idle:
+                connection.scope.cancel()
+
+    async def handle(self, stream: trio.abc.Stream) -> None:
+        """One connection from its beginning to its end."""
+        pipe = pipe_for(stream, self._poller)
+        connection = HttpConnection(self, pipe)
+        try:
+            if len(self._connections) >= self.limits.connections:
+                await _reject_overload(pipe)
+                return
+            self._connections.add(connection)
+            await connection.run()
+        except Exception as error:  # a fault of the server: it costs this client, nobody else
+            self.site.log.fault(error)
+        finally:
+            self._connections.discard(connection)
+            if self.stopping and not self._connections:
+                self._all_gone.set()
+            await pipe.close()
+
+    async def _reap(self) -> None:
+        """Cancels connections whose deadline is over."""
+        while True:
+            await trio.sleep(self.limits.reap_seconds)
+            now = trio.current_time()
+            late = now - self.now - self.limits.reap_seconds
+            self.now = now
+            for connection in self._connections:
+                if late > _LATE_SECONDS:  # a handler kept the loop busy: not the clients' fault
+                    connection.deadline += late
+                if connection.deadline < now:
+                    connection.scope.cancel()
+
+
+async def _reject_overload(pipe: Pipe) -> None:
+    """503 for a client too many, as cheaply as possible."""
+    response = rejection_reply(503, "too many connections")
+    try:
+        with trio.move_on_after(_TURN_AWAY_SECONDS):
+            await pipe.send(encode(response, None, False))
+    except Disconnected:
+        return

@@ -1,0 +1,106 @@
+"""Event streams: emitted and published events as `text/event-stream` (spec 3 §8.4)."""
+
+from __future__ import annotations
+
+import trio
+
+from ..txn.event_hub import Event, Subscription
+from ..values.json_codec import json_or_text
+from .application import Site
+from .message import Response
+from .socket_streams import Disconnected, Duplex
+
+_CONNECTED = b'event: connected\ndata: {"status":"connected"}\n\n'
+LAST_ID = b"last-event-id"
+"""With this a browser that comes back says what it has seen (HTML Standard, 9.2.4)."""
+_KEEPALIVE = b": keepalive\n\n"
+_TOO_SLOW = b": dropped, the client reads too slowly\n\n"
+
+
+def frame(event: Event, event_id: str) -> bytes:
+    """An event as a frame: a String as it is, everything else as JSON. Line breaks in the data
+    become further data lines, in names blanks."""
+    name = " ".join(event.name.splitlines())
+    lines = json_or_text(event.payload).replace("\r\n", "\n").replace("\r", "\n").split("\n")
+    data = "".join([f"data: {line}\n" for line in lines])
+    return f"id: {event_id}\nevent: {name}\n{data}\n".encode("utf-8", "replace")
+
+
+def chunk(data: bytes) -> bytes:
+    """One chunk of a chunked body."""
+    return b"%x\r\n%b\r\n" % (len(data), data)
+
+
+class EventStream:
+    """Sends the events with the given names, or all, until the client or the feed ends."""
+
+    def __init__(
+        self,
+        site: Site,
+        pipe: Duplex,
+        response: Response,
+        chunked: bool,
+        seen: str = "",
+    ) -> None:
+        self._site = site
+        self._pipe = pipe
+        self._names = response.stream or ()
+        self._lasts = response.lasts
+        self._chunked = chunked
+        self._seen = seen
+        """The id of the last event that the client has had, before it came back."""
+
+    async def run(self, head: bytes) -> None:
+        """Streams. A feed that ends (the server stops) completes the body properly."""
+        events, names = self._site.app.events, self._names or None
+        with events.subscribe(names, resumes=True) as subscription:
+            missed = events.since(self._seen, names) if self._seen else []
+            began = missed[0].number - 1 if missed else None
+            begun_at = events.last_id if began is None else events.id_of(began)
+            await self._send_raw(head)
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._watch, nursery.cancel_scope)
+                await self._send(f"id: {begun_at}\n".encode() + _CONNECTED)
+                for event in missed:
+                    await self._send(frame(event, events.id_of(event.number)))
+                await self._pump(subscription)
+                nursery.cancel_scope.cancel()
+        if self._chunked:
+            await self._send_raw(b"0\r\n\r\n")
+
+    async def _pump(self, subscription: Subscription) -> None:
+        seconds = self._site.limits.keepalive_seconds
+        while True:
+            event = None
+            try:
+                with trio.move_on_after(seconds):
+                    event = await subscription.receive()
+            except trio.EndOfChannel:
+                if subscription.dropped:
+                    await self._send(_TOO_SLOW)
+                return
+            if self._lasts is not None and not self._lasts():
+                return
+            if event is None:
+                await self._send(_KEEPALIVE)
+            else:
+                await self._send(frame(event, self._site.app.events.id_of(event.number)))
+
+    async def _watch(self, scope: trio.CancelScope) -> None:
+        """Notices a client that leaves; what it sends meanwhile is not read as requests."""
+        try:
+            while await self._pipe.receive(4096):
+                continue
+        except Disconnected:
+            scope.cancel()
+            return
+        scope.cancel()
+
+    async def _send(self, data: bytes) -> None:
+        await self._send_raw(chunk(data) if self._chunked else data)
+
+    async def _send_raw(self, data: bytes) -> None:
+        with trio.move_on_after(self._site.limits.send_seconds) as scope:
+            await self._pipe.send(data)
+        if scope.cancelled_caught:
+            raise Disconnected

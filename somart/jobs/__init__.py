@@ -1,0 +1,1 @@
+"""Background work: jobs, timers and state timeouts."""

@@ -1,0 +1,111 @@
+"""What a person sees of the stored calls of a node, and does about those that wait for one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from ..base import limits
+from ..base.log_escaping import HIDDEN, SECRET_NAME
+from ..executor.admin.operator_actions import AGAIN, DROPPED, QUEUE
+from ..storage.table import TableEntry
+from ..txn.call_context import OPERATOR
+from ..txn.job_outbox import CALL, Job, decode_job, job_id_of
+from ..txn.transaction import CURRENT
+from ..values import text
+from .dispatcher import JobRef, transact
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+    from ..model.cell import Cell
+
+LIST, RETRY, DROP = "calls", "retry calls", "drop calls"
+"""The commands of an operator."""
+
+
+def list_jobs(app: App) -> dict[str, Any]:
+    """The calls that are stored, those first that wait for a person; no more than an answer holds.
+    `stopped` and `waiting` count all."""
+    found = sorted(_all_jobs(app), key=lambda item: (not item[1].stopped, item[1].due))
+    stopped = sum(call.stopped for _, call in found)
+    return {
+        "stopped": stopped,
+        "waiting": len(found) - stopped,
+        "calls": [_describe_job(app, place, call) for place, call in found[: limits.CALLS_SHOWN]],
+    }
+
+
+async def retry_jobs(app: App, mark: str, by: str = OPERATOR) -> int:
+    """Has the call with that key tried again as if it were new, or all that wait for a person if
+    there is none. Gives how many there were. What `by` has done is noted."""
+
+    def anew(call: Job) -> Job | None:
+        now = app.engine.clock()
+        return replace(call, stopped=False, tried=0, due=now) if call.stopped else call
+
+    return await _update_jobs(app, mark, anew, AGAIN, by)
+
+
+async def drop(app: App, mark: str, by: str = OPERATOR) -> int:
+    """Takes a call that waits for a person away for good; gives how many there were."""
+    return await _update_jobs(app, mark, lambda call: None if call.stopped else call, DROPPED, by)
+
+
+async def _update_jobs(
+    app: App,
+    mark: str,
+    change: Callable[[Job], Job | None],
+    deed: str,
+    by: str,
+) -> int:
+    wanted = [
+        (place, f"{call.cell}.{call.handler}")
+        for place, call in _all_jobs(app)
+        if call.stopped and mark in ("", job_id_of(place.key))
+    ]
+    for place, name in wanted:
+        owner = next(cell for cell, table in app.outboxes.items() if table is place.table)
+
+        def rewrite(owner: Cell = owner, place: JobRef = place, name: str = name) -> None:
+            transaction = CURRENT.get()
+            present = transaction.read(place.table, place.key)
+            if present is not None:
+                call = change(decode_job(present.value))
+                entry = None if call is None else TableEntry(call.row())
+                transaction.write(place.table, place.key, entry)
+                app.steering.note(owner, QUEUE, name, deed, by)
+
+        await transact(app, owner, rewrite)
+    return len(wanted)
+
+
+def _all_jobs(app: App) -> Iterator[tuple[JobRef, Job]]:
+    for table in app.outboxes.values():
+        table.ready()
+        for key, entry in table.scan():
+            yield JobRef(table, key), decode_job(entry.value)
+
+
+def _describe_job(app: App, place: JobRef, call: Job) -> dict[str, Any]:
+    running = place in app.calls_running
+    return {
+        "key": job_id_of(place.key),
+        "call": f"{call.cell}.{call.runs}({', '.join(_arguments(app, call))})",
+        "state": "stopped" if call.stopped else "running" if running else "waiting",
+        "stored": call.made,
+        "due": call.due,
+        "tried": call.tried,
+        "error": call.error,
+        "answered": call.stage != CALL,
+    }
+
+
+def _arguments(app: App, call: Job) -> Iterator[str]:
+    """What is named like a secret is not shown."""
+    cell = app.cells.get(call.cell)
+    found = None if cell is None else cell.soma_find(call.handler)
+    names = found[0].params if found is not None else ()
+    for at, value in enumerate(call.args):
+        secret = at < len(names) and SECRET_NAME.search(names[at])
+        yield HIDDEN if secret else text(value)[: limits.ARGUMENT_SHOWN]

@@ -1,1 +1,0 @@
-"""Slots: tables in memory, their properties, and how values are stored."""

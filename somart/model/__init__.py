@@ -1,0 +1,1 @@
+"""What a compiled program declares: cells, schedules, queries and retry policies."""

@@ -1,0 +1,73 @@
+"""Times of the calendar at which an `every` block runs: `every monday at 08:30 in "Asia/Tokyo"`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import date, datetime, time, timedelta, tzinfo
+from functools import cached_property
+
+from .time_zones import instant_of, local_datetime, milliseconds, zone_of
+
+WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+LAST_DAY = -1
+_DAY = timedelta(days=1)
+_LONGEST = 64
+"""Days between two due times at most, and some: a 31st may follow the one before last."""
+
+
+@dataclass(frozen=True)
+class Calendar:
+    """Times of the day (`"02:00"`) on all days, on `weekdays`, or on one `day` of each month that
+    has it (`LAST_DAY`: its last one), by the clocks of a zone.
+
+    Each day has one due time for each of them, also when clocks change: see `zones.instant_of`.
+    """
+
+    times: tuple[str, ...]
+    weekdays: tuple[str, ...] = ()
+    day: int = 0
+    zone: str = "UTC"
+
+    def __str__(self) -> str:
+        """As it is written in a program."""
+        days = ", ".join(self.weekdays) or "day"
+        if self.day:
+            days = f"month on {'last' if self.day == LAST_DAY else self.day}"
+        return f'{days} at {", ".join(self.times)} in "{self.zone}"'
+
+    def after(self, ms: int) -> int:
+        """The first due time after an instant, both in ms since the epoch."""
+        today = local_datetime(ms, self._zone).date()
+        for days in range(-1, _LONGEST):
+            for due in self._due(today + days * _DAY):
+                if due > ms:
+                    return due
+        raise AssertionError("no month is that long")
+
+    def latest(self, ms: int) -> int:
+        """The last due time up to an instant."""
+        today = local_datetime(ms, self._zone).date()
+        for days in range(-1, _LONGEST):
+            for due in reversed(list(self._due(today - days * _DAY))):
+                if due <= ms:
+                    return due
+        raise AssertionError("no month is that long")
+
+    def _due(self, day: date) -> Iterator[int]:
+        if self._matches_day(day):
+            for at in self._times:
+                yield milliseconds(instant_of(datetime.combine(day, at), self._zone))
+
+    def _matches_day(self, day: date) -> bool:
+        if self.day:
+            return (day + _DAY).day == 1 if self.day == LAST_DAY else day.day == self.day
+        return not self.weekdays or WEEKDAYS[day.weekday()] in self.weekdays
+
+    @cached_property
+    def _zone(self) -> tzinfo:
+        return zone_of(self.zone)
+
+    @cached_property
+    def _times(self) -> list[time]:
+        return sorted(time.fromisoformat(at.zfill(5)) for at in self.times)

@@ -1,0 +1,232 @@
+"""Test cells: assertions and property tests, with the report of core §4.3."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from hashlib import shake_256
+from itertools import cycle, islice
+from time import perf_counter
+from typing import TYPE_CHECKING, Any, TextIO
+
+from .. import ops
+from ..backends.sqlite.engine import StandaloneEngine
+from ..base import limits
+from ..errors import SomaError, type_error
+from ..executor.app import App
+from ..model.program_spec import ProgramSpec, TestAssert, TestProperty
+from ..std.randomness import generator
+from ..values import Value, text
+
+if TYPE_CHECKING:
+    from ..model.cell import Cell
+
+_COMPARE: dict[str, Callable[[Value, Value], Value]] = {
+    "==": ops.eq,
+    "!=": ops.ne,
+    "<": ops.lt,
+    ">": ops.gt,
+    "<=": ops.le,
+    ">=": ops.ge,
+}
+FAILED = "FAILED"
+SEEDS = 1_000_000_000  # a seed is typed in again by hand
+DETAIL = " " * 9
+NO_TESTS = "no test cells found (use `cell test MyTests { ... }`)"
+
+
+@dataclass(frozen=True, slots=True)
+class CheckOutcome:
+    """One check of a test cell. `failure` is empty when it passed; `details` are the lines below
+    it. `text` is the check as it is written in `line` of `file`; 0 if that is not known."""
+
+    cell: str
+    text: str
+    file: str
+    line: int
+    seconds: float
+    failure: str = ""
+    details: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class TestResult:
+    """How many checks there were, how many of them failed, and what each gave."""
+
+    __test__ = False
+
+    total: int
+    failed: int
+    outcomes: tuple[CheckOutcome, ...] = ()
+
+    @property
+    def exit_code(self) -> int:
+        return 1 if self.failed else 0
+
+
+def run_tests(
+    program: ProgramSpec, out: TextIO, err: TextIO, seed: int | None = None, only: str = ""
+) -> TestResult | None:
+    """Runs the test cells on fresh in-memory slots, those alone that have `only` in their names;
+    None, and a line on `err`, without any.
+
+    State persists from one check to the next; each check is a transaction. `seed` fixes the
+    samples of property tests, on every version of Python, and what the program draws by `random`;
+    without one each run has its own, and tells it where a result rests on samples.
+    """
+    if not program.tests:
+        err.write(NO_TESTS + "\n")
+        return None
+    wanted = [cell.soma_name for cell in program.tests if only.lower() in cell.soma_name.lower()]
+    if not wanted:
+        names = ", ".join(cell.soma_name for cell in program.tests)
+        err.write(f"no test cell has '{only}' in its name: there are {names}\n")
+        return None
+    if seed is None:
+        seed = secrets.randbelow(SEEDS)
+    generator.seed(seed)
+    with App(program, StandaloneEngine(None)) as app:
+        runner = _TestRunner(app, out, err, seed)
+        for cell in app.tests:
+            if cell.soma_name in wanted:
+                runner.run_cell(cell)
+    outcomes = tuple(runner.outcomes)
+    failed = sum(bool(outcome.failure) for outcome in outcomes)
+    out.write(f"\n{len(outcomes)} tests: {len(outcomes) - failed} passed, {failed} failed\n")
+    for outcome in outcomes:  # the lines of the report leave out what is called
+        if outcome.failure and outcome.line:
+            err.write(f"{outcome.file}:{outcome.line}: {outcome.text}\n")
+    return TestResult(len(outcomes), failed, outcomes)
+
+
+class _TestRunner:
+    def __init__(self, app: App, out: TextIO, err: TextIO, seed: int) -> None:
+        self._app = app
+        self._out = out
+        self._err = err
+        self._seed = seed
+        self._failure = ""
+        self._details: list[str] = []
+        self.outcomes: list[CheckOutcome] = []
+
+    def run_cell(self, cell: Cell) -> None:
+        self._out.write(f"test {cell.soma_name} ...\n")
+        for check in cell.soma_checks:
+            self._failure, self._details = "", []
+            started = perf_counter()
+            if isinstance(check, TestAssert):
+                label = f"assert {check.source}"
+                self._check_assert(cell, check, label)
+            else:
+                label = f'property "{check.name}"'
+                self._check_property(cell, check, label)
+            seconds = perf_counter() - started
+            file, line = self._location(cell, check.method)
+            source = self._app.spec.source_map.source_line(file, line).strip()
+            found = (seconds, self._failure, tuple(self._details))
+            self.outcomes.append(CheckOutcome(cell.soma_name, source or label, file, line, *found))
+
+    def _call(self, cell: Cell, method: str, *args: Value) -> Any:
+        body = getattr(cell, method)
+        return self._app.run_sync(body, args)
+
+    def _report(self, line: str, failure: str = "") -> None:
+        self._failure = failure
+        self._out.write(f"  {'✗' if failure else '✓'} {line}{failure and f' — {failure}'}\n")
+        self._out.flush()
+
+    def _detail(self, line: str) -> None:
+        self._details.append(line)
+        self._err.write(f"{DETAIL}{line}\n")
+
+    def _location(self, cell: Cell, method: str) -> tuple[str, int]:
+        code = getattr(cell, method).__code__
+        found = self._app.spec.source_map.find(code.co_filename, code.co_firstlineno + 1)
+        return ("", 0) if found is None else found[:2]
+
+    # --- assert ----------------------------------------------------------------------------------
+
+    def _check_assert(self, cell: Cell, check: TestAssert, label: str) -> None:
+        try:
+            value = self._call(cell, check.method)
+        except SomaError as error:
+            self._report(label, f"ERROR: {error}")
+            return
+        if check.op is None:
+            self._report(label, "" if ops.truthy(value) else FAILED)
+            return
+        left, right = value
+        passed = _compares(check.op, left, right)
+        self._report(label, "" if passed else FAILED)
+        if not passed:
+            self._detail(f"left:  {text(left)}")
+            self._detail(f"right: {text(right)}")
+
+    # --- property --------------------------------------------------------------------------------
+
+    def _check_property(self, cell: Cell, check: TestProperty, label: str) -> None:
+        """A range that is small is tried whole; of others samples are, which the seed repeats."""
+        if (fault := _fault(check)) is not None:
+            self._report(label, f"ERROR: {fault}")
+            return
+        samples = min(check.count, limits.PROPERTY_SAMPLES)
+        size = check.high - check.low
+        whole = size <= max(samples, limits.PROPERTY_CASES)
+        if whole:  # and again from the start, until there were as many as were asked for
+            cases = islice(cycle(range(check.low, check.high)), max(size, samples))
+        else:
+            cases = islice(_samples(check, self._seed), samples)
+        passed = self._run_cases(cell, check, label, cases)
+        if passed and whole and size > check.count:
+            self._detail(f"all {size} cases")
+        elif not whole:
+            tried = f"{samples} of {size} cases, " if passed else ""
+            self._detail(f"{tried}again with: soma test --seed {self._seed}")
+
+    def _run_cases(self, cell: Cell, check: TestProperty, label: str, cases: Iterator[int]) -> bool:
+        """Reports the first case that fails, or that all passed."""
+        for value in cases:
+            try:
+                holds = ops.truthy(self._call(cell, check.method, value))
+            except SomaError as error:
+                self._report(label, f"ERROR: {error}")
+                self._detail(f"{check.variable} = {value}")
+                return False
+            if not holds:
+                self._report(label, f"FAILED with counter-example {check.variable} = {value}")
+                return False
+        span = f"{check.variable} in {check.low}..{check.high}, {check.count} samples"
+        self._report(f"{label} (forall {span})")
+        return True
+
+
+def _fault(check: TestProperty) -> SomaError | None:
+    """Why there is nothing to try."""
+    if check.type_name != "Int":
+        return type_error(f"forall needs a variable of type Int, got {check.type_name}")
+    if check.low >= check.high:
+        return type_error(f"range {check.low}..{check.high} is empty")
+    return None
+
+
+def _samples(check: TestProperty, seed: int) -> Iterator[int]:
+    """Values of the range without end, the same ones for the same seed for ever.
+
+    Python promises that only of `random.random()`, which cannot reach each of many values.
+    """
+    size = check.high - check.low
+    width = size.bit_length() // 8 + 9  # 64 bits more than needed: no value is likelier than others
+    number = 0
+    while True:
+        drawn = shake_256(f"{seed} {number} {check.name}".encode()).digest(width)
+        yield check.low + int.from_bytes(drawn, "big") % size
+        number += 1
+
+
+def _compares(op: str, left: Value, right: Value) -> bool:
+    """A comparison that would be an error counts as failed."""
+    try:
+        return _COMPARE[op](left, right) is True
+    except SomaError:
+        return False

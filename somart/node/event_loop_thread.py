@@ -1,0 +1,223 @@
+"""An event loop in a thread of its own, for callers of any kind: threads, asyncio, trio.
+
+Whoever calls waits for the result and for nothing else, and gets an error where waiting would never
+end: in the thread of the loop itself, after its end, and in a process that was forked.
+"""
+
+from __future__ import annotations
+
+import atexit
+import os
+import threading
+from collections.abc import Awaitable, Callable
+from concurrent.futures import Future
+from contextlib import AbstractAsyncContextManager, suppress
+from contextvars import Context, copy_context
+from typing import Any, Generic, TypeVar
+
+import trio
+
+from ..base.thread_stacks import start_deep
+from ..errors import UNAVAILABLE, UNKNOWN, SomaError
+
+T = TypeVar("T")
+
+
+class LoopPortal(Generic[T]):
+    """Runs async functions beside `life`, which holds what they use (`value`) until `close`.
+
+    Calls under way when it closes may go on for `grace` seconds. Raises what `life` raises when it
+    begins.
+    """
+
+    value: T
+
+    def __init__(self, life: AbstractAsyncContextManager[T], name: str, grace: float) -> None:
+        self._life = life
+        self._name = name
+        self._grace = grace
+        self._process = os.getpid()
+        self._begun, self._ended = _uncancelled(), _uncancelled()
+        self._calls: set[_PortalCall] = set()
+        self._nursery: trio.Nursery | None = None
+        self._token: trio.lowlevel.TrioToken
+        self._stop: trio.Event
+        self._context: Context
+        # A thread that nobody waits for: a program that ends without `close` shall end.
+        self._thread = threading.Thread(target=self._run, name=f"soma {name}", daemon=True)
+        start_deep(self._thread)
+        try:
+            self._begun.result()
+        except KeyboardInterrupt:  # it may take long to read all data
+            self._begun.add_done_callback(lambda _: self._request_stop())
+            raise
+        atexit.register(self.close)
+
+    # --- for callers -----------------------------------------------------------------------------
+
+    def call(self, body: Callable[..., Awaitable[Any]], *args: Any) -> Any:
+        """Runs an async function and waits for it, in any thread but that of the loop."""
+        call = self._begin(body, args)
+        try:
+            return call.future.result()
+        except BaseException:  # such as KeyboardInterrupt, which nobody else would tell it
+            self._cancel_call(call)
+            raise
+
+    async def acall(self, body: Callable[..., Awaitable[Any]], *args: Any) -> Any:
+        """The same for tasks of asyncio and trio. A task that is cancelled cancels the call."""
+        call = self._begin(body, args)
+        try:
+            return await await_future(call.future)
+        except BaseException:
+            self._cancel_call(call)
+            raise
+
+    def close(self) -> None:
+        """Ends `life` when the calls under way have ended, and waits for that."""
+        if self._process != os.getpid():
+            return  # it belongs to the process that this one was forked from
+        if threading.current_thread() is self._thread:
+            raise self._unavailable_error("cannot be closed by one of its own handlers")
+        self._request_stop()
+        self._ended.result()
+        self._thread.join()
+
+    async def aclose(self) -> None:
+        """The same for tasks of asyncio and trio."""
+        if self._process == os.getpid():
+            self._request_stop()
+            await await_future(self._ended)
+
+    def _begin(self, body: Callable[..., Awaitable[Any]], args: tuple[Any, ...]) -> _PortalCall:
+        if self._process != os.getpid():
+            raise self._unavailable_error(
+                "was opened before this process was forked: open it afterwards"
+            )
+        if threading.current_thread() is self._thread:
+            raise self._unavailable_error("was called by itself, which would wait for ever")
+        call = _PortalCall(body, args)
+        self._calls.add(call)
+        try:
+            self._token.run_sync_soon(self._start, call)
+        except trio.RunFinishedError:
+            self._calls.discard(call)
+            raise self._closed_error() from None
+        return call
+
+    def _cancel_call(self, call: _PortalCall) -> None:
+        if not call.future.done():
+            with suppress(trio.RunFinishedError):
+                self._token.run_sync_soon(call.scope.cancel)
+
+    def _request_stop(self) -> None:
+        atexit.unregister(self.close)
+        with suppress(trio.RunFinishedError):
+            self._token.run_sync_soon(self._stop.set)
+
+    def _closed_error(self) -> SomaError:
+        return self._unavailable_error("is closed")
+
+    def _interrupted_error(self) -> SomaError:
+        why = "was closed before a call had ended: what it wrote may be there"
+        return SomaError(f"app '{self._name}' {why}", UNKNOWN)
+
+    def _unavailable_error(self, why: str) -> SomaError:
+        return SomaError(f"app '{self._name}' {why}", UNAVAILABLE)
+
+    # --- in the thread of the loop ---------------------------------------------------------------
+
+    def _run(self) -> None:
+        failure: BaseException | None = None
+        try:
+            trio.run(self._main)
+        except BaseException as error:
+            failure = error
+        for call in list(self._calls):  # nobody is left to answer them
+            call.end(failure=self._interrupted_error())
+        if not self._begun.done():
+            self._begun.set_exception(failure or self._closed_error())
+            failure = None
+        if failure is None:
+            self._ended.set_result(None)
+        else:
+            self._ended.set_exception(failure)
+
+    async def _main(self) -> None:
+        self._token = trio.lowlevel.current_trio_token()
+        self._stop = trio.Event()
+        async with self._life as self.value, trio.open_nursery() as self._nursery:
+            scope = self._nursery.cancel_scope
+            self._context = copy_context()  # what `life` has set holds for all calls
+            self._begun.set_result(None)
+            try:
+                await self._stop.wait()
+            finally:
+                self._nursery = None  # nobody else may come in
+            scope.deadline = trio.current_time() + self._grace
+
+    def _start(self, call: _PortalCall) -> None:
+        if self._nursery is None:
+            self._complete(call, failure=self._closed_error())
+        else:
+            self._context.run(self._nursery.start_soon, self._execute, call)
+
+    async def _execute(self, call: _PortalCall) -> None:
+        try:
+            with call.scope:
+                self._complete(call, await call.body(*call.args))
+        except Exception as error:
+            self._complete(call, failure=error)
+        finally:
+            self._complete(call, failure=self._interrupted_error())  # unless it has an answer
+
+    def _complete(
+        self, call: _PortalCall, result: Any = None, failure: Exception | None = None
+    ) -> None:
+        self._calls.discard(call)
+        call.end(result, failure)
+
+
+class _PortalCall:
+    """A function to run, and where its outcome goes."""
+
+    __slots__ = ("args", "body", "future", "scope")
+
+    def __init__(self, body: Callable[..., Awaitable[Any]], args: tuple[Any, ...]) -> None:
+        self.body = body
+        self.args = args
+        self.scope = trio.CancelScope()
+        self.future = _uncancelled()
+
+    def end(self, result: Any = None, failure: Exception | None = None) -> None:
+        """The first outcome counts."""
+        if self.future.done():
+            return
+        if failure is None:
+            self.future.set_result(result)
+        else:
+            self.future.set_exception(failure)
+
+
+def _uncancelled() -> Future[Any]:
+    """A future that always gets an outcome: who waits for it may go away, but not undo it."""
+    future: Future[Any] = Future()
+    future.set_running_or_notify_cancel()
+    return future
+
+
+async def await_future(future: Future[T]) -> T:
+    """Waits for a future of another thread, in a task of asyncio or trio."""
+    if not trio.lowlevel.in_trio_run():
+        import asyncio  # whoever gets here has it
+
+        return await asyncio.wrap_future(future)
+    done, token = trio.Event(), trio.lowlevel.current_trio_token()
+
+    def tell(_: Future[T]) -> None:
+        with suppress(trio.RunFinishedError):
+            token.run_sync_soon(done.set)
+
+    future.add_done_callback(tell)
+    await done.wait()
+    return future.result()

@@ -1,0 +1,92 @@
+"""A program that runs inside another one: from opening its data to giving them up."""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING
+
+import trio
+
+from ..base import limits
+from ..base.build_certificate import mismatch
+from ..errors import SomaError
+from ..executor.app import App
+from ..http.routing import start_hook
+from ..jobs.dispatcher import JobDispatcher
+from ..jobs.timers import run_timers, sweep
+from ..model.program_spec import served_cell
+
+if TYPE_CHECKING:
+    from ..backends.sqlite.engine import StandaloneEngine
+    from ..model.program_spec import ProgramSpec
+
+LOG = logging.getLogger("soma")
+"""Gets what a node writes to stderr: here the program around it decides where that goes."""
+
+
+@asynccontextmanager
+async def app_lifespan(
+    spec: ProgramSpec, engine: StandaloneEngine, timers: bool
+) -> AsyncIterator[App]:
+    """Starts as a node does: reads what is stored, calls `on init`, and runs `timers` if they are
+    wanted. Raises SomaError when the data cannot be used."""
+    if spec.manifest.etcd is not None and engine.data_dir is not None:
+        raise SomaError(
+            "the memory of this program lies in etcd: start it as a node, and call that"
+        )
+    _check_certificate(spec)
+    engine.tell = LOG.warning
+    app = (spec.app_class or App)(spec, engine)
+    try:
+        await engine.load()
+        await _initialise(app)
+        async with trio.open_nursery() as beside:
+            if timers:
+                beside.start_soon(run_timers, app, LOG.error, None, LOG.info)
+            else:
+                beside.start_soon(sweep, app)
+            async with _run_jobs(app, timers):
+                yield app
+            beside.cancel_scope.cancel()
+    finally:
+        app.events.close()
+        app.close()
+
+
+@asynccontextmanager
+async def _run_jobs(app: App, wanted: bool) -> AsyncIterator[None]:
+    """Carries out what handlers store, to the end of the block; what runs then may end."""
+    if not (wanted and app.outboxes):
+        yield
+        return
+    grace = app.spec.manifest.serve.grace
+    calls = JobDispatcher(app, LOG.error, limits.GRACE_SECONDS if grace is None else grace)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(calls.run)
+        yield
+        calls.stop()
+
+
+def _check_certificate(spec: ProgramSpec) -> None:
+    """A built package starts only as it was verified, here as on the command line."""
+    wrong = None if spec.folder is None else mismatch(spec.folder)
+    if wrong is None:
+        return
+    if os.environ.get("SOMA_UNVERIFIED") != "1":
+        raise SomaError(f"{wrong}; run `soma build` again, or set SOMA_UNVERIFIED=1")
+    LOG.warning("%s; its proofs may not hold", wrong)
+
+
+async def _initialise(app: App) -> None:
+    """An error of `on init` is told and changes nothing, as on a node."""
+    cell = served_cell(app.spec)
+    name = None if cell is None else start_hook(cell.soma_handlers)
+    if cell is None or name is None:
+        return
+    try:
+        await app.invoke(cell.soma_name, name)
+    except SomaError as error:
+        LOG.error("%s failed: %s", name, error)

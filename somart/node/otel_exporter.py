@@ -1,0 +1,194 @@
+"""Traces and metrics for OpenTelemetry, by its own SDK (the extra `otel`).
+
+On when the environment names a collector, as the standard has it. The numbers are those of
+`/__soma/metrics`: nothing is counted a second time.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from ..base.log_escaping import printable
+from ..http.prometheus import COUNTER, GAUGE, MetricFamily, MetricSample
+from ..txn import trace_context
+from ..txn.call_metrics import BOUNDS
+from ..txn.trace_context import SpanRecorder, TraceContext, TraceSpan
+
+if TYPE_CHECKING:
+    from opentelemetry.sdk.resources import Resource
+    from opentelemetry.trace import Span as SdkSpan
+
+    from ..model.program_spec import ProgramSpec
+
+_ENDPOINTS = tuple(f"OTEL_EXPORTER_OTLP_{signal}ENDPOINT" for signal in ("", "TRACES_", "METRICS_"))
+_INTERVAL = "OTEL_METRIC_EXPORT_INTERVAL"
+_INTERVAL_MS = 60_000
+_LAST_SECONDS = 5.0
+_SCOPE = "soma"
+_MISSING = "warning: OpenTelemetry is asked for, and its SDK is not installed (the extra `otel`)"
+
+
+def is_configured(environment: Mapping[str, str]) -> bool:
+    """Whether somebody has said where traces and metrics go."""
+    off = environment.get("OTEL_SDK_DISABLED", "").lower() == "true"
+    return not off and any(environment.get(name) for name in _ENDPOINTS)
+
+
+def telemetry_of(spec: ProgramSpec, node: str, log: Callable[[str], None]) -> Telemetry | None:
+    """What sends the traces and metrics of a node, if that is asked for."""
+    if not is_configured(os.environ):
+        return None
+    try:
+        return Telemetry(spec.name, spec.manifest.version, node, log)
+    except ImportError:
+        log(_MISSING)
+        return None
+
+
+class Telemetry(SpanRecorder):
+    """Sends what a node does to a collector. Raises ImportError without the SDK."""
+
+    def __init__(self, service: str, version: str, node: str, log: Callable[[str], None]) -> None:
+        from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExporter
+        from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
+        from opentelemetry.sdk.trace import TracerProvider
+        from opentelemetry.sdk.trace.export import BatchSpanProcessor
+
+        self._log = log
+        self._resource = _resource(service, version, node)
+        self._provider = TracerProvider(resource=self._resource, shutdown_on_exit=False)
+        self._provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter()))
+        self._tracer = self._provider.get_tracer(_SCOPE, version)
+        self._metrics = OTLPMetricExporter()
+        self._began = time.time_ns()
+
+    def begin(self, kind: str, parent: TraceContext | None) -> TraceSpan:
+        """A piece of work, as a span."""
+        from opentelemetry import trace
+
+        context = trace.set_span_in_context(trace.NonRecordingSpan(_context(parent)))
+        return _RecordedSpan(self._tracer.start_span(kind, context, trace.SpanKind[kind.upper()]))
+
+    async def run(self, families: Callable[[], Iterable[MetricFamily]]) -> None:
+        """Sends the metrics every minute, or as often as the environment says, until cancelled;
+        then what is left, if the collector takes it soon."""
+        import trio
+
+        trace_context.recorder = self
+        seconds = float(os.environ.get(_INTERVAL) or _INTERVAL_MS) / 1000
+        try:
+            while True:
+                await trio.sleep(seconds)
+                await self._send(self._metrics.export, families())
+        finally:
+            trace_context.recorder = None
+            with trio.CancelScope(shield=True, deadline=trio.current_time() + _LAST_SECONDS):
+                await self._send(self._close, families())
+
+    async def _send(self, take: Callable[[Any], object], families: Iterable[MetricFamily]) -> None:
+        """Whatever is wrong with a collector, or with what is sent there, ends no node."""
+        import trio
+
+        try:
+            data = self._data(families)
+            await trio.to_thread.run_sync(take, data, abandon_on_cancel=True)
+        except Exception as error:
+            self._log(f"warning: OpenTelemetry: {printable(str(error))}")
+
+    def _close(self, data: Any) -> None:
+        self._provider.shutdown()
+        self._metrics.export(data)
+        self._metrics.shutdown()
+
+    def _data(self, families: Iterable[MetricFamily]) -> Any:
+        from opentelemetry.sdk.metrics.export import MetricsData, ResourceMetrics, ScopeMetrics
+        from opentelemetry.sdk.util.instrumentation import InstrumentationScope
+
+        now = time.time_ns()
+        found = [_metric(family, self._began, now) for family in families]
+        scope = ScopeMetrics(InstrumentationScope(_SCOPE), found, "")
+        return MetricsData([ResourceMetrics(self._resource, [scope], "")])
+
+
+class _RecordedSpan(TraceSpan):
+    def __init__(self, span: SdkSpan) -> None:
+        self._span = span
+        context = span.get_span_context()
+        self.trace = TraceContext(
+            f"{context.trace_id:032x}", f"{context.span_id:016x}", context.trace_flags.sampled
+        )
+
+    def end(self, name: str, attributes: Mapping[str, Any], error: str | None = None) -> None:
+        from opentelemetry.trace import Status, StatusCode
+
+        self._span.update_name(name)
+        for name, value in attributes.items():
+            if value is not None:
+                self._span.set_attribute(name, value)
+        if error is not None:
+            self._span.set_status(Status(StatusCode.ERROR, error))
+        self._span.end()
+
+
+def _context(parent: TraceContext | None) -> Any:
+    from opentelemetry.trace import INVALID_SPAN_CONTEXT, SpanContext, TraceFlags
+
+    if parent is None:
+        return INVALID_SPAN_CONTEXT
+    flags = TraceFlags(TraceFlags.SAMPLED if parent.sampled else TraceFlags.DEFAULT)
+    return SpanContext(int(parent.id, 16), int(parent.span, 16), is_remote=True, trace_flags=flags)
+
+
+def _resource(service: str, version: str, node: str) -> Resource:
+    """Who speaks. A name that the environment gives comes first."""
+    from opentelemetry.sdk.resources import Resource
+
+    own = {"service.version": version, "service.instance.id": node}
+    named = os.environ.get("OTEL_SERVICE_NAME") or "service.name=" in os.environ.get(
+        "OTEL_RESOURCE_ATTRIBUTES", ""
+    )
+    return Resource.create(own if named else {"service.name": service, **own})
+
+
+def _metric(family: MetricFamily, began: int, now: int) -> Any:
+    from opentelemetry.sdk.metrics import export
+
+    unit = "s" if family.name.endswith("_seconds") else "1"
+    if family.kind in (COUNTER, GAUGE):
+        points = [
+            export.NumberDataPoint(dict(one.labels), began, now, +one.value)  # no Bool is sent
+            for one in family.samples
+        ]
+        if family.kind == GAUGE:
+            return export.Metric(family.name, family.help, unit, export.Gauge(points))
+        total = export.Sum(points, export.AggregationTemporality.CUMULATIVE, is_monotonic=True)
+        return export.Metric(family.name, family.help, unit, total)
+    histogram = export.Histogram(
+        [_histogram(samples, began, now) for samples in _groups(family.samples)],
+        export.AggregationTemporality.CUMULATIVE,
+    )
+    return export.Metric(family.name, family.help, unit, histogram)
+
+
+def _groups(samples: Iterable[MetricSample]) -> Iterable[list[MetricSample]]:
+    """The samples of each histogram: they end with its sum."""
+    group: list[MetricSample] = []
+    for sample in samples:
+        group.append(sample)
+        if sample.ending == "_sum":
+            yield group
+            group = []
+
+
+def _histogram(samples: list[MetricSample], began: int, now: int) -> Any:
+    from opentelemetry.sdk.metrics.export import HistogramDataPoint
+
+    below = [int(one.value) for one in samples if one.ending == "_bucket"]
+    counts = [after - before for before, after in zip([0, *below], below, strict=False)]
+    labels = dict(samples[-1].labels)
+    return HistogramDataPoint(
+        labels, began, now, below[-1], samples[-1].value, counts, list(BOUNDS), None, None
+    )

@@ -1,0 +1,585 @@
+"""A served node: what the command of a generated package and `soma serve` start (spec 3 §8.1)."""
+
+from __future__ import annotations
+
+import errno
+import json
+import os
+import random
+import secrets
+import socket
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import redirect_stdout, suppress
+from dataclasses import replace
+from functools import partial
+from importlib import import_module
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import trio
+
+from ..backends.engine import Engine
+from ..backends.sqlite.disk_health import is_disk_full
+from ..backends.sqlite.engine import StandaloneEngine
+from ..base.build_certificate import mismatch
+from ..base.gc_tuning import tuned_gc
+from ..base.thread_stacks import recursion_limit
+from ..cluster.bus.program_links import Links
+from ..cluster.bus.server import Bus
+from ..cluster.peer_errors import fetch_peer_errors
+from ..cluster.single_node import NodeAddresses, StandaloneStatus, in_cluster
+from ..errors import SomaError
+from ..executor.admin.error_stats import TROUBLES
+from ..executor.app import App
+from ..http.access_log import LogFile, ServerLog, printable
+from ..http.application import JOIN_SECONDS, NodeStatusSource, Site, SiteOptions, served_cell
+from ..http.auth.credentials import Credentials, credentials_of
+from ..http.auth.secrets import MissingSecret
+from ..http.dashboard.peer_reports import Ask
+from ..http.dashboard.routes import Dashboard
+from ..http.idempotency import IdempotencyStore
+from ..http.routing import start_hook
+from ..http.server import HttpServer
+from ..jobs.dispatcher import JobDispatcher
+from ..jobs.job_admin import DROP, LIST, RETRY, drop, list_jobs, retry_jobs
+from ..jobs.timers import run_timers
+from ..protocols.wire.clocks import SystemClock
+from ..protocols.wire.cluster_options import BUS_OFFSET, join_address
+from ..protocols.wire.handshake import Hello
+from ..protocols.wire.messages import Command, Done, Status
+from ..protocols.wire.transport_security import (
+    BusSecurityError,
+    bus_security_of,
+    check_bus_security,
+)
+from .options import DEFAULT_HOST, MAX_PORT, ServeOptions, make_parser, options_of
+from .otel_exporter import telemetry_of
+from .shutdown_signals import ShutdownController, SignalHandlers, run_on_deep_stack
+from .startup_banner import banner, display_host
+
+if TYPE_CHECKING:
+    from ..cluster.bootstrap import ClusterNode
+    from ..model.cell import Cell
+    from ..model.program_spec import ProgramSpec
+
+ROOM_SECONDS = 1.0
+"""Between two looks whether a full disk has room again."""
+
+_CLUSTER = "cluster: "
+"""Begins lines about the cluster."""
+
+Listeners = list[trio.SocketListener]
+
+
+UNVERIFIED_HELP = "start although the package is not what its certificate says"
+
+
+class StartupError(Exception):
+    """The node cannot start; the text is for the terminal."""
+
+
+def main(
+    spec: ProgramSpec,
+    argv: Sequence[str],
+    *,
+    prog: str | None = None,
+    static_root: Path | None = None,
+    built: bool = False,
+) -> int:
+    """The command line of a generated package. Gives the exit code: 0, 1, or 2 for misuse.
+
+    `static_root` is the folder `static/` of a program that is no package on disk. A package that
+    was `built` starts only while it fits its certificate, or with `--unverified`.
+    """
+    parser = make_parser(prog or spec.package or spec.name, spec.manifest.description or None)
+    parser.add_argument("--version", action="version", version=spec.manifest.version)
+    if built:
+        parser.add_argument("--unverified", action="store_true", help=UNVERIFIED_HELP)
+    try:
+        root = static_root or (spec.folder and spec.folder / "static")
+        found = parser.parse_args(argv)
+        options = options_of(parser, found, root, spec.manifest)
+    except SystemExit as leaving:  # argparse has said why
+        return leaving.code if isinstance(leaving.code, int) else 2
+    if built and not _matches_certificate(spec, options, found.unverified):
+        return 1
+    return serve_program(spec, options)
+
+
+def _matches_certificate(spec: ProgramSpec, options: ServeOptions, unverified: bool) -> bool:
+    """Whether a built package may start; says what is wrong with it, if anything."""
+    folder = spec.folder
+    wrong = f"package '{spec.package}' is not loaded" if folder is None else mismatch(folder)
+    if wrong is None:
+        return True
+    log = _log_of(options)
+    if log is None:
+        return False
+    if unverified:
+        log.line(f"warning: {wrong}; its proofs may not hold")
+    else:
+        log.line(f"error: {wrong}; run `soma build` again, or start with --unverified")
+    log.close()
+    return unverified
+
+
+def serve_program(spec: ProgramSpec, options: ServeOptions) -> int:
+    """Serves until SIGTERM or SIGINT, which let requests in flight finish; gives the exit code.
+
+    The event loop runs in a thread with a deep stack; the calling thread waits for signals. A
+    second signal ends the grace.
+    """
+    log = _log_of(options)
+    if log is None:
+        return 1
+    stopper = ShutdownController()
+    outcome: list[int] = []
+    failure: list[BaseException] = []
+
+    def body() -> None:
+        limit = sys.getrecursionlimit()
+        sys.setrecursionlimit(max(recursion_limit(), limit))
+        try:
+            with tuned_gc():
+                outcome.append(trio.run(_run_node, spec, options, stopper, log))
+        except BaseException as error:
+            failure.append(error)
+        finally:
+            sys.setrecursionlimit(limit)  # it counts for all threads, and theirs are shallow
+
+    signals = SignalHandlers(stopper, log.reopen, options.log_file is not None)
+    with signals, redirect_stdout(log.output(sys.stdout)):
+        run_on_deep_stack(body)
+    log.close()
+    if failure:
+        raise failure[0]
+    return outcome[0]
+
+
+def _log_of(options: ServeOptions) -> ServerLog | None:
+    """The log that the options ask for; None, after a line that says so, without its file."""
+    file = options.log_file
+    try:
+        stream = None if file is None else LogFile(file)
+    except OSError as error:
+        ServerLog(form=options.log_format).line(f"error: cannot write '{file}': {error.strerror}")
+        return None
+    log = ServerLog(options.log_requests, options.verbose, stream, options.log_format)
+    log.node = options.node_id or log.node
+    return log
+
+
+async def _run_node(
+    spec: ProgramSpec, options: ServeOptions, stopper: ShutdownController, log: ServerLog
+) -> int:
+    try:
+        node: ServerNode | None = ServerNode(spec, options, log)
+        while node is not None:
+            await node.run(stopper)
+            node = node.successor(stopper)
+    except (StartupError, SomaError) as error:
+        log.line(f"error: {error}")
+        return 1
+    return 0
+
+
+class ServerNode:
+    """A program with its engine, timers and servers. Raises StartFailure from `run`."""
+
+    def __init__(self, spec: ProgramSpec, options: ServeOptions, log: ServerLog) -> None:
+        cell = served_cell(spec)
+        if cell is None:
+            raise StartupError("no cell found")
+        self._spec = spec
+        self._cell: type[Cell] = cell
+        self._options = options
+        self._log = log
+        self.http_port = 0
+        self.socket_port: int | None = None
+        self.bus_port: int | None = None
+        self._member: ClusterNode | None = None
+        self._answers: IdempotencyStore | None = None
+        self._begins_anew = False
+        self._engine: StandaloneEngine
+        self._app: App | None = None
+        self._console: Dashboard
+        self._ask_member: Ask
+
+    def _join(self, stopper: ShutdownController) -> ClusterNode | None:
+        """What makes this process a node of a cluster, if it is to be one."""
+        if not in_cluster(self._spec, self._options):
+            return None
+        from ..cluster.backup import BackupError  # a node alone starts sooner without these
+        from ..cluster.bootstrap import ClusterNode
+        from ..cluster.join_checks import BootError
+        from ..cluster.quorum_loss_recovery import restore_recovery_backup
+
+        try:
+            restore_recovery_backup(self._options.data, self._log.line)
+            return ClusterNode(self._spec, self._options, self._on_cluster_event, stopper.request)
+        except (BootError, BackupError, OSError) as error:
+            raise StartupError(str(error)) from error
+
+    def _on_cluster_event(self, line: str) -> None:
+        """A line of the cluster: who comes and goes is news, too."""
+        self._log.line(line)
+        if self._app is not None and line.startswith(_CLUSTER):
+            self._app.news.tell(line.removeprefix(_CLUSTER))
+
+    def successor(self, stopper: ShutdownController) -> ServerNode | None:
+        """The node that this one goes on as, now that it has stopped: a founder that lost its disk
+        joins those who miss it, and brings along what it was told meanwhile."""
+        if self._begins_anew and stopper.withdraw():
+            alone = replace(self._options.cluster, join=())
+            options = replace(self._options, port=self.http_port, cluster=alone)
+            return ServerNode(self._spec, options, self._log)
+        returning = None if self._member is None else self._member.returning
+        if returning is None or not returning.begun or not stopper.withdraw():
+            return None
+        cluster = self._options.cluster
+        if returning.address:
+            cluster = replace(cluster, join=(returning.address,), local_data="merge")
+        options = replace(self._options, port=self.http_port, cluster=cluster)
+        return ServerNode(self._spec, options, self._log)
+
+    async def run(self, stopper: ShutdownController) -> None:
+        """Starts in the order of spec 3 §8.1, serves, and stops without losing an answer."""
+        http_listeners = await self._listen(self._options.port)
+        self.http_port = _port_of(http_listeners)
+        self._member = self._join(stopper)
+        if self._member is not None:
+            self._log.node = self._member.id
+        engine: Engine
+        if self._member is None:
+            engine = self._engine = StandaloneEngine(self._options.data, cache=self._options.cache)
+        else:
+            engine, self._engine = self._member.engine, self._member.engine.local
+        self._engine.tell = self._log.line
+        self._answers = IdempotencyStore(self._spec, engine)
+        app = self._app = await self._open_app(engine, stopper)
+        app.calls.ports.add(self.http_port)
+        try:
+            await self._serve(app, http_listeners, stopper)
+        except BaseExceptionGroup as group:
+            raise _start_failure(group) or group from None
+        finally:
+            for listener in http_listeners:
+                await listener.aclose()
+            app.close()
+
+    async def _open_app(self, engine: Engine, stopper: ShutdownController) -> App:
+        """Nodes that have to write when they start wait for room on a full disk."""
+        told = False
+        while True:
+            try:
+                return (self._spec.app_class or App)(self._spec, engine)
+            except SomaError as error:
+                if not is_disk_full(error):
+                    raise
+                if not told:
+                    self._log.line(f"waiting until there is room: {error}")
+                told = True
+            with trio.move_on_after(ROOM_SECONDS):
+                await stopper.wait(1)
+                raise StartupError("stopped before there was room on the disk")
+
+    async def _serve(
+        self, app: App, http_listeners: Listeners, stopper: ShutdownController
+    ) -> None:
+        socket_listeners = await self._listen_for_sockets()
+        bus_listeners, bus_line = await self._listen_for_bus()
+        self._log.node = self._name()
+        bus = self._bus(app, bus_listeners)
+        site = self._site(app)
+        self._console = site.console
+        if self._member is not None:
+            site.console.neighbours.ask = self._ask_member
+        server = HttpServer(site, self._options.limits)
+        banner(self._log, app, self._cell, self._options, self.http_port)
+        self._log.line(bus_line)
+        async with trio.open_nursery() as serving:
+            serving.start_soon(self._end_now, stopper, serving.cancel_scope)
+            telemetry = telemetry_of(self._spec, self._name(), self._log.line)
+            if telemetry is not None:
+                serving.start_soon(telemetry.run, site.metrics)
+            async with trio.open_nursery() as servers:
+                async with trio.open_nursery() as clients:  # they need the bus to the end
+                    clients.start_soon(server.serve, http_listeners)
+                    await self._load()
+                    servers.start_soon(bus.run, bus_listeners)
+                    if self._member is not None:
+                        servers.start_soon(self._member.run)
+                        await self._member.wait_ready(JOIN_SECONDS, lambda: stopper.requests > 0)
+                    stop_calls = stop_sockets = _noop_stop
+                    if self._member is None or not (stopper.requests and self._member.outside()):
+                        await self._initialise(app)
+                        for address in self._spec.manifest.peers.values():
+                            bus.link(address)
+                        stop_sockets = await self._start_sockets(site, clients, socket_listeners)
+                        stop_calls = self._start_jobs(app, clients)
+                        await self._open(app, site, stopper)
+                    self._log.line("stopping")
+                    stop_calls()
+                    site.stop()
+                    server.stop()
+                    stop_sockets()
+                    app.events.close()
+                if self._member is not None:
+                    await self._member.leave()
+                bus.stop()
+            serving.cancel_scope.cancel()
+
+    async def _load(self) -> None:
+        """Reads what is stored while probes are answered already. A node alone does without what is
+        damaged; others would send to a member what it cannot take."""
+        try:
+            await self._engine.load()
+        except MemoryError:
+            raise StartupError("out of memory: make `[storage] cache` smaller") from None
+        trouble = self._engine.health_problem()
+        if self._member is not None and trouble:
+            raise StartupError(f"this node cannot be a member of its cluster: {trouble}")
+
+    async def _open(self, app: App, site: Site, stopper: ShutdownController) -> None:
+        """Timers run and requests are answered until the node is to stop."""
+        async with trio.open_nursery() as timers:
+            gate = None if self._member is None else self._member.gate()
+            timers.start_soon(run_timers, app, self._log.line, gate)
+            site.open()
+            await stopper.wait(1)
+            timers.cancel_scope.cancel()
+
+    def _start_jobs(self, app: App, nursery: trio.Nursery) -> Callable[[], None]:
+        """Runs stored calls, if the program stores any, until what it gives is called."""
+        if not app.outboxes:
+            return _noop_stop
+        duty = None if self._member is None else self._member.job_ownership()
+        calls = JobDispatcher(app, self._log.line, self._options.limits.grace_seconds, duty=duty)
+        nursery.start_soon(calls.run)
+        return calls.stop
+
+    def _credentials(self) -> Credentials:
+        """What callers are checked with; nodes of a cluster know each other's sessions."""
+        try:
+            return credentials_of(self._spec, self._options.data, self._options.cluster.secret)
+        except MissingSecret as error:
+            raise StartupError(str(error)) from error
+
+    def _site(self, app: App) -> Site:
+        options = SiteOptions(
+            credentials=self._credentials(),
+            static_root=self._options.static_root,
+            cors=tuple(self._spec.manifest.cors),
+            page_everywhere=self._options.dashboard_everywhere,
+            limits=self._options.limits,
+        )
+        return Site(app, self._cell, options, self._log, self._node_status(), self._answers)
+
+    def _node_status(self) -> NodeStatusSource:
+        if self._member is not None:
+            return self._member
+        addresses = self._addresses(self.bus_port is not None)
+        return StandaloneStatus(self._name(), addresses, self._engine.health_problem)
+
+    def _name(self) -> str:
+        """The name of this node, in its log and for others."""
+        if self._member is not None:
+            return self._member.id
+        addresses = self._addresses(self.bus_port is not None)
+        return self._options.node_id or addresses.bus or addresses.http
+
+    async def _end_now(self, stopper: ShutdownController, scope: trio.CancelScope) -> None:
+        await stopper.wait(2)
+        scope.cancel()
+
+    async def _initialise(self, app: App) -> None:
+        """`on init()`, or else `on start()`; an error is told and changes nothing."""
+        with suppress(SomaError):  # without room on the disk it is no news
+            await app.run(app.top_level[0], False, app.news.begin)
+        name = start_hook(self._cell.soma_handlers)
+        if name is None:
+            return
+        try:
+            await app.invoke(self._cell.soma_name, name, [])
+        except SomaError as error:
+            self._log.line(f"init: {name} failed: {printable(str(error))}")
+        else:
+            self._log.line(f"init: {name} executed")
+
+    # --- listening -------------------------------------------------------------------------------
+
+    async def _listen(self, port: int, host: str | None = None) -> Listeners:
+        host = host or self._options.host
+        try:
+            listeners = await trio.open_tcp_listeners(port, host=host, backlog=1024)
+        except OSError as error:
+            reason = error.strerror or os.strerror(error.errno or 0)
+            if error.errno == errno.EADDRINUSE:
+                reason = f"{reason} (another port: -p {port + 10}, any free one: -p 0)"
+            raise StartupError(f"cannot start server on {host}:{port}: {reason}") from error
+        if port == 0:  # each address of a name has got a port of its own: keep one
+            for listener in listeners[1:]:
+                await listener.aclose()
+            del listeners[1:]
+        return listeners
+
+    async def _listen_for_sockets(self) -> Listeners:
+        if "ws" not in self._cell.soma_handlers:
+            return []
+        port = 0 if self._options.port == 0 else self.http_port + 1
+        if port > MAX_PORT:
+            self._log.line(f"websocket: off, {port} is no port")
+            return []
+        listeners = await self._listen(port)
+        self.socket_port = _port_of(listeners)
+        return listeners
+
+    async def _listen_for_bus(self) -> tuple[Listeners, str]:
+        """The bus and its line of the banner. A node that is no cluster's can do without it."""
+        cluster, needed = self._options.cluster, self._member is not None
+        port = 0 if self._options.port == 0 else self.http_port + BUS_OFFSET
+        if port > MAX_PORT:
+            return [], f"bus: off, {port} is no port"
+        host, secured = self._options.host, cluster.tls is not None
+        unsafe = check_bus_security(host, cluster.secret, secured, cluster.insecure)
+        if unsafe is not None and needed:
+            raise StartupError(unsafe)
+        try:
+            listeners = await self._listen(port, host if unsafe is None else DEFAULT_HOST)
+        except StartupError as error:
+            if needed:
+                raise
+            return [], f"bus: off, {error}"
+        self.bus_port = _port_of(listeners)
+        limited = "" if unsafe is None else " for this machine only: it has neither secret nor TLS"
+        return listeners, f"bus: listening on :{self.bus_port}{limited}"
+
+    def _bus(self, app: App, listeners: Listeners) -> Bus:
+        options = self._options
+        try:
+            protection = bus_security_of(options.cluster)
+        except BusSecurityError as error:
+            raise StartupError(str(error)) from error
+        addresses = self._addresses(bool(listeners))
+        name = options.node_id or addresses.bus or addresses.http
+        instance = f"{name}-{secrets.token_hex(8)}"
+        rng = random.Random(instance)
+        config = options.cluster.config
+        me = Hello("link", name, instance, addresses.bus, addresses.http)
+        app.links = Links(
+            app, me, config=config, protection=protection, rng=rng, log=self._log.line
+        )
+        self._ask_member = partial(fetch_peer_errors, protection, config)
+        member = self._member
+        if member is not None:
+            member.attach(addresses, app.events)
+        bus = Bus(
+            me if member is None else member.hello(addresses),
+            config=config,
+            protection=protection,
+            clock=SystemClock(),
+            rng=rng,
+            log=self._log.line,
+            fault=self._log.fault,
+            links=app.links,
+            core=None if member is None else member.driver,
+            belonging=None if member is None else member.belonging,
+            concealed=_always_false if member is None else member.is_redacted,
+            status=lambda: json.dumps(self._node_status().status()),
+            command=partial(self._run_admin_command, app),
+            backup=partial(self._backup, app, member.id if member else name),
+        )
+        if member is not None:
+            app.node = member.id
+            member.run_with(bus)
+        return bus
+
+    async def _backup(self, app: App, node: str) -> Iterator[bytes]:
+        """Requests go on while its modules are read for the first time."""
+        await trio.to_thread.run_sync(import_module, "..cluster.online_backup", __package__)
+        from ..cluster.online_backup import backup_of
+
+        return await backup_of(self._spec, app.engine, node)
+
+    async def _run_admin_command(self, app: App, wanted: Command) -> Done | Status:
+        """Carries out the command of an operator."""
+        if wanted.name == TROUBLES:
+            return Status(self._console.troubles())
+        if wanted.name == LIST:
+            return Status(json.dumps(list_jobs(app)))
+        if wanted.name in (RETRY, DROP):
+            change, done = (
+                (retry_jobs, "tried again") if wanted.name == RETRY else (drop, "dropped")
+            )
+            try:
+                count = await change(app, wanted.member)
+            except SomaError as error:
+                return Done(str(error), True)
+            return Done(f"{count} {'call' if count == 1 else 'calls'} {done}", not count)
+        if self._member is None:
+            return Done("this is not a node of a cluster", True)
+        from ..cluster.quorum_loss_recovery import RECOVER
+
+        if wanted.name == RECOVER:
+            return await self._recover(app, self._member, wanted.member)
+        return await self._member.command(wanted)
+
+    async def _recover(self, app: App, member: ClusterNode, lost: str) -> Done:
+        """Begins anew without a majority, by the word of an operator: see
+        `cluster/quorum_loss_recovery.py`."""
+        from ..cluster.quorum_loss_recovery import recovery_rejection_reason, write_recovery_backup
+
+        problem = recovery_rejection_reason(member.status(), filter(None, lost.split(",")))
+        if problem:
+            return Done(problem, True)
+        try:
+            await write_recovery_backup(await self._backup(app, member.id), self._options.data)
+        except (SomaError, OSError) as error:
+            return Done(f"nothing is changed: {error}", True)
+        self._log.line(f"warning: cluster: told to go on without {lost}, which are gone for good")
+        self._begins_anew = True
+        member.stop()
+        return Done(f"'{member.id}' begins anew without {lost}; see /__soma/ready and its log")
+
+    def _addresses(self, with_bus: bool) -> NodeAddresses:
+        """Where others find this node."""
+        host = self._options.cluster.advertise or display_host(self._options.host).strip("[]")
+        if host in ("0.0.0.0", "::"):
+            host = socket.gethostname()
+        bus = join_address(host, self.bus_port or 0) if with_bus else ""
+        return NodeAddresses(bus, join_address(host, self.http_port))
+
+    async def _start_sockets(
+        self, site: Site, nursery: trio.Nursery, listeners: Listeners
+    ) -> Callable[[], None]:
+        """Starts the WebSocket server if there is one; gives what stops it."""
+        if not listeners:
+            return lambda: None
+        from ..http.websocket import SocketServer
+
+        server = SocketServer(site, self._options.limits)
+        nursery.start_soon(server.serve, listeners)
+        host = display_host(self._options.host)
+        self._log.line(f"websocket: listening on ws://{host}:{self.socket_port}")
+        return server.stop
+
+
+def _noop_stop() -> None:
+    """Stops what was not started."""
+
+
+def _always_false(_table: str) -> bool:
+    return False
+
+
+def _start_failure(group: BaseExceptionGroup[BaseException]) -> StartupError | None:
+    """The one that has ended all tasks of a node, if it is alone."""
+    error: BaseException = group
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    return error if isinstance(error, StartupError) else None
+
+
+def _port_of(listeners: Listeners) -> int:
+    return int(listeners[0].socket.getsockname()[1])

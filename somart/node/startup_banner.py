@@ -1,0 +1,46 @@
+"""The first lines in the log of a served node (spec 3 §8.1)."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ..http.log_format import INFO, WARNING
+from ..txn.state_machine import volatile_machines
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+    from ..http.access_log import ServerLog
+    from ..model.cell import Cell
+    from .options import ServeOptions
+
+VERSION = "0.1.0"
+
+
+def display_host(host: str) -> str:
+    """The host that a node listens on, as it stands in a URL."""
+    if host in ("127.0.0.1", "::1", "localhost"):
+        return "localhost"
+    return f"[{host}]" if ":" in host else host
+
+
+def banner(log: ServerLog, app: App, cell: type[Cell], options: ServeOptions, port: int) -> None:
+    """Says what is served and where, and warns of what may surprise."""
+    line, host = partial(log.record, INFO), display_host(options.host)
+    line(f"soma serve v{VERSION}")
+    line(f"cell: {cell.soma_name}")
+    line(f"handlers: [{', '.join(cell.soma_handlers)}]")
+    if (scale := cell.soma_scale) is not None:
+        shard = scale.shard or "none"
+        line(f"scale: replicas={scale.replicas} shard={shard} consistency={scale.consistency}")
+    path = getattr(app.engine, "database_path", None)
+    line(f"database: {path if isinstance(path, Path) else options.data / 'soma.db'}")
+    line(f"listening on http://{host}:{port}")
+    line(f"dashboard: http://{host}:{port}/__soma/")
+    if host != "localhost":
+        log.record(WARNING, f"other machines can reach {options.host}; nobody has to log in")
+    if forgotten := " and ".join(f"'{name}'" for name in volatile_machines(app)):
+        text = f"the states of {forgotten} are gone at a restart: no slot is [persistent]"
+        log.record(WARNING, text)
+    line("---")

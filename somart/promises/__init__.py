@@ -1,1 +1,0 @@
-"""What the verifier explores and the runtime does: the same pure functions for both."""

@@ -1,0 +1,2 @@
+"""Distributed protocols without I/O: Raft, replica state, the wire format and conflict
+resolution."""

@@ -1,0 +1,38 @@
+"""How far a long log is cut.
+
+The rows of forgotten entries are deleted in the transaction that stores the next entries, and
+deleting a large row reads all of its pages. So a log is cut a little at a time: else a small write
+would wait for the deletion of all that large ones have left.
+"""
+
+from __future__ import annotations
+
+from .log import RaftLog
+from .settings import ServiceConfig
+
+
+def compaction_index(log: RaftLog, applied: int, written: int, config: ServiceConfig) -> int:
+    """Up to which index to forget entries now; `log.snapshot_index` for none. `written` is the
+    number of bytes that were applied since the last time: more than that may go, so that the log
+    stays bounded."""
+    large = log.size > config.log_bytes
+    if not large and len(log.entries) <= config.log_entries:
+        return log.snapshot_index
+    kept = _entries_to_retain(log, applied, config) if large else config.kept_entries
+    index, room = log.snapshot_index, max(config.cut_bytes, 2 * written)
+    last = min(applied - kept, index + config.log_entries)
+    while index < last and room > 0:
+        room -= len(log.entries[index - log.snapshot_index].data)
+        index += 1
+    return index
+
+
+def _entries_to_retain(log: RaftLog, applied: int, config: ServiceConfig) -> int:
+    """How many entries to keep of a log with many bytes: few, with less than half of them."""
+    size = kept = 0
+    for entry in reversed(log.entries[: applied - log.snapshot_index]):
+        size += len(entry.data)
+        if kept >= config.kept_entries // 100 or 2 * size > config.log_bytes:
+            break
+        kept += 1
+    return kept

@@ -1,0 +1,587 @@
+"""Joins Raft, its rows and the replicated state: takes proposals, gives outcomes, and does no I/O.
+
+A driver calls `poll`, sends the messages, stores `ServiceOutput.write` durably in one transaction
+and calls `written`, until there is nothing more to do. Proposals that come while a write is under
+way share the next entry, and its sync.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import Protocol
+
+import msgspec
+
+from .compaction import compaction_index
+from .core import Raft, RaftOutput, RaftRole
+from .errors import ConsensusFailure as ConsensusFailure
+from .errors import ProposalTooLarge as ProposalTooLarge
+from .log_storage import (
+    CHANGES,
+    LOG,
+    Changes,
+    write_applied,
+    write_change,
+    write_output,
+    write_snapshot,
+)
+from .messages import (
+    Entry,
+    Forward,
+    NotLeader,
+    ReadRequest,
+    ServiceMessage,
+    SnapshotChunk,
+)
+from .proposal import Command, Emitted, Proposal, TransactionId, pack, unpack
+from .settings import ServiceConfig as ServiceConfig
+from .snapshot_chunks import IncomingSnapshot, Placed, since_last_restart
+from .snapshot_transfer import SnapshotSource, SnapshotTransfers
+from .state_machine import WINDOW, CommandOutcome, ReplicatedState, RevisionChange, StateTables
+
+
+class ReplicatedTables(StateTables, SnapshotSource, Protocol):
+    """The tables of strong cells, as the service needs them."""
+
+    def take_rows(self) -> Changes:
+        """The rows that `write` has changed since the last call, for the database."""
+
+    def stage(self, rows: Iterable[Placed], begin: bool) -> Changes:
+        """Keeps rows of a snapshot beside the present ones; `begin`: they are its first. Returns
+        what is to be stored for that."""
+
+    def give_up(self) -> Changes:
+        """Drops the rows that `stage` has kept. Returns what is to be stored for that."""
+
+    def install(self, revision: int) -> Changes:
+        """Replaces all rows by those that `stage` has kept, which must be stored. Returns what is
+        to be stored together with the state of the snapshot."""
+
+
+EAGER_MS = 1_000
+"""For so long after its last request a member is told at once which entries are committed."""
+
+
+Done = Callable[[CommandOutcome | ConsensusFailure], None]
+Ready = Callable[[ConsensusFailure | None], None]
+
+
+@dataclass(slots=True)
+class _PendingCommand:
+    """A command of this node on its way through the log."""
+
+    raw: bytes
+    done: Done
+    deadline: int
+    resend: int
+    open: set[int] = field(default_factory=set)
+    """The attempts that were not refused. Each of them may have brought the command into a log."""
+
+
+@dataclass(slots=True)
+class _PendingReads:
+    """Reads that wait for the same index."""
+
+    ready: list[Ready]
+    deadline: int
+    resend: int
+    index: int = 0
+
+
+@dataclass(slots=True)
+class ServiceOutput:
+    """What the driver has to do: send messages and, if `write` is not None, store it durably."""
+
+    sends: list[tuple[str, ServiceMessage]] = field(default_factory=list)
+    write: Changes | None = None
+
+
+class ConsensusService:
+    """One member of the group. `session` grows with each start of the node.
+
+    Callbacks (`done`, `ready`) run in the middle of a turn, and must not call `poll`.
+    """
+
+    def __init__(
+        self,
+        raft: Raft,
+        state: ReplicatedState,
+        tables: ReplicatedTables,
+        session: int,
+        config: ServiceConfig = ServiceConfig(),  # noqa: B008 (frozen)
+        *,
+        stored: int | None = None,
+    ) -> None:
+        self.raft = raft
+        self._asked = ""
+        """The leader that has got the pending commands and reads."""
+        self._eager: dict[str, int] = {}
+        raft.eager = self._eager
+        self.node = raft.node
+        self.state = state
+        self.tables = tables
+        self.on_events: Callable[[tuple[Emitted, ...], bool], None] = _ignore_events
+        """Called once with the events of an applied transaction, and whether this node proposed it.
+        Not called for entries that were in the log when the node started, nor if `done` is about to
+        be called: whoever waits for that passes the events on."""
+        self._heard_before = (raft.log.last_term, raft.log.last)
+        self.spanning = {self.node: None}
+        """The members that have said that they can apply proposals with spans."""
+        self.session = session
+        self.config = config
+        self.number = 0
+        self.pending: dict[int, _PendingCommand] = {}
+        self._reads: dict[int, _PendingReads] = {}
+        self._joining: _PendingReads | None = None
+        # Answers to reads of an earlier life must not be taken for answers to those of this one.
+        self._read_number = session << 32
+        self._queue: list[tuple[int, bytes]] = []
+        self._attempt = 0
+        self._forwards: dict[str, tuple[int, list[bytes]]] = {}
+        self._heard: dict[str, tuple[int, int]] = {}
+        """By sender the session and the number of its last `Forward`."""
+        self._sends: list[tuple[str, ServiceMessage]] = []
+        self._extra: Changes = {}
+        self._changed: list[RevisionChange] = []
+        self._sweep_at = 0
+        self._stage: RaftOutput | None = None
+        self._stored_term = raft.term
+        self.stores_until = 0
+        """Until when this node probably works on something large."""
+        self._last_stored = raft.log.last if stored is None else stored
+        self._dirty = False
+        self._flush_at = 0
+        self._written = 0
+        """The bytes of the entries that were applied since rows were last stored."""
+        self._loading = SnapshotTransfers(raft, state, tables, config.chunk_bytes)
+        self._receiving: IncomingSnapshot | None = None
+        self._latest: SnapshotChunk | None = None
+        """The last piece of the snapshot that is being received."""
+        self.now = raft.now
+
+    # --- what is asked of it ---------------------------------------------------------------------
+
+    @property
+    def leads(self) -> bool:
+        return self.raft.role is RaftRole.LEADER
+
+    @property
+    def is_ready_leader(self) -> bool:
+        """Whether this node leads, and has applied all that earlier leaders have committed."""
+        raft = self.raft
+        return self.leads and raft.log.term(raft.applied) == raft.term
+
+    @property
+    def revision(self) -> int:
+        """The revision of the newest transaction that is applied here."""
+        return self.state.revision
+
+    def propose(self, make: Callable[[TransactionId, int], Command], done: Done, now: int) -> None:
+        """Proposes the command that `make` gives for an id and the oldest number in flight.
+
+        `done` gets the outcome, or a Failure. Raises Failure when too much is in flight, Oversized
+        when the command is too large.
+        """
+        self.now = now
+        if len(self.pending) >= self.config.in_flight:
+            raise ConsensusFailure("too many transactions in flight", definite=True)
+        self.number += 1
+        oldest = next(iter(self.pending), self.number)
+        command = make(TransactionId(self.node, self.session, self.number), oldest)
+        raw = pack((command,))
+        if len(raw) > self.config.command_bytes:
+            raise ProposalTooLarge(len(raw))
+        times = min(1 + len(raw) // self.config.entry_bytes, self.config.patience)
+        entry = _PendingCommand(raw, done, now + times * self.config.give_up_ms, now)
+        self._before_request()
+        self.pending[self.number] = entry
+        self._forward_to_leader(entry)
+
+    def read(self, ready: Ready, now: int) -> None:
+        """Calls `ready` when all that was acknowledged before this call is applied here (§6.4)."""
+        self.now = now
+        if self._joining is None:
+            config = self.config
+            self._before_request()
+            self._joining = _PendingReads([], now + config.give_up_ms, now + config.resend_ms)
+        self._joining.ready.append(ready)
+
+    def _before_request(self) -> None:
+        """Something is about to be asked for. If nothing else waits, nothing is late before it."""
+        if not (self.pending or self._reads or self._joining):
+            self._sweep_at = self.now + min(self.config.resend_ms, self.config.give_up_ms)
+
+    def _schedule_resend(self, at: int) -> int:
+        """Something is to be sent again before its usual time. Gives that time."""
+        self._sweep_at = min(self._sweep_at, at)
+        return at
+
+    def receive(self, message: ServiceMessage, now: int) -> None:
+        """Takes a message of another member."""
+        self.now = now
+        if isinstance(message, Forward | ReadRequest):
+            self._eager[message.sender] = now + EAGER_MS
+        if isinstance(message, Forward):
+            self._handle_forward(message)
+        elif isinstance(message, NotLeader):
+            for number in message.numbers if message.session == self.session else ():
+                self._handle_rejection(number, message.attempt)
+        else:
+            self.raft.step(message, now)
+
+    def keepalive_messages(self, now: int) -> list[tuple[str, ServiceMessage]]:
+        """Messages to send at once during long work, to show that this node is alive. None while
+        the term in them is not stored yet."""
+        return [*self.raft.keepalive_messages(now)] if self.raft.term == self._stored_term else []
+
+    def take_heartbeats(self) -> list[tuple[str, ServiceMessage]]:
+        """Heartbeats, which may be sent during a `ServiceOutput.write`; none while their term is
+        not stored."""
+        return [*self.raft.take_heartbeats()] if self.raft.term == self._stored_term else []
+
+    def wakeup(self) -> int:
+        """When `tick` has something to do."""
+        at = self.raft.wakeup()
+        if self.pending or self._reads or self._joining is not None:
+            at = min(at, self._sweep_at)
+        if self._stage is not None:
+            return at  # the rest waits for `written`
+        if self._loading.wanted:
+            at = min(at, self._loading.due)
+        return min(at, self._flush_at) if self._dirty else at
+
+    def tick(self, now: int) -> None:
+        """Sends again, or gives up, what has waited long enough."""
+        self.now = now
+        self.raft.tick(now)
+        if now < self._sweep_at:
+            return
+        self._sweep_at = now + self.config.sweep_ms
+        if now < self.stores_until:  # all wait for something large: nobody gives up so soon
+            now -= (self.config.patience - 1) * self.config.give_up_ms
+        for number, entry in list(self.pending.items()):
+            if now >= entry.deadline:
+                del self.pending[number]
+                entry.done(_timeout_failure(entry))
+            elif now >= entry.resend:
+                self._forward_to_leader(entry)
+        joining = self._joining
+        if joining is not None and now >= joining.deadline:  # no poll: the disk takes nothing
+            self._joining = None
+            self._complete_reads(joining, ConsensusFailure("no quorum", definite=True))
+        for number, reading in list(self._reads.items()):
+            if now >= reading.deadline:
+                del self._reads[number]
+                self._complete_reads(reading, ConsensusFailure("no quorum", definite=True))
+            elif now >= reading.resend and not reading.index:
+                del self._reads[number]
+                self._ask(reading)
+
+    # --- proposing -------------------------------------------------------------------------------
+
+    def _forward_to_leader(self, entry: _PendingCommand) -> None:
+        """Gives a command to the leader, if there is one."""
+        # What is large is on its way for longer: sent again too soon it would come into the log
+        # several times, and hold up the more.
+        times = 1 + len(entry.raw) // self.config.light_bytes
+        entry.resend = self.now + times * self.config.resend_ms
+        leader = self.raft.leader
+        if not leader:
+            entry.resend = self._schedule_resend(self.now + self.raft.config.heartbeat_ms)
+            return
+        if not self.leads and leader in self._forwards:
+            attempt, commands = self._forwards[leader]
+            commands.append(entry.raw)
+        else:
+            self._attempt = attempt = self._attempt + 1
+            if self.leads:
+                self._queue.append((attempt, entry.raw))
+            else:
+                self._forwards[leader] = attempt, [entry.raw]
+        entry.open.add(attempt)
+
+    def _handle_forward(self, message: Forward) -> None:
+        """Takes commands of another member. Each attempt counts only once, so that a refused one is
+        never proposed later."""
+        this = message.session, message.number
+        if this <= self._heard.get(message.sender, (0, 0)):
+            return
+        self._heard[message.sender] = this
+        if self.leads:
+            self._queue.extend((message.number, raw) for raw in message.commands)
+            return
+        numbers = [command.id.number for raw in message.commands for command in unpack(raw)]
+        refusal = NotLeader(self.node, message.session, message.number, tuple(numbers))
+        self._sends.append((message.sender, refusal))
+
+    def _handle_rejection(self, number: int, attempt: int) -> None:
+        entry = self.pending.get(number)
+        if entry is not None:
+            entry.open.discard(attempt)
+            entry.resend = min(
+                entry.resend, self._schedule_resend(self.now + self.raft.config.heartbeat_ms)
+            )
+
+    def _propose_queue(self) -> None:
+        """Proposes the waiting commands, in as few entries as their size allows."""
+        queue, self._queue = self._queue, []
+        batch: list[tuple[int, bytes]] = []
+        size = 0
+        for attempt, raw in queue:
+            if batch and size + len(raw) > self.config.entry_bytes:
+                self._propose_batch(batch)
+                batch, size = [], 0
+            batch.append((attempt, raw))
+            size += len(raw)
+        if batch:
+            self._propose_batch(batch)
+
+    def _propose_batch(self, batch: list[tuple[int, bytes]]) -> None:
+        data = msgspec.msgpack.encode([raw for _, raw in batch])
+        if len(data) > 2 * self.config.entry_bytes:
+            self.state.breathe()  # to make messages of it takes long, too
+        if self.raft.propose(data, self.now) is not None:
+            return
+        for attempt, raw in batch:
+            for command in unpack(raw):
+                self._reject_proposal(command.id, attempt)
+
+    def _reject_proposal(self, given: TransactionId, attempt: int) -> None:
+        if given.node != self.node:
+            refusal = NotLeader(self.node, given.session, attempt, (given.number,))
+            self._sends.append((given.node, refusal))
+        elif given.session == self.session:
+            self._handle_rejection(given.number, attempt)
+
+    # --- turns -----------------------------------------------------------------------------------
+
+    def poll(self, now: int) -> ServiceOutput:
+        """What the driver has to do now. `write` is None while another one is under way."""
+        self.now = now
+        if self.raft.leader != self._asked:
+            self._asked = self.raft.leader
+            self._resend_pending()
+        if self._stage is not None:
+            return ServiceOutput(self._take_sends())
+        if self._queue:
+            self._propose_queue()
+        if self._joining is not None:
+            joining, self._joining = self._joining, None
+            self._ask(joining)
+        if self._loading.wanted:
+            self._loading.send_due(now)
+        write: Changes | None = None
+        while write is None:
+            output = self.raft.take()
+            if not (output or self._extra or self._final_chunk() or self._flush_due()):
+                break
+            write = self._process_output(output)
+        return ServiceOutput(self._take_sends(), write)
+
+    def _resend_pending(self) -> None:
+        """There is another leader: sends it what the former one has not answered, without waiting
+        for `resend_ms`. Commands that it has already are applied only once."""
+        if not self._asked:
+            return
+        for entry in self.pending.values():
+            self._forward_to_leader(entry)
+        for number, reading in list(self._reads.items()):
+            if not reading.index:
+                del self._reads[number]
+                self._ask(reading)
+
+    def _take_sends(self) -> list[tuple[str, ServiceMessage]]:
+        for leader, (attempt, commands) in self._forwards.items():
+            forward = Forward(self.node, self.session, attempt, tuple(commands))
+            self._sends.append((leader, forward))
+        self._forwards = {}
+        sends, self._sends = self._sends, []
+        return sends
+
+    def written(self, now: int) -> None:
+        """To be called when the last `ServiceOutput.write` is durable."""
+        self.now = now
+        output, self._stage = self._stage, None
+        if output is None:
+            return
+        if output.state is not None:
+            self._stored_term = output.state.term
+        if output.entries:
+            last = output.entries[-1]
+            self._last_stored = last.index
+            self.raft.persisted(last.index, last.term, now)
+        self._sends += output.messages
+
+    def _process_output(self, output: RaftOutput) -> Changes | None:
+        self._sends += output.early
+        for entry in output.apply:
+            self._apply(entry)
+        for number, index in output.reads:
+            self._read_index(number, index)
+        self._serve_reads()
+        if (last := self._final_chunk()) is not None:
+            self._install(last, output)
+        for chunk in output.chunks and since_last_restart(output.chunks):
+            self._receive_chunk(chunk)
+        for to, index, offset, round_number in output.snapshots:
+            self._loading.wanted[to] = index, offset, round_number
+        stored = output.state is not None or output.truncate is not None or output.entries
+        if not stored and not self._extra and not self._flush_due():
+            self._sends += output.messages
+            return None
+        self._stage = output
+        changes, self._extra = self._extra, {}
+        write_output(changes, output, self._last_stored)
+        if output.truncate is not None:
+            self._last_stored = output.truncate - 1
+        if self._flush_due() or len(self._changed) >= self.config.flush_changes:
+            if self._latest is not None and not self.raft.lacks(self._latest):
+                changes.update(self._discard_snapshot())
+            changes.update(self.tables.take_rows())
+            for change in self._changed:
+                write_change(changes, change, change.revision - WINDOW)
+            while self.state.dropped:
+                changes[CHANGES, self.state.dropped.pop()] = None
+            self._changed = []
+            write_applied(changes, self.state, self.raft.applied)
+            self._dirty = False
+            self._compact(changes)
+        return changes
+
+    def _flush_due(self) -> bool:
+        return self._dirty and self.now >= self._flush_at
+
+    def _compact(self, changes: Changes) -> None:
+        """Cuts a long log. Only entries are forgotten that are applied according to `changes`."""
+        log, awaited = self.raft.log, self._loading.awaited(self.config.kept_entries, self.now)
+        before, written, self._written = log.snapshot_index, self._written, 0
+        self.raft.compact(
+            min(compaction_index(log, self.raft.applied, written, self.config), awaited)
+        )
+        if log.snapshot_index > before:
+            write_snapshot(changes, log, before)
+
+    # --- applying --------------------------------------------------------------------------------
+
+    def _apply(self, entry: Entry) -> None:
+        if not self._dirty:
+            self._dirty, self._flush_at = True, self.now + self.config.flush_ms
+        if entry.kind != "data":
+            return
+        self._written += len(entry.data)
+        for raw in msgspec.msgpack.decode(entry.data, type=list[bytes]):
+            for command in unpack(raw):
+                before = self.state.revision
+                outcome = self.state.apply(command)
+                if self.state.revision > before:
+                    self._changed.append(self.state.changes[-1])
+                    if isinstance(command, Proposal) and command.events:
+                        self._publish_events(entry, command)
+                self._complete_proposal(outcome)
+
+    def _publish_events(self, entry: Entry, proposal: Proposal) -> None:
+        own = self._is_own(proposal.id)
+        awaited = own and proposal.id.number in self.pending
+        if not awaited and (entry.term, entry.index) > self._heard_before:
+            self.on_events(proposal.events, own)
+
+    def _is_own(self, given: TransactionId) -> bool:
+        return given.node == self.node and given.session == self.session
+
+    def _complete_proposal(self, outcome: CommandOutcome) -> None:
+        if self._is_own(outcome.id):
+            entry = self.pending.pop(outcome.id.number, None)
+            if entry is not None:
+                entry.done(outcome)
+
+    # --- reads -----------------------------------------------------------------------------------
+
+    def _ask(self, reading: _PendingReads) -> None:
+        reading.resend = self.now + self.config.resend_ms
+        self._read_number += 1
+        self._reads[self._read_number] = reading
+        self.raft.read(self._read_number, self.now)
+
+    def _read_index(self, number: int, index: int) -> None:
+        reading = self._reads.get(number)
+        if reading is None:
+            return
+        if index:
+            reading.index = index
+        else:  # no leader, or a new one: ask again soon
+            reading.resend = self._schedule_resend(self.now + self.config.sweep_ms)
+
+    def _serve_reads(self) -> None:
+        applied = self.raft.applied
+        for number, reading in list(self._reads.items()):
+            if reading.index and reading.index <= applied:
+                del self._reads[number]
+                self._complete_reads(reading, None)
+
+    @staticmethod
+    def _complete_reads(reading: _PendingReads, failure: ConsensusFailure | None) -> None:
+        for ready in reading.ready:
+            ready(failure)
+
+    # --- snapshots -------------------------------------------------------------------------------
+
+    def _receive_chunk(self, chunk: SnapshotChunk) -> None:
+        if not self.raft.lacks(chunk):
+            return  # the log has come that far by itself meanwhile
+        begins = chunk.offset == 0
+        if begins:
+            self._receiving = IncomingSnapshot()
+        if self._receiving is not None:
+            rows = self._receiving.feed(chunk.data)
+            self._extra.update(self.tables.stage(rows, begins))
+            self._latest = chunk
+
+    def _final_chunk(self) -> SnapshotChunk | None:
+        """The last piece of the snapshot if all of it has come, else None."""
+        return self._latest if self._latest is not None and self._latest.done else None
+
+    def _discard_snapshot(self) -> Changes:
+        """Drops the rows of a snapshot that is not needed, as the log has come as far by itself."""
+        self._receiving = self._latest = None
+        return self.tables.give_up()
+
+    def _install(self, chunk: SnapshotChunk, output: RaftOutput) -> None:
+        """All rows of a snapshot are stored: replaces the present state by it."""
+        if not self.raft.lacks(chunk):
+            self._extra.update(self._discard_snapshot())
+            return
+        whole, self._receiving, self._latest = self._receiving, None, None
+        assert whole is not None
+        output.truncate, output.entries = None, []  # what it would store is replaced
+        old, before = self.state.changes, self.raft.log
+        forgotten: Changes = {(CHANGES, change.revision): None for change in old}
+        forgotten.update({(LOG, i): None for i in range(before.first, self._last_stored + 1)})
+        forgotten.update({(CHANGES, revision): None for revision in self.state.dropped})
+        self.state.dropped.clear()
+        self._loading.forget()
+        self.state.restore(whole.state, whole.changes)
+        self._extra.update(self.tables.install(self.state.revision))
+        self.raft.on_snapshot_installed(chunk, self.now)
+        self._extra.update(forgotten)
+        write_snapshot(self._extra, self.raft.log, self.raft.log.snapshot_index)
+        self._last_stored = self.raft.log.last
+        self._changed = list(whole.changes)
+        self._dirty, self._flush_at = True, self.now
+        for number, entry in list(self.pending.items()):
+            given = TransactionId(self.node, self.session, number)
+            known = self.state.known(given)
+            if known is not None:
+                del self.pending[number]
+                refused = "" if known else "conflict"
+                entry.done(CommandOutcome(given, known, refused))
+
+
+def _ignore_events(_events: tuple[Emitted, ...], _own: bool) -> None:
+    return
+
+
+def _timeout_failure(entry: _PendingCommand) -> ConsensusFailure:
+    if not entry.open:
+        return ConsensusFailure("no quorum: the write was not proposed", definite=True)
+    return ConsensusFailure("no answer from a quorum: the write may have happened", definite=False)

@@ -1,0 +1,197 @@
+"""Snapshots are read and sent in pieces, and decoded as the pieces arrive.
+
+A snapshot is one msgpack array `[state, changes, rows]`, which may be cut anywhere. Members with
+older versions of Soma make and read it as a whole; the bytes are the same.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+from itertools import chain
+
+import msgspec
+
+from .follower_progress import PIECES
+from .messages import SnapshotChunk
+from .proposal import Key, Row
+from .state_machine import RevisionChange
+
+Placed = tuple[str, Key, Row]
+"""A row with the name of its table and its key."""
+
+REPEATED = PIECES + 1
+"""How many pieces are kept in case one is asked for again."""
+
+_encoder = msgspec.msgpack.Encoder()
+_head = msgspec.msgpack.Decoder(tuple[bytes, tuple[RevisionChange, ...]])
+_rows = msgspec.msgpack.Decoder(list[Placed])
+
+_ARRAY_OF_2, _ARRAY_OF_3 = b"\x92", b"\x93"
+_MANY = b"\xdd"
+"""The first byte of an array whose length has four bytes."""
+
+
+def _array_header(number: int) -> bytes:
+    """What stands before so many items."""
+    return _MANY + number.to_bytes(4, "big")
+
+
+class OutgoingSnapshot:
+    """A snapshot up to an entry of the log, for one member. `rows` has `number` rows. They are
+    read, and the changes encoded, only as pieces are asked for."""
+
+    def __init__(
+        self,
+        index: int,
+        term: int,
+        state: bytes,
+        changes: tuple[RevisionChange, ...],
+        number: int,
+        rows: Iterator[Placed],
+    ) -> None:
+        self.index, self.term = index, term
+        self._parts: Iterator[object] = chain(changes, (msgspec.Raw(_array_header(number)),), rows)
+        self._left = len(changes) + 1 + number
+        self._buffer = bytearray(_ARRAY_OF_3) + _encoder.encode(state)
+        self._buffer += _array_header(len(changes))
+        self._offset = 0
+        self._pieces: deque[tuple[int, bytes, bool]] = deque(maxlen=REPEATED)
+
+    def read_chunk(self, offset: int, size: int) -> tuple[bytes, bool] | None:
+        """The piece that begins at `offset`, and whether it is the last one; None if it is no
+        longer kept."""
+        for begin, data, done in self._pieces:
+            if begin == offset:
+                return data, done
+        return self._next_chunk(size) if offset == self._offset else None
+
+    def _next_chunk(self, size: int) -> tuple[bytes, bool]:
+        buffer = self._buffer
+        while self._left and len(buffer) < size:
+            _encoder.encode_into(next(self._parts), buffer, -1)
+            self._left -= 1
+        if not self._left:
+            self._parts = iter(())  # who has read all of it holds nothing up
+        data = bytes(buffer[:size])
+        del buffer[:size]
+        done = not buffer and not self._left
+        self._pieces.append((self._offset, data, done))
+        self._offset += len(data)
+        return data, done
+
+
+class IncomingSnapshot:
+    """A snapshot that is being received. `state` and `changes` are complete before the first
+    row."""
+
+    def __init__(self) -> None:
+        self.state = b""
+        self.changes: tuple[RevisionChange, ...] = ()
+        self._buffer = bytearray()
+        self._seen = (len(_ARRAY_OF_3), 2)
+        """How far `skip` has come in the buffer, and how many values are left before the rows: two
+        at first."""
+        self._left: int | None = None
+        """How many rows have yet to come; None until that is known."""
+
+    def feed(self, data: bytes) -> list[Placed]:
+        """Takes the next piece, and returns the rows that are complete now. Raises
+        msgspec.DecodeError."""
+        self._buffer += data
+        if self._left is None:
+            self._left = self._read_head()
+        return self._read_rows(self._left) if self._left else []
+
+    def _read_head(self) -> int | None:
+        """Reads what stands before the rows, and returns their number; None if that is not complete
+        yet."""
+        buffer = self._buffer
+        at, parts = self._seen = skip(buffer, *self._seen)
+        if parts or at == len(buffer):
+            return None
+        size = _LENGTHS.get(buffer[at], 0)
+        if at + size >= len(buffer):
+            return None
+        end = at + 1 + size
+        number = int.from_bytes(buffer[at + 1 : end], "big") if size else buffer[at] & 0x0F
+        self.state, self.changes = _head.decode(_ARRAY_OF_2 + buffer[len(_ARRAY_OF_3) : at])
+        del buffer[:end]
+        return number
+
+    def _read_rows(self, left: int) -> list[Placed]:
+        buffer = self._buffer
+        end = number = 0
+        while number < left:
+            at, parts = skip(buffer, end, 1)
+            if parts:
+                break
+            end, number = at, number + 1
+        rows = _rows.decode(_array_header(number) + buffer[:end])
+        del buffer[:end]
+        self._left = left - number
+        return rows
+
+
+def since_last_restart(chunks: list[SnapshotChunk]) -> list[SnapshotChunk]:
+    """The pieces from the last beginning on. Earlier ones belong to a snapshot that was begun anew,
+    and their rows must not be stored together with those of the new one."""
+    begins = [number for number, chunk in enumerate(chunks) if chunk.offset == 0]
+    return chunks[begins[-1] :] if begins else chunks
+
+
+_LENGTHS = {
+    0xC4: 1,
+    0xC5: 2,
+    0xC6: 4,
+    0xD9: 1,
+    0xDA: 2,
+    0xDB: 4,
+    0xDC: 2,
+    0xDD: 4,
+    0xDE: 2,
+    0xDF: 4,
+}
+"""By the first byte of a msgpack value, how many bytes of its length follow: bytes from 0xC4 on,
+texts from 0xD9, arrays from 0xDC, maps from 0xDE."""
+
+_NUMBERS = {
+    0xCA: 4,
+    0xCB: 8,
+    0xCC: 1,
+    0xCD: 2,
+    0xCE: 4,
+    0xCF: 8,
+    0xD0: 1,
+    0xD1: 2,
+    0xD2: 4,
+    0xD3: 8,
+}
+"""By the first byte of a msgpack number, how many bytes follow."""
+
+
+def skip(data: bytearray, at: int, parts: int) -> tuple[int, int]:
+    """Skips `parts` msgpack values from `at` on. Returns where it has come to, and how many values
+    are left if the data end before. With these two it can go on when more data have come."""
+    end = len(data)
+    while parts and at < end:
+        first, inner, size = data[at], 0, 1
+        if 0x80 <= first < 0xA0:
+            inner = first & 0x0F if first >= 0x90 else 2 * (first & 0x0F)
+        elif 0xA0 <= first < 0xC0:
+            size += first & 0x1F
+        elif (width := _LENGTHS.get(first)) is not None:
+            size += width
+            if at + size > end:
+                break
+            length = int.from_bytes(data[at + 1 : at + size], "big")
+            if first < 0xDC:
+                size += length
+            else:
+                inner = length if first < 0xDE else 2 * length
+        else:
+            size += _NUMBERS.get(first, 0)
+        if at + size > end:
+            break
+        at, parts = at + size, parts - 1 + inner
+    return at, parts

@@ -1,0 +1,613 @@
+"""Numbers for `next_id` that no two nodes of a cluster ever give out (decision 012, point 9).
+
+The *frontier* of a counter is the smallest id that nobody has got yet. One member, at first the
+founder, is its *keeper*: it hands out *blocks* of ids, and stores that before anyone uses them, so
+a crash skips ids and never repeats one. Each node also has a far *region* of its own, which a
+member gave it when it joined; it takes ids from there only while it cannot reach the keeper. No
+handler ever waits for another node: blocks come beforehand.
+
+A data directory may have been replaced by an older copy, and used ids leave no trace elsewhere. So
+a member that starts (`doubt`) gives up its blocks, and goes on at a random place of its region. The
+keeper has the others remember a *ceiling* that it stays below; after a start it asks them for that,
+and goes on above (decision 017).
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+
+from ...errors import UNAVAILABLE, SomaError
+from ..wire.clocks import Clock
+from ..wire.cluster_config import ClusterConfig
+from ..wire.io_actions import Output, Send
+from ..wire.messages import IdBlock, IdRequest, Message
+from .id_blocks import (
+    LAST_ID,
+    REGION_FIRST,
+    IdCounter,
+    IdStateStore,
+    Span,
+    id_range_from_json,
+    next_id_after,
+    parse_id_range,
+)
+from .id_recovery import UNKNOWING, IdRecoveryPoll, IdTransport, IdWitnesses, PendingIdRequest
+from .replica_state import SystemRows
+
+TABLE = "ids"
+"""The system table with the state of the ids."""
+REGION = 1 << 40
+"""How many ids a region has, as long as there are enough."""
+MOST_BLOCKS = 64
+"""Blocks for a node that uses its ids quickly are up to so many times as large."""
+QUICK_MS = 2_000
+SLOW_MS = 60_000
+"""A block that lasted less than QUICK_MS is followed by one of twice its size, one that lasted more
+than SLOW_MS by one of half."""
+OUTSTANDING = 256
+"""How many requests are remembered: answers to earlier ones are ignored."""
+
+
+class IdAllocator:
+    """All counters of a node. Not thread safe; plain decisions."""
+
+    def __init__(self, config: ClusterConfig, clock: Clock, ledger: IdStateStore) -> None:
+        self._config = config
+        self._clock = clock
+        self._ledger = ledger
+        self._counters: dict[str, IdCounter] = {}
+        self._region: Span | None = None
+        self._founder = False
+        self._unsaved = False
+        self._keeper = ""
+        self._peers: list[str] = []
+        self._questions: dict[int, PendingIdRequest] = {}
+        self._number = 0
+        self._outputs: list[Output] = []
+        self._informed: set[tuple[str, str]] = set()
+        """Pairs of a counter and a member that has been told the counter's ceiling in this life."""
+        self._enquiry: IdRecoveryPoll | None = None
+        """The keeper's questions after a start; until they are answered it hands out no ids."""
+
+    # --- opening ---------------------------------------------------------------------------------
+
+    def restore(
+        self, rows: Mapping[str, str], used: Mapping[str, int | None], boot: int, alone: bool
+    ) -> None:
+        """Takes up what was stored. `used` has each counter's last id, None when the node has
+        forgotten it (memory that is not durable); `alone`: the directory was used without a
+        cluster since, so that blocks may have been used beyond their ends."""
+        self._number = boot << 24
+        self._founder = "founder" in rows
+        self._keeper = rows.get("keeper", "")
+        self._region = parse_id_range(rows["region"]) if "region" in rows else None
+        for name, value in used.items():
+            counter = self._counters[name] = IdCounter(want=self._config.id_block)
+            counter.value = value or 0
+            counter.frontier = int(rows.get(f"frontier/{name}", 0))
+            counter.reserve = int(rows.get(f"reserve/{name}", 0))
+            counter.passed = int(rows.get(f"passed/{name}", 0))
+            if value is not None and not alone:
+                counter.blocks = [
+                    id_range_from_json(span)
+                    for span in json.loads(rows.get(_blocks_key(name), "[]"))
+                ]
+            if alone:
+                self._skip(counter)
+
+    def _skip(self, counter: IdCounter) -> None:
+        if counter.frontier and counter.value < REGION_FIRST:
+            counter.frontier = max(counter.frontier, counter.value + 1)
+        if self._region is not None and self._region[0] <= counter.value <= self._region[1]:
+            counter.reserve = max(counter.reserve, counter.value + 1)
+
+    def attach(self, node: IdTransport, witnesses: IdWitnesses) -> None:
+        """Comes before all that concerns other members. Without it ids are only counted here."""
+        self._node, self._witnesses = node, witnesses
+
+    def doubt(self) -> None:
+        """There are other members, so the data may be an older copy. Ids that it may have used
+        since are left out."""
+        for counter in self._counters.values():
+            counter.blocks.clear()
+            counter.reserve = self._random_region_start()
+        if self._founder:
+            self._enquiry = IdRecoveryPoll(self._counters, lost=False)
+
+    def _random_region_start(self) -> int:
+        """A random place in the lower half of the region, in case another life or node has the same
+        one. The upper half stays free to be shared."""
+        if self._region is None:
+            return 0
+        first, last = self._region
+        return first + self._node.rng.randrange(max(1, min(last - first + 1, REGION) // 2))
+
+    def found(self) -> None:
+        """This node is the first of a cluster: it keeps all frontiers, and all regions."""
+        if self._founder or self._region is not None:
+            return
+        self._founder = True
+        self._region = (REGION_FIRST, LAST_ID)
+        rows: dict[tuple[str, str], str | None] = {
+            (TABLE, "founder"): "1",
+            (TABLE, "region"): json.dumps(self._region),
+        }
+        for name, counter in self._counters.items():
+            counter.frontier = counter.value + 1
+            rows[TABLE, f"frontier/{name}"] = str(counter.frontier)
+        self._record(rows)
+
+    def resign(self) -> None:
+        """This node goes over to another cluster: what it had to give is worth nothing there."""
+        self._founder = False
+        self._region = None
+        self._keeper = ""
+        self._enquiry = None
+        rows: dict[tuple[str, str], str | None] = {
+            (TABLE, name): None for name in ("founder", "region", "keeper")
+        }
+        for name, counter in self._counters.items():
+            counter.blocks.clear()
+            counter.frontier = counter.reserve = counter.passed = 0
+            for kind in ("frontier", "reserve", "passed", "blocks"):
+                rows[TABLE, f"{kind}/{name}"] = None
+        self._record(rows)
+
+    # --- handlers --------------------------------------------------------------------------------
+
+    def after(self, name: str, last: int) -> int:
+        """The id that follows `last` on this node. Changes nothing that a failing handler would
+        have to undo. Raises SomaError when the node has no ids yet."""
+        counter = self._counters[name]
+        if self._unsaved:
+            self._record({})
+        found = next_id_after(counter.blocks, last, counter.value)
+        if found is None:
+            found = self._extend(name, counter)
+        return found
+
+    def used(self, name: str, value: int) -> None:
+        """A commit has used ids up to this one."""
+        counter = self._counters[name]
+        counter.value = value
+        for index, (first, last) in enumerate(counter.blocks):
+            if first <= value <= last:
+                del counter.blocks[:index]
+                break
+        self._prefetch(name, counter)
+
+    def _extend(self, name: str, counter: IdCounter) -> int:
+        """Takes a new block from the frontier or, if another node keeps it, from the region;
+        returns its first id."""
+        keeps = self._is_allocator(counter) and counter.frontier <= self._last_usable_id(counter)
+        size = counter.want if keeps else self._config.id_block
+        if keeps:
+            first, end = counter.frontier, self._last_usable_id(counter)
+        elif self._region is not None:
+            self._prefetch(name, counter)  # for what comes afterwards: ids shall stay small
+            first, end = counter.reserve or self._region[0], self._region[1]
+        else:
+            raise SomaError(
+                "next_id: this node is still joining its cluster and has no ids; try again",
+                UNAVAILABLE,
+            )
+        last = min(first + size - 1, end)
+        if last < first:
+            raise SomaError("next_id: all ids have been used")
+        rows: dict[tuple[str, str], str | None] = {}
+        if keeps:
+            counter.frontier = last + 1
+            rows[TABLE, f"frontier/{name}"] = str(counter.frontier)
+            self._raise_ceiling(name, counter)
+        else:
+            counter.reserve = last + 1
+            rows[TABLE, f"reserve/{name}"] = str(counter.reserve)
+        self._add_block(name, counter, (first, last), rows)
+        return first
+
+    def _is_allocator(self, counter: IdCounter) -> bool:
+        """Whether ids of a frontier are handed out here."""
+        return counter.frontier > 0 and self._enquiry is None
+
+    def _last_usable_id(self, counter: IdCounter) -> int:
+        """The last id of the frontier that this node may use itself: the ceiling, once anybody has
+        heard of one."""
+        return counter.ceiling or REGION_FIRST - 1
+
+    def _add_block(
+        self, name: str, counter: IdCounter, block: Span, rows: dict[tuple[str, str], str | None]
+    ) -> None:
+        """Adds a block to this node's. That is stored before any commit that uses it."""
+        now = self._clock.monotonic()
+        lasted = now - counter.given
+        most = self._config.id_block * MOST_BLOCKS
+        if counter.given and lasted < QUICK_MS:
+            counter.want = min(counter.want * 2, most)
+        elif lasted > SLOW_MS:
+            counter.want = max(counter.want // 2, self._config.id_block)
+        counter.given = now
+        counter.blocks.append(block)
+        rows[TABLE, _blocks_key(name)] = json.dumps(counter.blocks)
+        self._record(rows)
+
+    def _record(self, rows: SystemRows) -> None:
+        """Stores rows. If that fails, the next call stores the whole state, before another id is
+        used. Memory keeps the change, as a handler may already use the ids. A block is always
+        stored with the new frontier or region."""
+        if self._unsaved:
+            self._unsaved = False
+            rows = {**self._everything(), **rows}
+
+        def told(ok: bool) -> None:
+            if not ok:
+                self._unsaved = True
+
+        self._ledger.on_durable(self._ledger.record(rows), told)
+
+    def _everything(self) -> dict[tuple[str, str], str | None]:
+        rows: dict[tuple[str, str], str | None] = {
+            (TABLE, "founder"): "1" if self._founder else None,
+            (TABLE, "region"): None if self._region is None else json.dumps(self._region),
+        }
+        for name, counter in self._counters.items():
+            rows[TABLE, f"frontier/{name}"] = str(counter.frontier) if counter.frontier else None
+            rows[TABLE, f"reserve/{name}"] = str(counter.reserve) if counter.reserve else None
+            rows[TABLE, f"passed/{name}"] = str(counter.passed) if counter.passed else None
+            rows[TABLE, _blocks_key(name)] = json.dumps(counter.blocks)
+        return rows
+
+    # --- asking ----------------------------------------------------------------------------------
+
+    def peers(self, linked: Iterable[str]) -> None:
+        """Takes the members that this node has links with now."""
+        before, self._peers = self._peers, sorted(linked)
+        for name, counter in self._counters.items():
+            if self._is_allocator(counter):
+                fresh = [peer for peer in self._peers if peer not in before]
+                self._announce_ceiling(
+                    name, max(counter.ceiling, counter.frontier + counter.headroom), fresh
+                )
+        for question in list(self._questions.values()):
+            if question.due and question.peer not in self._peers:
+                self._retry_other_peer(question)
+        self.tick()
+
+    def tick(self) -> None:
+        """Asks for the ids that are missing, and asks another member when one has not answered."""
+        if not self._peers or not self._counters:
+            return
+        now = self._clock.monotonic()
+        for question in list(self._questions.values()):
+            if 0 < question.due <= now:
+                self._retry_other_peer(question)
+        self._poll_members()
+        if self._region is None and not self._has_pending_request(""):
+            self._ask("")
+        for name, counter in self._counters.items():
+            self._prefetch(name, counter)
+
+    def _retry_other_peer(self, question: PendingIdRequest) -> None:
+        question.due = 0
+        kept = question.counter and self._counters[question.counter].frontier
+        if question.is_block_request and not kept:
+            self._ask(question.counter, after=question.peer)
+
+    def _prefetch(self, name: str, counter: IdCounter) -> None:
+        if counter.left() * 2 >= counter.want:
+            return
+        if self._is_allocator(counter):
+            self._raise_ceiling(name, counter)
+        elif counter.frontier == 0 and not self._has_pending_request(name):
+            self._ask(name)
+
+    def _has_pending_request(self, name: str) -> bool:
+        return any(
+            q.counter == name and q.due and q.is_block_request for q in self._questions.values()
+        )
+
+    def _ask(self, name: str, after: str = "") -> None:
+        """Asks the keeper if it is known, else one member after another."""
+        if not self._peers:
+            return
+        peer = self._keeper
+        if peer not in self._peers or (name and peer == after) or not name:
+            peer = next((peer for peer in self._peers if peer > after), self._peers[0])
+        self._number += 1
+        self._track_request(PendingIdRequest(name, peer, self._request_deadline()))
+        want, above = 0, 0
+        if name:
+            counter = self._counters[name]
+            want, above = counter.want, counter.value if counter.value < REGION_FIRST else 0
+        message = IdRequest(self._number, name, not name, want, above)
+        self._send(peer, message)
+
+    def _request_deadline(self) -> int:
+        return max(self._clock.monotonic() + self._config.read_timeout_ms, 1)
+
+    def _track_request(self, question: PendingIdRequest) -> None:
+        self._questions[self._number] = question
+        while len(self._questions) > OUTSTANDING:
+            del self._questions[next(iter(self._questions))]
+
+    def _send(self, peer: str, message: Message) -> None:
+        self._outputs.append(Send(peer, message))
+        self._node.bell.rung = True
+
+    def take(self) -> list[Output]:
+        """The messages to send, each once."""
+        outputs, self._outputs = self._outputs, []
+        return outputs
+
+    # --- how far the frontiers are ---------------------------------------------------------------
+
+    def _raise_ceiling(self, name: str, counter: IdCounter) -> None:
+        """Tells the others a higher ceiling in time."""
+        if counter.frontier + counter.headroom // 2 > counter.ceiling:
+            self._announce_ceiling(name, counter.frontier + counter.headroom, self._peers)
+
+    def _announce_ceiling(self, name: str, ceiling: int, peers: Iterable[str]) -> None:
+        """Asks members to remember a ceiling and to say which one they knew, if not under way."""
+        ceiling = min(ceiling, REGION_FIRST - 1)
+        enough = max(0, ceiling - self._counters[name].headroom // 2)
+        asked = {(q.counter, q.peer): q.ceiling for q in self._questions.values() if q.due}
+        for peer in peers:
+            if asked.get((name, peer), -1) < enough:
+                self._number += 1
+                self._track_request(PendingIdRequest(name, peer, self._request_deadline(), ceiling))
+                self._counters[name].told = max(self._counters[name].told, ceiling)
+                message = IdRequest(self._number, name, above=ceiling, only_told=True)
+                self._send(peer, message)
+
+    def _on_ceiling_ack(self, peer: str, question: PendingIdRequest, passed: int) -> None:
+        """A member has stored a ceiling, and said which one it knew before (`passed`). If this life
+        had not told it any yet, that one comes from an earlier life."""
+        counter = self._counters[question.counter]
+        own = counter.told if (question.counter, peer) in self._informed else counter.known()
+        self._informed.add((question.counter, peer))
+        if self._enquiry is None and passed <= own:
+            counter.ceiling = max(counter.ceiling, question.ceiling)
+            return
+        if self._enquiry is None:  # this node has forgotten how far it was
+            self._enquiry = IdRecoveryPoll(self._counters, lost=False)
+        self._enquiry.heard(question.counter, peer, passed)
+        self._poll_members()
+
+    def _poll_members(self) -> None:
+        """Asks members that have not answered yet, and goes on when enough have."""
+        if self._enquiry is not None:
+            for name in self._enquiry.open:
+                self._announce_ceiling(name, 0, self._enquiry.missing(name, self._peers))
+            self._finish_poll(self._enquiry)
+
+    def _finish_poll(self, enquiry: IdRecoveryPoll) -> None:
+        others, patient = frozenset(self._witnesses.others()), self._witnesses.patient
+        rows: dict[tuple[str, str], str | None] = {}
+        for name in enquiry.open:
+            passed = enquiry.highest_known_id(name, others, patient)
+            if passed is not None and not (enquiry.lost and passed == UNKNOWING):
+                counter = self._counters[name]
+                counter.told = max(counter.known(), passed)
+                counter.frontier = counter.told + 1
+                rows[TABLE, f"frontier/{name}"] = str(counter.frontier)
+        if rows:
+            self._founder = True
+            self._record({**rows, (TABLE, "founder"): "1"})
+        if not enquiry.open:
+            self._enquiry = None
+            self.tick()
+
+    def _store_ceiling(self, name: str, passed: int, then: Callable[[], None]) -> None:
+        """Remembers the keeper's ceiling for it, and calls `then` when that is stored."""
+        counter = self._counters.get(name)
+        if counter is None or passed <= counter.passed:
+            then()
+            return
+        counter.passed = passed
+
+        def told(ok: bool) -> None:
+            if ok:
+                then()
+                self._node.wake()
+
+        row = {(TABLE, f"passed/{name}"): str(passed)}
+        self._ledger.on_durable(self._ledger.record(row), told)
+
+    def _step_down(self) -> None:
+        """This node is no longer the keeper: another member is."""
+        rows: dict[tuple[str, str], str | None] = {(TABLE, "founder"): None}
+        for name, counter in self._counters.items():
+            counter.passed = counter.known()
+            counter.frontier = 0
+            rows[TABLE, f"frontier/{name}"] = None
+            rows[TABLE, f"passed/{name}"] = str(counter.passed)
+        self._founder, self._enquiry = False, None
+        self._record(rows)
+
+    def transfer_leadership(self, live: Iterable[str]) -> None:
+        """This node leaves for good: the first live member with a link becomes the keeper. If the
+        message is lost there is no keeper any more, and nodes take ids from their regions."""
+        heir = next((peer for peer in sorted(live) if peer in self._peers), None)
+        kept = {name: c.frontier for name, c in self._counters.items() if c.frontier}
+        if heir is None or not kept:
+            return
+        for name in kept:
+            self._counters[name].frontier = 0
+        self._founder = False
+        rows: dict[tuple[str, str], str | None] = {
+            (TABLE, f"frontier/{name}"): None for name in kept
+        }
+        rows[TABLE, "founder"] = None
+
+        def told(ok: bool) -> None:
+            if ok:
+                for name, first in kept.items():
+                    legacy = IdBlock(0, name, first, REGION_FIRST - 1)
+                    self._send(heir, legacy)
+                self._node.wake()
+
+        self._ledger.on_durable(self._ledger.record(rows), told)
+
+    def _take_over_allocator(self, message: IdBlock) -> None:
+        counter = self._counters.get(message.counter)
+        if counter is not None and not counter.frontier and message.last == REGION_FIRST - 1:
+            counter.frontier = message.first
+            self._founder = True
+            rows = {
+                (TABLE, f"frontier/{message.counter}"): str(message.first),
+                (TABLE, "founder"): "1",
+            }
+            self._record(rows)
+
+    # --- messages --------------------------------------------------------------------------------
+
+    def receive(self, peer: str, message: Message) -> None:
+        """A request or an answer of another member."""
+        if isinstance(message, IdRequest):
+            if message.region:
+                self._grant_region(peer, message)
+            else:
+                self._grant_block(peer, message)
+        elif isinstance(message, IdBlock):
+            self._receive_block(peer, message)
+
+    def _grant_block(self, peer: str, message: IdRequest) -> None:
+        counter = self._counters.get(message.counter)
+        if message.only_told:
+            known = 0 if counter is None else counter.known()
+            tell = partial(self._reply, peer, message, (0, 0), known)
+            self._store_ceiling(message.counter, message.above, tell)
+            return
+        if counter is None or not self._is_allocator(counter):
+            self._reply(peer, message, (0, 0))
+            return
+        size = min(message.count or self._config.id_block, self._config.id_block * MOST_BLOCKS)
+        first = max(counter.frontier, message.above + 1)
+        last = min(first + size - 1, REGION_FIRST - 1)
+        if last < first:
+            self._reply(peer, message, (0, 0))
+            return
+        counter.frontier = last + 1
+        self._raise_ceiling(message.counter, counter)
+        rows = {(TABLE, f"frontier/{message.counter}"): str(counter.frontier)}
+        self._reply_when_durable(peer, message, (first, last), rows)
+
+    def _grant_region(self, peer: str, message: IdRequest) -> None:
+        if self._region is None:
+            self._reply(peer, message, (0, 0))
+            return
+        first, last = self._region
+        floor = max([first, *(counter.reserve for counter in self._counters.values())])
+        room = last - floor + 1
+        share = REGION if room > 2 * REGION else room // 2
+        if share < self._config.id_block:
+            self._reply(peer, message, (0, 0))
+            return
+        self._region = (first, last - share)
+        rows = {(TABLE, "region"): json.dumps(self._region)}
+        self._reply_when_durable(peer, message, (last - share + 1, last), rows)
+
+    def _reply_when_durable(
+        self, peer: str, message: IdRequest, span: Span, rows: SystemRows
+    ) -> None:
+        def told(ok: bool) -> None:
+            if ok:  # else these ids are nobody's
+                self._reply(peer, message, span)
+                self._node.wake()
+
+        self._ledger.on_durable(self._ledger.record(rows), told)
+
+    def _reply(self, peer: str, message: IdRequest, span: Span, passed: int = 0) -> None:
+        here = self._founder and self._enquiry is None
+        keeper = self._node.me if self._founder else self._keeper
+        block = IdBlock(message.request, message.counter, *span, keeper, here, passed)
+        self._send(peer, block)
+
+    def _receive_block(self, peer: str, message: IdBlock) -> None:
+        if message.request == 0:
+            self._take_over_allocator(message)
+            return
+        question = self._questions.pop(message.request, None)
+        if question is None or question.counter != message.counter or question.peer != peer:
+            return  # a repetition: its ids have been taken
+        if message.keeper_here and (self._enquiry or (self._founder and peer < self._node.me)):
+            self._step_down()  # this one had handed its frontiers over, and has forgotten it
+        self._record_allocator(peer if message.keeper_here else message.keeper)
+        span = (message.first, message.last)
+        if message.last == 0 and not question.is_block_request:
+            self._on_ceiling_ack(peer, question, message.passed)
+        elif message.last == 0:
+            if question.due:  # none to give: after a while another is asked
+                retry = self._clock.monotonic() + self._config.resend_ms
+                self._questions[-message.request] = PendingIdRequest(question.counter, peer, retry)
+        elif not question.counter:
+            self._take_region(span)
+        elif question.counter in self._counters:
+            self._add_block(question.counter, self._counters[question.counter], span, {})
+
+    def _record_allocator(self, keeper: str) -> None:
+        if not keeper or keeper == self._keeper:
+            return
+        if keeper == self._node.me:
+            if not self._founder and self._enquiry is None:  # it has lost what it kept
+                self._enquiry = IdRecoveryPoll(self._counters, lost=True)
+                self._poll_members()
+            return
+        if self._enquiry is not None and self._enquiry.lost:
+            self._enquiry = None  # what it kept has gone on to another one
+        self._keeper = keeper
+        self._ledger.record({(TABLE, "keeper"): keeper})
+
+    def _take_region(self, span: Span) -> None:
+        if self._region is None:
+            self._region = span
+            rows = {(TABLE, "region"): json.dumps(span)}
+            for name, counter in self._counters.items():
+                counter.reserve = self._random_region_start()
+                rows[TABLE, f"reserve/{name}"] = str(counter.reserve)
+            self._record(rows)
+
+    # --- for those who look ----------------------------------------------------------------------
+
+    @property
+    def counters(self) -> tuple[str, ...]:
+        """The names of the counters."""
+        return tuple(self._counters)
+
+    def highest(self, name: str) -> int | None:
+        """The highest id below the regions that any node may have used. None if this node is not
+        the keeper: then the next block that it gets begins above it."""
+        counter = self._counters[name]
+        return counter.known() if self._is_allocator(counter) else None
+
+    def known(self, name: str) -> int:
+        """Up to where this node knows that ids below the regions may have been given out."""
+        return self._counters[name].known()
+
+    def blocks_end(self, name: str) -> int:
+        """The last id below the regions that this node may use."""
+        counter = self._counters[name]
+        ends = [counter.value, *(last for _, last in counter.blocks)]
+        return max((end for end in ends if end < REGION_FIRST), default=0)
+
+    def fetch_block(self, name: str) -> None:
+        """Asks for another block, however many ids are left."""
+        self._ask(name)
+        self._node.wake()
+
+    @property
+    def is_awaiting_block(self) -> bool:
+        """Whether ids from the keeper are about to come."""
+        if self._enquiry is not None and not self._enquiry.lost:
+            return True
+        return any(not c.frontier and not c.blocks for c in self._counters.values())
+
+    @property
+    def has_ids_available(self) -> bool:
+        """Whether `next_id` works in every handler now."""
+        return not self._counters or self._region is not None
+
+
+def _blocks_key(name: str) -> str:
+    return f"blocks/{name}"

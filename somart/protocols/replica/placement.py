@@ -1,0 +1,89 @@
+"""Which tables of a program are replicated, and to how many nodes (spec 3 §4.2 and §5.8)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from ...base.timer_ticks import due_table, operator_actions_table
+from ...storage.history.entity_history import HISTORY
+from ...txn.job_outbox import OUTBOX
+from ...txn.state_machine import SINCE, timed_states
+
+if TYPE_CHECKING:
+    from ...model.cell import Cell
+    from ...model.program_spec import ProgramSpec, ScaleSpec
+
+STRONG = "strong"
+ANSWERS = "#answers"
+"""The strong table of the answers that are kept for repeated requests (`http/idempotency.py`)."""
+
+
+class Placement(NamedTuple):
+    """Where the keys of a table belong. `copies` None: on every member."""
+
+    cell: str
+    consistency: str
+    copies: int | None = None
+    stamped: bool = False
+    """Whether the table is a log, whose keys are stamps."""
+
+
+def placements_of(spec: ProgramSpec) -> dict[str, Placement]:
+    """The replicated tables: shared slots with their logs and versions, shared machines, stored
+    calls."""
+    found: dict[str, Placement] = {}
+    for cell in spec.all_cells:
+        if cell.soma_scale is not None and cell.soma_scale.consistency != STRONG:
+            found.update(_placements_of(cell, cell.soma_scale))
+            if any(timer.kind == "every" for timer in cell.soma_timers):
+                place = Placement(cell.soma_path, cell.soma_scale.consistency)
+                found[due_table(cell.soma_path)] = place  # whoever leads next goes on from there
+    return found
+
+
+def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:
+    """The tables that consensus replicates: those of cells whose consistency is strong, and the
+    kept answers."""
+    found: dict[str, Placement] = {}
+    for cell in spec.all_cells:
+        if cell.soma_scale is not None and cell.soma_scale.consistency == STRONG:
+            found.update(_placements_of(cell, cell.soma_scale))
+    return frozenset({*found, ANSWERS}) if found else frozenset()
+
+
+def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
+    found: dict[str, Placement] = {}
+    for slot in cell.soma_slots.values():
+        if slot.shared:
+            copies = _copies(scale) if scale.shard == slot.name else None
+            base = f"{cell.soma_path}.{slot.name}"
+            found[base] = Placement(cell.soma_path, scale.consistency, copies)
+            log = found[base]._replace(stamped=True)
+            found[f"{base}#log"] = log
+            if any(prop.name == "versioned" for prop in slot.props):
+                found[f"{base}#versions"] = log
+    for machine in cell.soma_machines.values():
+        if machine.shared:
+            name = f"{cell.soma_path}.#machine.{machine.name}"
+            found[name] = Placement(cell.soma_path, scale.consistency)
+            if scale.consistency == STRONG:  # for etcd; elsewhere it goes along with the state
+                found[name + HISTORY] = found[name]
+            if timed_states(cell, machine):
+                found[name + SINCE] = found[name]
+    if cell.soma_stores or cell.soma_timers:
+        name = operator_actions_table(cell.soma_path)
+        found[name] = Placement(cell.soma_path, scale.consistency)
+    if cell.soma_stores:
+        name = f"{cell.soma_path}.{OUTBOX}"
+        found[name] = Placement(cell.soma_path, scale.consistency)
+    return found
+
+
+def _copies(scale: ScaleSpec) -> int | None:
+    """`tolerance + 1`; strong memory is not sharded but held by consensus."""
+    return None if scale.consistency == "strong" else scale.tolerance + 1
+
+
+def counters_of(spec: ProgramSpec) -> list[str]:
+    """The tables of the `next_id` counters that all nodes share: those of cells with `scale`."""
+    return [f"{cell.soma_path}.#next_id" for cell in spec.all_cells if cell.soma_scale is not None]

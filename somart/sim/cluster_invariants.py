@@ -1,0 +1,275 @@
+"""What must hold of a cluster: each check looks at all nodes and at what clients were told, and
+gives sentences about what is wrong."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Protocol
+
+from ..protocols.replica.hash_ring import HashRing
+from ..protocols.replica.key_versions import ABSENT, KeyState, Version, merge
+from ..protocols.replica.replica_state import Replica, covers
+from ..protocols.replica.version_table import VersionTable
+from ..storage.table import Table
+from .client_operations import ERROR, OK, ClientOperation, RecordedWrite
+
+MOST = 5
+"""Sentences of one check; the rest is counted."""
+
+Place = tuple[str, str]
+"""Table and key."""
+
+
+class ReplicaView(Protocol):
+    """What the checks see of a process."""
+
+    id: str
+
+    @property
+    def replica(self) -> Replica: ...
+
+    @property
+    def ring(self) -> HashRing:
+        """As the process sees it."""
+
+    def replicated(self, name: str) -> tuple[Table, VersionTable] | None: ...
+
+
+def truncate_messages(sentences: Sequence[str]) -> list[str]:
+    """The first few, and how many more there are."""
+    more = len(sentences) - MOST
+    return list(sentences) if more <= 0 else [*sentences[:MOST], f"… and {more} more like these"]
+
+
+# --- what was written ----------------------------------------------------------------------------
+
+
+class WriteLedger:
+    """What replicas must hold: the join of all acknowledged writes; and may: of all that reached a
+    commit without an error."""
+
+    def __init__(self, operations: Iterable[ClientOperation]) -> None:
+        self.promised: dict[Place, KeyState] = {}
+        self.possible: dict[Place, KeyState] = {}
+        self.by: dict[Place, list[ClientOperation]] = {}
+        self.backwards: list[str] = []
+        """Writes that were given no version, or one not later than what they replaced."""
+        for operation in operations:
+            if operation.status != ERROR:
+                for written in operation.writes:
+                    if _advances_version(written):
+                        self._add(operation, written)
+                    else:
+                        self.backwards.append(
+                            f"stamp went back: c{operation.number} wrote {written.table}"
+                            f"[{written.key}] at {written.version} over {written.before}"
+                        )
+
+    def _add(self, operation: ClientOperation, written: RecordedWrite) -> None:
+        place = (written.table, written.key)
+        state = KeyState(written.version, written.value)
+        _join(self.possible, place, state)
+        if operation.status == OK:
+            _join(self.promised, place, state)
+            self.by.setdefault(place, []).append(operation)
+
+    def culprits(self, place: Place, held: Version | None) -> str:
+        """The calls whose writes are not covered by what is held."""
+        lost = [
+            f"c{operation.number}"
+            for operation in self.by.get(place, ())
+            for written in operation.writes
+            if (written.table, written.key) == place
+            and (held is None or not covers(held, written.version))
+        ]
+        return " ".join(dict.fromkeys(lost))
+
+
+def _advances_version(written: RecordedWrite) -> bool:
+    return written.version is not None and (
+        written.before is None or covers(written.version, written.before)
+    )
+
+
+def _join(states: dict[Place, KeyState], place: Place, state: KeyState) -> None:
+    known = states.get(place)
+    states[place] = state if known is None else merge(known, state)
+
+
+def held_state(process: ReplicaView, place: Place) -> KeyState | None:
+    """A key as a process has it, None when it knows nothing of it."""
+    found = process.replicated(place[0])
+    version = None if found is None else found[1].get(place[1])
+    if found is None or version is None:
+        return None
+    entry = found[0].entry(place[1])
+    return KeyState(version, ABSENT if entry is None else entry.value)
+
+
+def lost_writes(
+    processes: Sequence[ReplicaView], ledger: WriteLedger, outlived: bool = False
+) -> list[str]:
+    """Acknowledged writes that an owner of their key does not have. `outlived`: somebody was out of
+    the ring, whose own writes may outlive a deletion (decision 012, 29)."""
+    wrong = []
+    for place, promised in ledger.promised.items():
+        for process in owners(processes, place):
+            held = held_state(process, place)
+            if held is None and ledger.possible[place].value is ABSENT:
+                continue  # deleted everywhere, if by a call without an answer, and forgotten
+            if outlived and promised.value is ABSENT:
+                continue
+            if held is None or not covers(held.version, promised.version):
+                calls = ledger.culprits(place, None if held is None else held.version)
+                wrong.append(
+                    f"lost write: {process.id} lacks {place[0]}[{place[1]}] as written by {calls}"
+                )
+    return truncate_messages(wrong)
+
+
+def unexpected_values(processes: Sequence[ReplicaView], ledger: WriteLedger) -> list[str]:
+    """Keys with a version that no commit gave them, or with another value than it gave them."""
+    wrong = list(ledger.backwards)
+    for place, possible in ledger.possible.items():
+        for process in owners(processes, place):
+            held = held_state(process, place)
+            if held is None:
+                continue
+            shown = f"{process.id} has {place[0]}[{place[1]}]"
+            if not covers(possible.version, held.version):
+                wrong.append(f"unknown write: {shown} at {held.version}, which nobody wrote")
+            elif held.version == possible.version and held.value != possible.value:
+                wrong.append(f"wrong value: {shown} = {held.value!r}, not {possible.value!r}")
+    return truncate_messages(wrong)
+
+
+# --- where it is ---------------------------------------------------------------------------------
+
+
+def owners(processes: Sequence[ReplicaView], place: Place) -> list[ReplicaView]:
+    """The processes that are to hold a key, of those that live."""
+    from ..protocols.wire.ring_hash import segment_of
+
+    if not processes:
+        return []
+    copies = processes[0].replica.copies(place[0])
+    if copies is None:
+        return list(processes)
+    ids = processes[0].ring.owners(segment_of(place[1]), copies)
+    return [process for process in processes if process.id in ids]
+
+
+def divergent_replicas(processes: Sequence[ReplicaView]) -> list[str]:
+    """Tables that owners do not agree on, and keys that lie where they do not belong."""
+    rings = {process.ring.ids for process in processes}
+    if len(rings) > 1:
+        return [f"rings differ: {sorted(rings)}"]
+    if not processes:
+        return []
+    wrong = []
+    for table in processes[0].replica.tables:
+        copies = processes[0].replica.copies(table)
+        if copies is None:
+            wrong += _table_divergence(table, processes)
+        else:
+            wrong += _misplaced_keys(table, copies, processes)
+    return truncate_messages(wrong)
+
+
+def _table_divergence(table: str, processes: Sequence[ReplicaView]) -> list[str]:
+    first, wrong = processes[0], []
+    mine = _contents(first, table)
+    for other in processes[1:]:
+        theirs = _contents(other, table)
+        wrong += [
+            f"replicas differ: {table}[{key}] is {mine.get(key)} on {first.id}, "
+            f"{theirs.get(key)} on {other.id}"
+            for key in sorted({*mine, *theirs})
+            if mine.get(key) != theirs.get(key)
+        ]
+    return wrong
+
+
+def _contents(process: ReplicaView, table: str) -> Mapping[str, KeyState]:
+    found = process.replicated(table)
+    if found is None:
+        return {}
+    held, versions = found
+    contents: dict[str, KeyState] = {}
+    for segment in versions.segments():
+        for key, version in versions.items_of(segment):
+            entry = held.entry(key)
+            if entry is not None:  # tombstones go at their own time on each node
+                contents[key] = KeyState(version, entry.value)
+    for key, entry in held.scan():
+        if key not in contents:
+            contents[key] = KeyState(Version(entry.value), "without a version")
+    return contents
+
+
+def _misplaced_keys(table: str, copies: int, processes: Sequence[ReplicaView]) -> list[str]:
+    wrong = []
+    held = {process.id: process.replica.digests(table) for process in processes}
+    ring = processes[0].ring
+    for segment in sorted({segment for digests in held.values() for segment in digests}):
+        ids = ring.owners(segment, copies)
+        owning = [process for process in processes if process.id in ids]
+        if len({held[process.id].get(segment, 0) for process in owning}) > 1 and any(
+            _live_keys(process, table, segment) != _live_keys(owning[0], table, segment)
+            for process in owning
+        ):
+            wrong.append(f"replicas differ: owners {ids} of segment {segment} of {table}")
+        wrong += [
+            f"misplaced: {id} holds segment {segment} of {table}, which belongs to {ids}"
+            for id, found in held.items()
+            if id not in ids and found.get(segment)
+        ]
+    return wrong
+
+
+def _live_keys(process: ReplicaView, table: str, segment: int) -> dict[str, Version]:
+    """The keys of a segment that are not deleted: tombstones go at their own time on each node."""
+    found = process.replicated(table)
+    if found is None:
+        return {}
+    items = found[1].items_of(segment)
+    return {key: version for key, version in items if found[0].has(key)}
+
+
+def is_safe_to_lose(victim: ReplicaView, others: Sequence[ReplicaView]) -> bool:
+    """Whether each key that a process holds lies on another one too, as late or later."""
+    for table in victim.replica.tables:
+        found = victim.replicated(table)
+        if found is None:
+            continue
+        for segment in found[1].segments():
+            for key, version in found[1].items_of(segment):
+                if not any(_has_version(other, table, key, version) for other in others):
+                    return False
+    return True
+
+
+def _has_version(process: ReplicaView, table: str, key: str, version: Version) -> bool:
+    found = process.replicated(table)
+    held = None if found is None else found[1].get(key)
+    return held is not None and covers(held, version)
+
+
+# --- identifiers ---------------------------------------------------------------------------------
+
+
+def duplicate_ids(operations: Iterable[ClientOperation]) -> list[str]:
+    """Results of `next_id` that two acknowledged calls were given."""
+    given: dict[tuple[str, int], ClientOperation] = {}
+    wrong = []
+    for operation in operations:
+        if operation.status != OK:
+            continue
+        for counter, number in dict.fromkeys(one[:2] for one in operation.ids):
+            other = given.setdefault((counter, number), operation)
+            if other is not operation:
+                calls = (
+                    f"c{other.number} on {other.node} and c{operation.number} on {operation.node}"
+                )
+                wrong.append(f"repeated id: next_id of {counter} gave {number} to {calls}")
+    return truncate_messages(wrong)

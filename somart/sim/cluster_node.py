@@ -1,0 +1,212 @@
+"""A node of a simulated cluster: the production engine, membership and core behind the driver that
+the bus has in production."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Any
+from zlib import crc32
+
+from ..backends.cluster_engine import ClusterEngine
+from ..backends.engine import Conflict
+from ..backends.eventual.replicated_memory import ReplicatedStore
+from ..base import limits
+from ..cluster.membership.member_table import Change
+from ..cluster.node_assembly import NodeComponents, NodeSettings
+from ..cluster.replication.decommission_drain import DepartureDrain, decommission_blocker
+from ..cluster.single_node import NodeAddresses
+from ..executor.app import App
+from ..jobs.dispatcher import JobOwnership
+from ..jobs.timers import TimerGate
+from ..model.program_spec import ProgramSpec
+from ..protocols.raft.messages import ServiceMessage
+from ..protocols.raft.service import ServiceConfig
+from ..protocols.replica.hash_ring import HashRing
+from ..protocols.replica.key_versions import ABSENT
+from ..protocols.replica.version_table import VersionTable
+from ..protocols.wire.handshake import Hello
+from ..protocols.wire.io_actions import Output
+from ..protocols.wire.messages import Message
+from ..storage.table import Table
+from ..txn.transaction import Transaction
+from .client_operations import RUNNING, RecordedWrite
+from .disk_adapter import SimulatedDrive
+from .machine import ProcessContext
+from .simulated_app import FOLDER, StandaloneProcess
+
+NO_CACHE = 1
+"""Every other node has its tables and their versions on disk: all must behave alike."""
+
+
+class WriteRecorder:
+    """Notes what the calls of clients have written (a `Witness`), with the versions that `shared`
+    gives."""
+
+    def __init__(self, shared: Callable[[], ReplicatedStore]) -> None:
+        self._shared = shared
+
+    def commit(self, commit: Callable[[Transaction], int], transaction: Transaction) -> int:
+        operation = RUNNING.get()
+        if operation is None:
+            return commit(transaction)
+        replicated = self._shared().replicated
+        before = {
+            (table, key): found[1].get(key)
+            for table, pending in transaction.writes.items()
+            if (found := replicated(table.name)) is not None
+            for key in pending.data
+        }
+        try:
+            ticket = commit(transaction)
+        except Conflict:
+            operation.discard_attempt(transaction)
+            raise
+        operation.commits[ticket] = transaction
+        for (table, key), earlier in before.items():
+            found, entry = replicated(table.name), transaction.writes[table].data[key]
+            assert found is not None
+            value = ABSENT if entry is None else entry.value
+            written = RecordedWrite(table.name, key, found[1].get(key), earlier, value)
+            operation.writes.append(written)
+        return ticket
+
+    async def wait_durable(self, wait: Callable[[int], Awaitable[None]], ticket: int) -> None:
+        try:
+            await wait(ticket)
+        except Conflict:
+            operation = RUNNING.get()
+            if operation is not None:
+                operation.discard_attempt(operation.commits.get(ticket))
+            raise
+
+
+class SimulatedMember(StandaloneProcess):
+    """One life of a node, and its host. `service`: bounds of its log, that a test may want
+    narrower."""
+
+    def __init__(
+        self, birth: ProcessContext, spec: ProgramSpec, service: ServiceConfig | None = None
+    ) -> None:
+        self._waking = False
+        super().__init__(birth, spec)
+        addresses = NodeAddresses(birth.machine.address, birth.machine.address)
+        setting = NodeSettings(
+            addresses, birth.seeds, birth.config, birth.clock, birth.rng, service
+        )
+        self._parts = parts = NodeComponents(spec, self.engine, self.app.events, setting, self)
+        self.membership, self.core, self.driver = parts.membership, parts.core, parts.driver
+        self.boot = self.membership.me.boot
+        self.belonging = self.membership.belonging
+        self._gate = parts.gate()
+        parts.start()
+
+    @property
+    def gate(self) -> TimerGate:
+        return self._gate
+
+    @property
+    def job_ownership(self) -> JobOwnership:
+        return self._parts.job_ownership()
+
+    def _open(self, birth: ProcessContext, spec: ProgramSpec) -> App:
+        name = birth.machine.name
+        self.engine: ClusterEngine = ClusterEngine(
+            spec,
+            name,
+            FOLDER,
+            shell=self,
+            clock=birth.clock,
+            disk=SimulatedDrive(birth.machine),
+            config=birth.config,
+            witness=WriteRecorder(lambda: self.engine.shared),
+            cache=NO_CACHE if crc32(name.encode()) % 2 else limits.CACHE_BYTES,
+        )
+        self.commits = self.engine.local.commits
+        return (spec.app_class or App)(spec, self.engine)
+
+    # --- what the parts tell (`hosts.Host`) ------------------------------------------------------
+
+    def wake(self) -> None:
+        if not self._waking:
+            self._waking = True
+            self.machine.world.after(0, self._on_wake)
+
+    def _on_wake(self) -> None:
+        self._waking = False
+        if self.machine.process is self:
+            self.machine.do(lambda _: None)  # what is to be sent is taken after each input
+
+    def send_immediately(self, messages: list[tuple[str, ServiceMessage]]) -> None:
+        """No work takes virtual time, so that nobody waits for signs of life."""
+
+    def divergence_reason(self) -> str:
+        return ""
+
+    def on_leader_change(self, leader: str) -> None:
+        """The trace has the driver's own note of it."""
+
+    def changed(self, change: Change) -> None:
+        """No two machines have one id."""
+
+    def missed(self, peer: Hello) -> str:
+        """A machine that was wiped has its seeds, and founds nothing."""
+        return ""
+
+    def is_called_on(self) -> bool:
+        """Handshakes take no time."""
+        return False
+
+    # --- the process -----------------------------------------------------------------------------
+
+    def admit(self, peer: str, boot: str) -> str:
+        return self.driver.admit(Hello("node", peer, boot))
+
+    def link_up(self, peer: str, dialled: str = "") -> None:
+        self.driver.connected(Hello("node", peer), dialled)
+
+    def link_down(self, peer: str) -> None:
+        self.driver.disconnected(peer)
+
+    def receive(self, peer: str, message: Message) -> None:
+        self.driver.receive(peer, message)
+
+    def tick(self) -> None:
+        self.driver.tick()
+
+    def due(self) -> int | None:
+        return self.driver.next_wakeup()
+
+    def leave(self, for_good: bool = False) -> None:
+        self.driver.leave(for_good)
+
+    def decommission_blocker(self) -> str:
+        return decommission_blocker(self.core)
+
+    def start_decommission(self) -> Callable[[], bool]:
+        departure, voting = DepartureDrain(self.core), self.driver.voting
+        if voting is not None:
+            voting.resign()
+        return lambda: not departure.waiting_for() and not (voting and voting.counts)
+
+    def take(self) -> Iterable[Output]:
+        outputs = self.driver.take()
+        self.driver.store()  # never at once here: it only begins
+        return outputs
+
+    # --- what the checks see ---------------------------------------------------------------------
+
+    @property
+    def idle(self) -> bool:
+        """Whether all that was committed is stored."""
+        return not (self.commits.waiting or self.commits.writing)
+
+    @property
+    def replica(self) -> Any:
+        return self.engine.shared.replica
+
+    @property
+    def ring(self) -> HashRing:
+        return self.membership.ring
+
+    def replicated(self, name: str) -> tuple[Table, VersionTable] | None:
+        return self.engine.shared.replicated(name)

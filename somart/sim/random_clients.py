@@ -1,0 +1,192 @@
+"""Clients that call a program's handlers at random, on random nodes, and what they may expect."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from random import Random
+from typing import TYPE_CHECKING, Any, Protocol
+
+from ..executor.app import App
+from ..jobs.dispatcher import JobDispatcher
+from ..model.program_spec import ProgramSpec
+from ..values import Value
+from .client_operations import ERROR, OK, RUNNING, UNKNOWN, ClientOperation
+from .machine import Machine
+from .random_arguments import ArgumentGenerator, IdentifierPool
+from .state_machine_checks import AllRules, StateObserver
+from .timers import SimulatedTimers
+
+if TYPE_CHECKING:
+    from .simulation import Simulation
+
+PATIENCE_MS = 30_000
+"""A client that has no answer by then gives up; its call may still take effect."""
+WINDOW = 12
+"""Calls with consecutive numbers share names that are not used later: what went wrong with a key
+is not overwritten."""
+TRIES = 3
+"""How many nodes a client knows, at most: it turns to the next when it cannot connect."""
+
+
+@dataclass(frozen=True, slots=True)
+class EntryPoint:
+    """A handler that clients call; `types` are those of its parameters, as written."""
+
+    cell: str
+    handler: str
+    types: tuple[str, ...] = ()
+
+
+class CallTarget(Protocol):
+    """What clients need of a process."""
+
+    app: App
+
+    async def call(self, operation: ClientOperation) -> None: ...
+
+
+class ClientWorkload:
+    """The part of a workload that calls handlers and keeps their history.
+
+    `entries` are what may be called, a subclass may override `choose`.
+    """
+
+    def __init__(
+        self, spec: ProgramSpec, entries: Sequence[EntryPoint], rules: AllRules | None = None
+    ) -> None:
+        self.spec = spec
+        self.entries = list(entries)
+        self.calls: dict[str, int] = {OK: 0, ERROR: 0, UNKNOWN: 0, "refused": 0}
+        self.operations: list[ClientOperation] = []
+        self.carried: list[ClientOperation] = []
+        """What stored calls have written, for each life of a node."""
+        self.ticks: list[tuple[int, str, str]] = []
+        """When which node ran which block."""
+        self.pool = IdentifierPool()
+        self.observer = StateObserver(rules or {})
+        self._arguments = ArgumentGenerator(spec.variants, self.pool, spec.records)
+
+    def begin(self, simulation: Simulation) -> None:
+        """The machines are there, and none has started."""
+        self.simulation = simulation
+        for machine in simulation.machines:
+            machine.born.append(self._born)
+
+    def _born(self, machine: Machine) -> None:
+        process: Any = machine.process
+        self.observer.watch(machine, process.app, self._report_violation)
+        spawn = self.simulation.spawn
+        SimulatedTimers(machine, process.app, process.gate, process.tape, spawn, self.on_timer_tick)
+        if process.app.outboxes:
+            spawn(machine, self._job_runner(machine, process), lasting=True)
+
+    def _job_runner(self, machine: Machine, process: Any) -> Callable[[], Awaitable[None]]:
+        """Carries out the stored calls of a life."""
+        world = self.simulation.world
+        rng = world.stream(f"calls/{machine.name}/{machine.life}")
+        process.app.new_key = lambda: f"{rng.getrandbits(128):032x}"
+        process.app.node = process.id
+
+        def log(line: str) -> None:
+            world.note(machine.name, "log", line)
+
+        dispatcher = JobDispatcher(process.app, log, rng=rng, duty=process.job_ownership)
+        operation = ClientOperation(-1, machine.name, "", "stored calls", (), world.now)
+        self.carried.append(operation)
+
+        async def run() -> None:
+            RUNNING.set(operation)
+            with process.tape.running():
+                await dispatcher.run()
+
+        return run
+
+    def on_timer_tick(self, node: str, timer: str) -> None:
+        """An `every` or `after` block runs on a node."""
+        self.ticks.append((self.simulation.world.now, node, timer))
+
+    def _report_violation(self, node: str, sentence: str) -> None:
+        self.simulation.fail(sentence, node)
+
+    # --- calls -----------------------------------------------------------------------------------
+
+    def call(self, number: int) -> None:
+        """A client calls a node; when it cannot connect it tries others, as a client does."""
+        rng = self.simulation.world.stream(f"call/{number}")
+        machines = self._pick_machines(rng, number)
+        cell, handler, args = self.choose(rng, number)
+        up = next((m for m in machines if m.process is not None and not m.stopping), None)
+        if up is None:
+            self.calls["refused"] += 1
+            return
+        now = self.simulation.world.now
+        operation = ClientOperation(number, up.name, cell, handler, tuple(args), now)
+        self.operations.append(operation)
+        self.send(up, operation)
+
+    def _pick_machines(self, rng: Random, number: int) -> list[Machine]:
+        machines = self.simulation.present()
+        return rng.sample(machines, min(rng.randint(1, TRIES), len(machines)))
+
+    def choose(self, rng: Random, number: int) -> tuple[str, str, Sequence[Value]]:
+        """What is called with the given number: cell, handler, arguments."""
+        entry = rng.choice(self.entries)
+        window = number // WINDOW
+        args = [self._arguments.draw(rng, text, window) for text in entry.types]
+        return entry.cell, entry.handler, args
+
+    def send(self, machine: Machine, operation: ClientOperation) -> None:
+        """The call reaches a machine; a paused one takes it when it goes on."""
+        self.simulation.world.note(machine.name, "call", operation)
+        process: Any = machine.process
+        called: CallTarget = process
+
+        async def run() -> None:
+            await called.call(operation)
+            machine.drain()
+            self.ended(operation)
+
+        machine.do(lambda _: self.simulation.spawn(machine, run))
+
+    def ended(self, operation: ClientOperation) -> None:
+        """A call has been answered."""
+        self.calls[operation.status] += 1
+        self.simulation.world.note(operation.node, "answer", str(operation))
+        if operation.status == OK:
+            self.pool.learn(operation.result)
+
+    # --- what is expected ------------------------------------------------------------------------
+
+    def look(self) -> Sequence[str]:
+        return self.observer.invariants(self.processes())
+
+    def verdict(self) -> Sequence[str]:
+        self.calls[UNKNOWN] = sum(operation.status == UNKNOWN for operation in self.operations)
+        return ()
+
+    def may_wipe(self, machine: Machine) -> bool:
+        return False
+
+    def processes(self) -> list[Any]:
+        """Those that live, by machine."""
+        machines = self.simulation.machines
+        return [machine.process for machine in machines if machine.process is not None]
+
+
+def entry_points_of(
+    spec: ProgramSpec, types: Callable[[str, str], Sequence[str]], left_out: Iterable[str] = ()
+) -> tuple[EntryPoint, ...]:
+    """All public handlers of live cells; `types` gives the parameter types of a cell's handler."""
+    skipped = {"request", "ws", "event", *left_out}
+    return tuple(
+        EntryPoint(cell.soma_name, info.name, tuple(types(cell.soma_name, info.name)))
+        for cell in spec.live
+        for info in cell.soma_handlers.values()
+        if not info.private and info.name not in skipped
+    )
+
+
+def signatures(known: Mapping[tuple[str, str], Sequence[str]]) -> Callable[[str, str], list[str]]:
+    """Parameter types by cell and handler, as `entry_points_of` wants them."""
+    return lambda cell, handler: list(known[cell, handler])

@@ -1,0 +1,106 @@
+"""A program on a simulated machine: the app and its engine, with the disk's time made virtual."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ..backends.sqlite.engine import StandaloneEngine
+from ..cluster.membership.cluster_id import ClusterIdentity
+from ..errors import SomaError
+from ..executor.app import App
+from ..jobs.dispatcher import JobOwnership
+from ..jobs.timers import TimerGate
+from ..model.program_spec import ProgramSpec
+from ..std.clock import ClockOverride
+from ..values import Value
+from .client_operations import ERROR, OK, RUNNING, UNKNOWN, ClientOperation
+from .disk_adapter import SimulatedDrive
+from .machine import ProcessContext
+
+if TYPE_CHECKING:
+    from ..protocols.wire.io_actions import Output
+    from ..protocols.wire.messages import Message
+
+FOLDER = Path("data")
+
+
+class StandaloneProcess:
+    """A process without a cluster: the program alone, as after `serve` without `--join`."""
+
+    def __init__(self, birth: ProcessContext, spec: ProgramSpec) -> None:
+        self.id = birth.machine.name
+        self.machine = birth.machine
+        self.app = self._open(birth, spec)
+        self.tape = ClockOverride(birth.machine.clock.wall)  # `repeatable` has seeded `random`
+
+    @property
+    def gate(self) -> TimerGate | None:
+        """Who may run timers; None: this node, always."""
+        return None
+
+    @property
+    def job_ownership(self) -> JobOwnership | None:
+        """Which stored calls it carries out; None: all."""
+        return None
+
+    def _open(self, birth: ProcessContext, spec: ProgramSpec) -> App:
+        engine = StandaloneEngine(
+            FOLDER, clock=birth.clock.wall, disk=SimulatedDrive(birth.machine)
+        )
+        self.commits = engine.commits
+        return (spec.app_class or App)(spec, engine)
+
+    async def call(self, operation: ClientOperation) -> None:
+        """Carries out a client's call and notes its answer."""
+        RUNNING.set(operation)
+        with self.tape.running():
+            status, result = await self._invoke(operation)
+        operation.end(self.machine.world.now, status, result)
+
+    async def _invoke(self, operation: ClientOperation) -> tuple[str, Value]:
+        try:
+            return OK, await self.app.invoke(
+                operation.cell, operation.handler, list(operation.args)
+            )
+        except SomaError as error:
+            return UNKNOWN if error.definite is False else ERROR, str(error)
+
+    # --- the process -----------------------------------------------------------------------------
+
+    boot = ""
+    belonging: ClusterIdentity | None = None
+
+    def admit(self, peer: str, boot: str) -> str:
+        return ""
+
+    def link_up(self, peer: str, dialled: str = "") -> None:
+        pass
+
+    def link_down(self, peer: str) -> None:
+        pass
+
+    def receive(self, peer: str, message: Message) -> None:
+        pass
+
+    def tick(self) -> None:
+        pass
+
+    def due(self) -> int | None:
+        return None
+
+    def leave(self, for_good: bool = False) -> None:
+        pass
+
+    def decommission_blocker(self) -> str:
+        return ""
+
+    def start_decommission(self) -> Callable[[], bool]:
+        return lambda: True
+
+    def take(self) -> Iterable[Output]:
+        return ()
+
+    def stop(self) -> None:
+        self.app.events.close()

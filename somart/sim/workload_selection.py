@@ -1,0 +1,23 @@
+"""What is simulated for a program: a cluster of its nodes, or a single one."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from ..model.program_spec import ProgramSpec
+from .cluster_clients import ClusterWorkload
+from .cluster_node import SimulatedMember
+from .machine import Factory
+from .random_clients import ClientWorkload, EntryPoint
+from .simulated_app import StandaloneProcess
+from .state_machine_checks import AllRules
+
+
+def build_simulation_target(
+    spec: ProgramSpec, entries: Sequence[EntryPoint], rules: AllRules | None = None
+) -> tuple[Factory, ClientWorkload]:
+    """How to make a process of a program, and clients that call it and check it."""
+    if any(cell.soma_scale is not None for cell in spec.all_cells):
+        return partial(SimulatedMember, spec=spec), ClusterWorkload(spec, entries, rules)
+    return partial(StandaloneProcess, spec=spec), ClientWorkload(spec, entries, rules)

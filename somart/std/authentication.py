@@ -1,0 +1,71 @@
+"""Who is signed in, and passwords (`sign_in`, `sign_out`, `hash_password`, `check_password`).
+
+A session begins with the answer to a request: without one, in a test or on the command line,
+signing in has nobody to tell. Hashes take a while on purpose, and take it in a thread: meanwhile
+the node goes on with everything else.
+"""
+
+from __future__ import annotations
+
+import os
+from base64 import b64decode, b64encode
+from collections.abc import Callable
+from typing import TypeVar
+
+from ..errors import type_error
+from ..http.auth import passwords
+from ..storage.table import TableEntry
+from ..txn.replay_recording import observe
+from ..txn.transaction import CURRENT, current_app
+from ..values.value_types import Value
+from .randomness import generator
+
+T = TypeVar("T")
+
+
+def sign_in(*args: Value) -> None:
+    """`sign_in(user)` or `sign_in(user, roles)`: who gets the answer is this user from now on."""
+    user, roles = args[0], args[1] if len(args) > 1 else []
+    if type(user) is not str or not user:
+        raise type_error("sign_in(user, roles) takes the name of a user as a String")
+    roles = [] if roles is None else [roles] if type(roles) is str else roles
+    if type(roles) is not list or any(type(role) is not str for role in roles):
+        raise type_error("sign_in(user, roles) takes the roles as a List of Strings")
+    CURRENT.get().sign(TableEntry((user, tuple(roles))))
+
+
+def sign_out(*_: Value) -> None:
+    """Whoever gets the answer is nobody from now on."""
+    CURRENT.get().sign(None)
+
+
+async def hash_password(password: Value, *_: Value) -> str:
+    """What may be stored of a password."""
+    _require_text(password, "hash_password(password)")
+    salt = b64decode(observe("hash_password", _salt))
+    return await _in_thread(passwords.make_password_hash, password, salt)
+
+
+async def check_password(password: Value, stored: Value, *_: Value) -> bool:
+    """Whether a password is the one that was hashed. `()` for a user who is not there takes as long
+    as any other, so that nobody learns which users there are."""
+    _require_text(password, "check_password(password, hash)")
+    known = stored if type(stored) is str else ""
+    return await _in_thread(passwords.verify_password, password, known)
+
+
+async def _in_thread(work: Callable[..., T], *args: object) -> T:
+    """Does what takes a while without keeping the event loop."""
+    if passwords.QUICK.get():
+        return work(*args)
+    return await current_app().aside(work, *args)
+
+
+def _require_text(value: Value, call: str) -> None:
+    if type(value) is not str:
+        raise type_error(f"{call} takes the password as a String")
+
+
+def _salt() -> str:
+    draw = generator.randbytes if passwords.QUICK.get() else os.urandom
+    return b64encode(draw(passwords.SALT_BYTES)).decode("ascii")

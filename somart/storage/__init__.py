@@ -1,0 +1,1 @@
+"""Tables, indexes, the row cache and the encoding of stored values."""

@@ -1,0 +1,316 @@
+"""A table of a node on its own. If it is durable, it lies in memory whole while it is small, and on
+disk when it is not.
+
+Slots that evict look at all of their entries, and are bounded: they always lie in memory, and so do
+other tables that somebody looks through often.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import islice
+from typing import TYPE_CHECKING
+
+from ..base import limits
+from ..errors import SomaError
+from .row_cache import RowCache, Unstored, size_of
+from .table import Key, Table, TableEntry, is_reserved_key
+from .value_codec import encode
+
+if TYPE_CHECKING:
+    from ..txn.slot_properties import SlotRules
+    from .disk_table import DiskTable, RowStore, StoredCounts
+    from .table import Loader
+
+_SAMPLE = 16
+"""Rows at each end of a table by which its size is guessed."""
+_LEAST = size_of("string", "") + 50
+"""Hardly any row is smaller."""
+
+
+class StoredTable(Table):
+    """See above, and `DiskTable`."""
+
+    __slots__ = ("_cache", "_disk", "_rows", "_since", "_unprepared", "_usual")
+
+    def __init__(self, name: str, rules: SlotRules, log: bool, cache: RowCache) -> None:
+        self._disk: DiskTable | None = None
+        self._rows: RowStore | None = None
+        self._cache = cache
+        self._usual = 0
+        """What an entry takes, in bytes."""
+        self._since = 1
+        """The revision of what is read from disk."""
+        self._unprepared = rules.ttl is not None
+        """Whether the file may lack what finds the ends of its entries."""
+        super().__init__(name, rules, log)
+        cache.add(self)
+
+    def load_from(self, rows: RowStore | None, loader: Loader) -> None:
+        """Forgets everything in memory. What is stored are these rows, if they can be read one by
+        one, and `loader` gives all of them."""
+        self._rows = rows
+        self.load_lazily(loader)
+
+    def replace(self, rows: RowStore, revision: int, breathe: Callable[[], None]) -> None:
+        """Other rows are in the place of all that there were, from that revision on. Many of them
+        are left on disk, since others wait meanwhile; `breathe` is called now and then if they
+        have to be read."""
+        self._since = revision
+        self.load_from(rows, lambda: _all(rows, revision, breathe))
+        if self.movable and rows.more_than(limits.ROWS_PER_TURN):
+            self._move(rows, self._open(rows, {}, revision))
+        else:
+            self.ready()
+
+    def _bind(self) -> None:
+        if self._disk is not None:
+            self._disk.close()
+            self._disk = None
+        super()._bind()
+
+    # --- in memory or on disk --------------------------------------------------------------------
+
+    @property
+    def resident(self) -> bool:
+        """See `Table.resident`."""
+        return self._disk is None
+
+    @property
+    def movable(self) -> bool:
+        """Whether it may go to disk."""
+        looked_through = self.looked_through or self.order is not None
+        return self._rows is not None and not looked_through
+
+    @property
+    def size(self) -> int:
+        """What it takes while it is in memory whole, in bytes, by the last `measure`."""
+        return 0 if self._rows is None else len(self._entries) * self._usual
+
+    def measure(self) -> None:
+        """Finds out how large entries are now, by the first and the last of them."""
+        entries = self._entries
+        if entries and self._rows is not None:
+            values = entries.values()
+            some = [*islice(values, _SAMPLE), *islice(reversed(values), _SAMPLE)]
+            self._usual = sum(size_of(*encode(entry.value)) for entry in some) // len(some)
+            if self._unprepared and len(entries) >= limits.ENDS_INDEXED_ROWS and self.movable:
+                self._unprepared = False
+                with suppress(SomaError):  # it is damaged, which its next use will say
+                    self._rows.count()
+
+    def _load(self, most: int | None) -> None:
+        """Reads all of it, unless that turns out to be too much."""
+        rows = self._rows
+        if rows is None or not self.movable:
+            super()._load(most)
+            return
+        room = self._cache.spare(self)
+        fits = self._may_fit(rows, room)
+        while fits and self._loader is not None:
+            super()._load(limits.ROWS_PER_TURN if most is None else most)
+            self.measure()
+            self._cache.update_resident_size()
+            fits = self.size <= room and (self._loader is None or self._may_fit(rows, room))
+            if most is not None:
+                break
+        if not fits:
+            entries, self._entries = self._entries, {}
+            self._move(rows, self._open(rows, entries, self._since))
+
+    def _may_fit(self, rows: RowStore, room: int) -> bool:
+        """Judged by the number of rows and the first of them, so that a start reads nothing in
+        vain. Beside tables on disk, many rows that are asked for by key are not worth the wait."""
+        if len(self._entries) > limits.ROWS_PER_TURN:
+            return True
+        most = room // (self._usual if self._entries else _LEAST)
+        if self.by_key and self._cache.large:
+            most = min(most, limits.STATES_BESIDE_DISK)
+        return not rows.more_than(most)
+
+    def move_to_disk(self, unstored: Unstored, revision: int, alone: bool = False) -> None:
+        """Makes room for others; see `DiskTable`. `alone`: nothing but commits of this node has
+        changed it, so that memory says what is stored, unless entries end by themselves."""
+        rows, entries = self._rows, self._entries
+        numbers = None if self._loader is not None else (self.visible(), self._hidden)
+        assert rows is not None, "a table that is not stored is not movable"
+        tickets = {**unstored, **dict.fromkeys(self.dead, 0)}
+        if alone and numbers is not None and self.rules.ttl is None:
+            rows.count(
+                self._stored_counts(list(tickets))
+            )  # to read all keys would hold the node up
+        self._entries = {}
+        disk = self._open(rows, entries, revision, tickets, numbers)
+        self._move(rows, disk, same=numbers is not None)
+
+    def _stored_counts(self, unstored: list[Key]) -> StoredCounts:
+        from .disk_table import StoredCounts
+
+        here = [is_reserved_key(key) for key in unstored if key in self._entries]
+        return StoredCounts(self.visible() - here.count(False), self._hidden - sum(here), unstored)
+
+    def _open(
+        self,
+        rows: RowStore,
+        entries: dict[Key, TableEntry],
+        revision: int,
+        unstored: Unstored | None = None,
+        numbers: tuple[int, int] | None = None,
+    ) -> DiskTable:
+        from .disk_table import DiskTable  # only here: see `cached_row.py`
+
+        # Else its rows would count twice, and half of all would go at once.
+        self._cache.update_resident_size()
+        return DiskTable(
+            rows, self._cache, entries, self._usual, unstored, numbers, revision, self.name
+        )
+
+    def _move(self, rows: RowStore, disk: DiskTable, same: bool = False) -> None:
+        """`same`: those who watch have seen all of these rows."""
+        if self.log and self._loader is not None and (last := rows.last()) is not None:
+            self._continue_log(last)
+        self._loader = self._rest = self._sorted = None
+        self._hidden, self._expiry, self.loading = 0, [], False
+        self._disk, self.entry, self.has = disk, disk.entry, disk.has
+        if self.census is not None:  # it counts what is in memory
+            self.census.clear()
+        if not same:
+            self._notify_reset()
+        elif self.indexes is not None:
+            self.indexes.moved()
+
+    # --- reading ---------------------------------------------------------------------------------
+
+    def visible(self) -> int:
+        """See `Table.visible`."""
+        return super().visible() if self._disk is None else self._disk.visible()
+
+    def total(self) -> int:
+        """See `Table.total`."""
+        return super().total() if self._disk is None else self._disk.total()
+
+    @property
+    def behind(self) -> bool:
+        """See `Table.behind`."""
+        return self._disk is not None and self._disk.behind
+
+    def held(self, key: Key) -> TableEntry | None:
+        """See `Table.held`."""
+        return self._entries.get(key) if self._disk is None else self._disk.entry(key, True)
+
+    def entries(self, keys: Sequence[Key]) -> list[tuple[Key, TableEntry]]:
+        """See `Table.entries`."""
+        return super().entries(keys) if self._disk is None else self._disk.entries(keys)
+
+    def keys(
+        self, after: Key | None = None, most: int | None = None, backwards: bool = False
+    ) -> list[Key]:
+        """See `Table.keys`."""
+        if self._disk is None:
+            return super().keys(after, most, backwards)
+        return self._disk.keys(after, most, backwards)
+
+    def items(
+        self, after: Key | None = None, most: int | None = None, backwards: bool = False
+    ) -> list[tuple[Key, TableEntry]]:
+        """See `Table.items`."""
+        if self._disk is None:
+            return super().items(after, most, backwards)
+        return self._disk.items(after, most, backwards)
+
+    def scan(self) -> Iterator[tuple[Key, TableEntry]]:
+        """See `Table.scan`."""
+        return super().scan() if self._disk is None else self._disk.scan()
+
+    def moment(self) -> Iterator[tuple[Key, TableEntry]]:
+        """See `Table.moment`."""
+        return super().moment() if self._disk is None else self._disk.moment()
+
+    # --- writing ---------------------------------------------------------------------------------
+
+    def put(self, key: Key, entry: TableEntry) -> TableEntry | None:
+        """See `Table.put`; gives None on disk, where `take_back` needs no more."""
+        if self._disk is None:
+            return Table.put(self, key, entry)  # sooner than by `super`
+        self._write(self._disk, key, entry)
+        return None
+
+    def drop(self, key: Key) -> TableEntry | None:
+        """See `Table.drop`; gives None on disk."""
+        if self._disk is None:
+            return super().drop(key)
+        self._write(self._disk, key, None)
+        return None
+
+    def _previous_entry(self, disk: DiskTable, key: Key) -> TableEntry | None:
+        """What there was for those who watch, also if its time is over. That it cannot be read
+        stops no commit: they begin anew."""
+        try:
+            return disk.entry(key, True)
+        except SomaError:
+            self._notify_reset()
+            return None
+
+    def _notify_reset(self) -> None:
+        for watcher in self.watchers:
+            watcher(self, None, None, None)
+
+    def _write(self, disk: DiskTable, key: Key, entry: TableEntry | None) -> None:
+        before = self._previous_entry(disk, key) if self.watchers else None
+        self.version += 1
+        if disk.write(key, entry):
+            self.shape += 1
+        if self.observer is not None:
+            self.observer(self, key)
+        if before is not None or entry is not None:
+            for watcher in self.watchers:
+                watcher(self, key, before, entry)
+
+    def expire(self, now: int) -> None:
+        """See `Table.expire`; on disk all that is over is hidden, and deleted by and by."""
+        if self._disk is None or self.agreed:
+            super().expire(now)
+            return
+        for key in self._disk.take_expired(now, max(0, limits.ENDED_AT_ONCE - len(self.dead))):
+            self._write(self._disk, key, None)
+            self.dead.append(key)
+
+    def overdue(self, now: int) -> list[Key]:
+        """See `Table.overdue`."""
+        return super().overdue(now) if self._disk is None else self._disk.overdue(now)
+
+    def unflushed_keys(self) -> Iterable[Key]:
+        """The keys that are not on disk yet as they are here."""
+        return () if self._disk is None else self._disk.unflushed_keys()
+
+    def queued(self, key: Key, ticket: int) -> None:
+        """See `DiskTable.queued`."""
+        if self._disk is not None:
+            self._disk.queued(key, ticket)
+
+    def take_back(self, revision: int) -> None:
+        """Of all commits that are not on disk, none will ever be. No commit has that revision. What
+        all replicas have agreed on is in their log, and stored another time."""
+        if self._disk is not None and not self.agreed:
+            self._disk.take_back(revision)
+            self.dead = []
+            self.version += 1
+            self.shape += 1
+            if self.observer is not None:
+                self.observer(self, None)
+            self.going_back = True
+            self._notify_reset()
+            self.going_back = False
+
+
+def _all(
+    rows: RowStore, revision: int, breathe: Callable[[], None]
+) -> Iterator[tuple[Key, TableEntry]]:
+    last: Key | None = None
+    while page := rows.page(last, limits.ROWS_PER_PAGE, False, 0):
+        for key, entry in page:
+            entry.revision = revision
+            yield key, entry
+        last = page[-1][0]
+        breathe()

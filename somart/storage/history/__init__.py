@@ -1,0 +1,1 @@
+"""Entity histories and the number of entities in each state."""

@@ -1,0 +1,142 @@
+"""The history of an entity: when it came into each state, by which handler, for whom, and where.
+
+Each transition makes one line (`line_codec.py`), and reads none. It is stored in the same commit as
+the state (`write_buffer.py` says how), and goes to other nodes with it. The newest lines of each
+entity are kept, each for a time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from itertools import pairwise
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ...txn.call_context import BY_HAND, CallContext
+from ...txn.slot_properties import SlotRules
+from ...txn.transaction import Transaction
+from ..table import Table, TableEntry, TransitionEntry
+from .line_codec import Move, encode_origin, join_lines, line_timestamp, time_of
+from .write_buffer import HistoryBuffer
+
+if TYPE_CHECKING:
+    from ...backends.engine import Engine
+
+HISTORY = ".#history"
+"""Ends the names of tables with a row for the history of each entity. They are written where only
+rows reach other nodes, which is under etcd."""
+
+KEEP, DAYS = 12, 90
+"""What `[history]` in soma.toml says unless it is there: transitions for each entity, and the days
+for which each is kept."""
+
+_MOST = 1_000
+"""All lines of an entity are shown at once, and go to a new node in one message."""
+
+_DAY_MS = 86_400_000
+_NOBODY = CallContext("", "")
+
+
+class HistoryRecord(NamedTuple):
+    """A transition: when (ms since the epoch), to which state, by which handler, for whom, and on
+    which node of a cluster. What is not known is empty."""
+
+    at: int
+    state: str
+    handler: str = ""
+    by: str = ""
+    node: str = ""
+
+
+class EntityHistory:
+    """The histories of the entities of one machine, whose states lie in `states`."""
+
+    def __init__(
+        self, engine: Engine, states: Table, cell: str, settings: Mapping[str, Any]
+    ) -> None:
+        self._states = states
+        self._cell = cell
+        self._keep = min(int(settings.get("keep", KEEP)), _MOST)
+        self._life = int(settings.get("days", DAYS) * _DAY_MS)
+        rules = SlotRules(persistent=states.durable, ttl=DAYS * _DAY_MS)  # each row has its own end
+        self.table = engine.table(states.name + HISTORY, rules)
+        self._backlog = HistoryBuffer(states.name, cell, self._keep, self._life, engine.clock)
+        if not states.rows_only:
+            states.beside = self._backlog
+
+    def entry(self, transaction: Transaction, instance: str, state: str, now: int) -> TableEntry:
+        """The entry of an entity that comes into a state, to be written now. The step of its
+        history goes along with it, or is written here."""
+        if self._keep < 1:
+            return TableEntry(state, now)
+        move = instance, state, now, transaction.cause or _NOBODY, transaction.app.node
+        states = self._states
+        if states.rows_only:
+            return self._append_to_row(transaction, move)
+        if self._backlog.unread:
+            self._backlog.ready()  # so that this call is told if they are damaged
+        pending = transaction.writes.get(states)
+        if pending is not None and isinstance(own := pending.data.get(instance), TransitionEntry):
+            return TransitionEntry(state, now, (*own.news, move)[-self._keep :])
+        return TransitionEntry(state, now, (move,))
+
+    def _append_to_row(self, transaction: Transaction, move: Move) -> TableEntry:
+        instance, state, now, cause, node = move
+        row = transaction.read(self.table, instance)
+        past = f"{'' if row is None else row.value}{now}\t{state}\t"
+        past += encode_origin(self._cell, cause.cell, cause.handler, cause.by, node)
+        kept = join_lines(past.split("\n")[-self._keep - 1 : -1])
+        end = (now // _DAY_MS + 1) * _DAY_MS + self._life  # the same for a day's rows
+        transaction.write(self.table, instance, TableEntry(kept, now, end))
+        return TableEntry(state, now)
+
+    def of(self, instance: str, now: int) -> list[HistoryRecord]:
+        """The steps that are known of an entity, the oldest first. Where nodes have moved it at the
+        same time all their steps are there, and the one that has prevailed is the last."""
+        self.table.ready()
+        self._states.ready()
+        row, state = self.table.entry(instance), self._states.entry(instance)
+        found = [] if row is None else parse_history_row(row.value)
+        found += _parse_lines(self._backlog.lines(instance))
+        if state is not None:
+            last = (state.written, state.value)
+            if found and found[-1][:2] != last:
+                found.sort(key=lambda step: step[:2] == last)
+        kept = found[max(0, len(found) - self._keep) :]
+        return [step for step in kept if step.at > now - self._life]
+
+    def is_manual(self, instance: str, at: int) -> bool:
+        """Whether a person has moved an entity at that time."""
+        return any(step.at == at and step.handler == BY_HAND for step in self.of(instance, at))
+
+    def stays(self, instances: Iterable[str], now: int) -> dict[str, list[int]]:
+        """How long these entities have stayed in each state, in ms, unless a person helped."""
+        found: dict[str, list[int]] = {}
+        for instance in instances:
+            for step, after in pairwise(self.of(instance, now)):
+                if after.handler != BY_HAND:
+                    found.setdefault(step.state, []).append(after.at - step.at)
+        return found
+
+
+def parse_history_row(row: str) -> list[HistoryRecord]:
+    """The steps of a row that has a line for each: its time, then the other words."""
+    found = []
+    for line in row.split("\n"):
+        at, *words = line.split("\t")
+        if words and at.isdigit():
+            found.append(_parse_record(int(at), words))
+    return found
+
+
+def _parse_lines(lines: str) -> list[HistoryRecord]:
+    found = []
+    for line in lines.split("\n"):
+        ahead, *words = line.split("\t")[2:] or [""]
+        if words and ahead.isdecimal():
+            found.append(_parse_record(time_of(line_timestamp(line)) - int(ahead), words))
+    return found
+
+
+def _parse_record(at: int, words: list[str]) -> HistoryRecord:
+    """A later version may have more to say of it."""
+    return HistoryRecord(at, *words[: len(HistoryRecord._fields) - 1])

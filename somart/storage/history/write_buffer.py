@@ -1,0 +1,376 @@
+"""The lines of histories on their way to their shelves (decision 031).
+
+A group of commits stores its lines as one row, a *page*, in the same write as the states. In memory
+they are sorted by shelf, and each shelf gets its share when that is large or has waited long.
+A page goes when all of its lines are on shelves; the next process reads those that are left. So a
+transition costs the same whatever its entity has been through, and however many others there are.
+
+Without a database the lines stay in memory.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict, deque
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from itertools import chain, islice
+from typing import NamedTuple
+from zlib import crc32
+
+from ...base import limits
+from ...errors import SomaError
+from ...txn.slot_properties import SlotRules
+from ..table import BackingDatabase, Key, StoredRows, Table, TableEntry
+from .archive import SHELVES_AT_THE_TOP, TOP_SHIFT, HistoryStore, Stored, key_of, root_bucket
+from .line_codec import (
+    Move,
+    encode_entity,
+    encode_transitions,
+    join_lines,
+    line_timestamp,
+    lines_of,
+    retained_lines,
+    timestamp_at,
+)
+
+PAGES, SHELVES = ".#pages", ".#shelves"
+"""End the names of the two tables."""
+
+_DURABLE = SlotRules(persistent=True)
+_NEARLY = 15 / 16
+"""Shares that are nearly old go along with those that are."""
+
+
+class _FlushBatch(NamedTuple):
+    """What is being stored: the lines of this node's commits and those that it has heard, under
+    which key; the shelves that get their shares; how many of the oldest pages go."""
+
+    own: str
+    heard: dict[str, None]
+    page: int
+    shelved: list[int]
+    gone: int
+
+
+class HistoryBuffer:
+    """See above, and `memory.table.Beside`. Of each entity it keeps `keep` lines, each for `life`
+    ms."""
+
+    def __init__(
+        self, states: str, cell: str, keep: int, life: int, clock: Callable[[], int]
+    ) -> None:
+        self.pages = Table(states + PAGES, _DURABLE, log=True)
+        self.shelves = Table(states + SHELVES, _DURABLE)
+        self.mark = timestamp_at(0)
+        """The largest that it has seen."""
+        self.unread = False
+        """Whether `ready` has something to do."""
+        self._cell, self._keep, self._life, self._clock = cell, keep, life, clock
+        self._database: BackingDatabase | None = None
+        self._shelves: HistoryStore | None = None
+        self._reset()
+
+    def _reset(self) -> None:
+        self._own: list[tuple[int, str]] = []
+        """Lines of commits that wait, with the tickets of these."""
+        self._moves: list[tuple[int, Sequence[Move]]] = []
+        """The same for those that have no lines yet."""
+        self._heard: dict[str, None] = {}
+        self._agreed: list[str] = []
+        self._group: _FlushBatch | None = None
+        self._reset_pages()
+
+    def _reset_pages(self) -> None:
+        self._shares: list[bytes | bytearray] = [b""] * SHELVES_AT_THE_TOP
+        """By shelf its lines that are on pages only. Those that have any are bytearrays."""
+        self._begun: OrderedDict[int, int] = OrderedDict()  # a dict is slow to find its first
+        """The first page of each such share, the oldest first. Without a database: its size when it
+        was last cut."""
+        self._full: dict[int, None] = {}
+        self._loose: list[str] = []
+        self._sorted = 0
+        """The newest pages, whose lines are in no share yet; and the key of the first of them."""
+        self._kept: deque[int] = deque()
+        """The keys of the pages. Each is larger than the one before by the room that this takes."""
+        self._next = self._stale = 0
+        """The key of the next page, and one before which pages have been there for too long."""
+        self._noted = (self._clock(), 0)
+        """A time, and the next page then."""
+
+    # --- opening ---------------------------------------------------------------------------------
+
+    def open(self, database: BackingDatabase) -> None:
+        """See `Beside.open`."""
+        self._database, self._shelves, self.unread = database, None, True
+        self._reset()
+
+    def ready(self) -> None:
+        """See `Beside.ready`."""
+        if not self.unread:
+            return
+        assert self._database is not None
+        self._reset_pages()  # an earlier try may have read some
+        for page, entry in sorted(self._database.load(self.pages), key=lambda row: row[0]):
+            self._on_page_stored(page, entry.value)
+            self.mark = max(self.mark, entry.written)
+        self._noted, self.unread = (self._clock(), self._next), False
+
+    def _disk_store(self) -> HistoryStore | None:
+        """None also while the disk has no room for their table."""
+        if self._shelves is None and self._database is not None:
+            rows = self._database.rows_of(self.shelves)
+            self._shelves = None if rows is None else HistoryStore(rows, self._retained)
+        return self._shelves
+
+    def _retained(self, text: str) -> list[str]:
+        return retained_lines(text, self._keep, self._clock() - self._life)
+
+    # --- reading ---------------------------------------------------------------------------------
+
+    def lines(self, entity: Key) -> str:
+        """See `Beside.lines`."""
+        self.ready()
+        name, shelves = encode_entity(entity), self._disk_store()
+        share = self._shares[crc32(name.encode()) >> TOP_SHIFT]
+        waiting = lines_of(name, share.decode() + self._unbucketed_lines())
+        return join_lines(
+            self._retained(waiting if shelves is None else waiting + shelves.lines(name))
+        )
+
+    def _unbucketed_lines(self) -> str:
+        group = () if self._group is None else (self._group.own, *self._group.heard)
+        self._encode_pending(0)
+        own = (lines for _, lines in self._own)
+        return "".join(chain(self._loose, group, own, self._heard, self._agreed))
+
+    def copy(self) -> tuple[int, Iterator[tuple[Key, TableEntry]]]:
+        """See `Beside.copy`."""
+        self.ready()
+        loose: dict[int, bytearray] = {}
+        for line in self._unbucketed_lines().encode().splitlines(keepends=True):
+            number = crc32(line.partition(b"\t")[0]) >> TOP_SHIFT
+            loose.setdefault(number, bytearray()).extend(line)
+        shelves = self._disk_store()
+        numbers = sorted({*loose, *self._begun, *(shelves.used() if shelves else ())})
+        return len(numbers), self._copy_buckets(numbers, loose, self.mark)
+
+    def _copy_buckets(
+        self, numbers: list[int], loose: dict[int, bytearray], mark: int
+    ) -> Iterator[tuple[Key, TableEntry]]:
+        for number in numbers:
+            shelf, shelves = root_bucket(number), self._disk_store()
+            text = (loose.get(number, b"") + self._shares[number]).decode()
+            text += "" if shelves is None else shelves.all_under(shelf)
+            if self.mark > mark:
+                text = join_lines(
+                    [line for line in text.split("\n") if line_timestamp(line) <= mark]
+                )
+            text = join_lines(self._retained(text))
+            yield key_of(shelf, self._clock(), 0, text), TableEntry(text)
+
+    # --- new lines -------------------------------------------------------------------------------
+
+    def tell(self, moves: Sequence[Move]) -> str:
+        """See `Beside.tell`."""
+        lines, self.mark = encode_transitions(moves, self._cell, self.mark)
+        return lines
+
+    def add(self, news: Sequence[Move] | str, ticket: int) -> None:
+        """See `Beside.add`."""
+        if self._database is None:
+            self._keep_in_memory(news if isinstance(news, str) else self.tell(news))
+        elif isinstance(news, str):
+            self._own.append((ticket, news))
+        else:
+            self._moves.append((ticket, news))
+
+    def _encode_pending(self, ticket: int) -> None:
+        """To the moves that have none; all at once if they are of commits up to that one."""
+        waiting, self._moves = self._moves, []
+        if waiting and waiting[-1][0] <= ticket:
+            waiting = [(ticket, [move for _, moves in waiting for move in moves])]
+        self._own += [(own, self.tell(moves)) for own, moves in waiting]
+
+    def hear(self, lines: str) -> None:
+        """See `Beside.hear`."""
+        valid = []
+        for line in lines.split("\n"):
+            if line and (mark := line_timestamp(line)):
+                valid.append(line)
+                if mark > self.mark:
+                    self.mark = mark
+        if self._database is None:
+            self._keep_in_memory(join_lines(valid))
+        elif valid:
+            self._heard[join_lines(valid)] = None
+
+    def agree(self, lines: str, mark: int) -> None:
+        """See `Beside.agree`."""
+        if mark > self.mark:
+            self.mark = mark
+        if self._database is None:
+            self._keep_in_memory(lines)
+        else:
+            self._agreed.append(lines)
+
+    def release(self) -> None:
+        """See `Beside.release`."""
+        if self._agreed:
+            self._heard["".join(self._agreed)], self._agreed = None, []
+
+    def _distribute(self, text: str, page: int) -> None:
+        shares, full = self._shares, limits.BACKLOG_SHELF_BYTES
+        for line in text.encode().splitlines(keepends=True):
+            number = crc32(line.partition(b"\t")[0]) >> TOP_SHIFT
+            if share := shares[number]:
+                share += line
+                if len(share) >= full:
+                    self._full[number] = None
+            else:
+                shares[number], self._begun[number] = bytearray(line), page
+
+    def _keep_in_memory(self, lines: str) -> None:
+        self._distribute(lines, 0)
+        while self._full:
+            number, _ = self._full.popitem()
+            if len(self._shares[number]) >= 3 * self._begun[number]:
+                self._trim_bucket(number)
+
+    def _trim_bucket(self, number: int) -> None:
+        share = bytearray(join_lines(self._retained(self._shares[number].decode())).encode())
+        self._shares[number] = share
+        del self._begun[number]
+        if share:
+            self._begun[number] = len(share)
+
+    def _on_page_stored(self, page: int, text: str) -> None:
+        """A page is stored."""
+        if not self._loose:
+            self._sorted = page
+        self._kept.append(page)
+        self._next = page + len(text) + limits.BACKLOG_PAGE_BYTES
+        self._loose.append(text)
+        if self._next - self._sorted >= limits.BACKLOG_LOOSE_BYTES:
+            self._distribute_pending()
+
+    def _distribute_pending(self) -> None:
+        self._distribute("".join(self._loose), self._sorted)
+        self._loose, self._sorted = [], self._next
+
+    # --- writing ---------------------------------------------------------------------------------
+
+    def writes(self, ticket: int, changes: StoredRows) -> None:
+        """See `Beside.writes`."""
+        if not (self._moves or self._own or self.waits):
+            return
+        if not self._is_intact():  # the node says so; such rows would take other commits along
+            self._own, self._moves, self._heard = [], [], {}
+            return
+        own, heard, self._heard = self._local_lines_up_to(ticket), self._heard, {}
+        text, page = own + "".join(heard), self._next
+        shelved = self._flush_buckets(len(text), changes) if self._is_due() else []
+        gone = self._delete_pages(changes)
+        # Also without lines there is a page: the newest one tells the next process the mark.
+        changes[self.pages.name, page] = (page, text, "string", self.mark, 0)
+        self._group = _FlushBatch(own, heard, page, shelved, gone)
+
+    def _is_intact(self) -> bool:
+        try:
+            self.ready()
+        except SomaError:
+            return False
+        assert self._database is not None
+        damaged = self._database.condition.damaged
+        return not (damaged and {self.pages.name, self.shelves.name} & damaged.keys())
+
+    def _local_lines_up_to(self, ticket: int) -> str:
+        self._encode_pending(ticket)
+        own = self._own
+        self._own = [later for later in own if later[0] > ticket]
+        return "".join([lines for at, lines in own if at <= ticket])
+
+    def _first_needed_page(self) -> int:
+        """The first page with lines that are on no shelf."""
+        return next(iter(self._begun.values()), self._sorted)
+
+    def _is_due(self) -> bool:
+        return bool(self._full) or self._is_old(self._first_needed_page())
+
+    def _is_old(self, page: int, share: float = 1) -> bool:
+        return page < self._stale or self._next - page > limits.BACKLOG_BYTES * share
+
+    def _flush_buckets(self, coming: int, changes: StoredRows) -> list[int]:
+        """Gives some shelves their shares: at least twice as much as is `coming`, and more while
+        that is quick, since rows that are written together share pages of the file."""
+        if (shelves := self._disk_store()) is None:
+            return []
+        if self._is_old(self._sorted):
+            self._distribute_pending()
+        now = self._clock()
+        stored: Stored = {}
+        shelved: dict[int, None] = {}
+        owed, work = 2 * coming, 0
+        try:
+            for number in chain(self._full, self._begun):
+                enough = len(shelved) >= limits.BACKLOG_FEW or work >= limits.BACKLOG_WORK_BYTES
+                if enough and owed <= 0:
+                    break
+                if number not in shelved:
+                    if not (number in self._full or self._is_old(self._begun[number], _NEARLY)):
+                        break
+                    text, shelved[number] = self._shares[number].decode(), None
+                    work += shelves.put(root_bucket(number), text, now, self._next, stored)
+                    owed -= len(text)
+        except SomaError:
+            return []  # the lines stay on their pages
+        for key, row in stored.items():
+            changes[self.shelves.name, key] = None if row is None else (key, row, "string", 0, 0)
+        return list(shelved)
+
+    def _delete_pages(self, changes: StoredRows) -> int:
+        """Deletes some of the pages whose lines are all on shelves, and gives their number."""
+        kept, needed = self._kept, self._first_needed_page()
+        many = len(kept) > limits.BACKLOG_PAGES and kept[limits.BACKLOG_PAGES] <= needed
+        if not (many or (kept and kept[0] < min(needed, self._stale))):
+            return 0
+        gone = [page for page in islice(kept, 4 * limits.BACKLOG_PAGES) if page < needed]
+        changes.update({(self.pages.name, page): None for page in gone})
+        return len(gone)
+
+    def settled(self, stored: bool) -> None:
+        """See `Beside.settled`."""
+        group, self._group = self._group, None
+        if not stored:
+            self._own, self._moves = [], []
+            if group is not None:
+                self._heard.update(group.heard)
+        elif group is not None:
+            for number in group.shelved:
+                self._shares[number] = b""
+                del self._begun[number]
+                self._full.pop(number, None)
+            for _ in range(group.gone):
+                self._kept.popleft()
+            self._on_page_stored(group.page, group.own + "".join(group.heard))
+
+    # --- time ------------------------------------------------------------------------------------
+
+    def sweep(self, changes: StoredRows) -> None:
+        """See `Beside.sweep`."""
+        now = self._clock()
+        if self._database is None:
+            for number in list(islice(self._begun, limits.BACKLOG_FEW)):
+                self._trim_bucket(number)  # which puts it last
+            return
+        if not 0 <= now - self._noted[0] < limits.BACKLOG_MS and not self.unread:
+            self._stale, self._noted = self._noted[1], (now, self._next)
+        with suppress(SomaError):  # they are damaged
+            if (shelves := self._disk_store()) is not None:
+                over = shelves.older(now - self._life)
+                changes.update({(self.shelves.name, key): None for key in over})
+
+    @property
+    def waits(self) -> bool:
+        """See `Beside.waits`."""
+        stale = len(self._kept) > 1 and self._kept[0] < self._stale
+        return bool(self._heard) or stale or self._is_due()

@@ -1,0 +1,65 @@
+"""One index as a table of SQL, and a part of it as a statement."""
+
+from __future__ import annotations
+
+from ..model.query import STATE, STATE_OF, Columns, is_state
+from ..values import Value
+from .index_keys import ABSENT, Place
+
+_PLAIN = (str, int, bool, type(None))
+"""Equal values of one of these kinds have the same place, the same sorts and the same text."""
+
+
+class SqlIndex:
+    """One index: places of its columns, then the key, in this order."""
+
+    def __init__(self, number: int, columns: Columns) -> None:
+        self.columns = columns
+        self.name = f"i{number}"
+        places = [f"c{i}" for i in range(len(columns))]
+        listed = ", ".join([*places, "key"])
+        self.create = f"CREATE TABLE {self.name} ({listed}, PRIMARY KEY ({listed})) WITHOUT ROWID"
+        self.insert = f"INSERT INTO {self.name} VALUES ({', '.join('?' * (len(columns) + 1))})"
+        matching = " AND ".join(f"{column} = ?" for column in places)
+        self.delete = f"DELETE FROM {self.name} WHERE {matching} AND key = ?"
+        moved = ", ".join(f"{column} = ?" for column in places)
+        self.update = f"UPDATE {self.name} SET {moved} WHERE {matching} AND key = ?"
+        self.number = number
+        self._states = tuple(n for n, column in enumerate(columns) if is_state(column))
+        self.by_state = bool(self._states)
+        self._fields = tuple(c.removeprefix(STATE_OF) for c in columns if c != STATE)
+
+    def in_state(self, places: tuple[Place, ...], state: str) -> tuple[Place, ...]:
+        """The places of a row when only its state changes. One that names another entity has none
+        by any state."""
+        found = list(places)
+        for position in self._states:
+            if found[position] != ABSENT:
+                found[position] = state
+        return tuple(found)
+
+    def is_unaffected(self, old: Value, new: Value) -> bool:
+        """Whether it is plain that a row keeps its place, when only its value changes."""
+        if old.__class__ is not dict or new.__class__ is not dict:
+            return False
+        for field in self._fields:
+            one, other = old.get(field), new.get(field)
+            if one.__class__ is not other.__class__ or one.__class__ not in _PLAIN or one != other:
+                return False
+        return True
+
+
+class IndexRange:
+    """A part of an index, as SQL with its values: the rows that may answer a question."""
+
+    __slots__ = ("by_key", "order", "sql", "values")
+
+    def __init__(
+        self, sql: str, values: tuple[Place, ...], by_key: bool, order: tuple[str, bool]
+    ) -> None:
+        self.order = order
+        """The column by which they come, and whether descending; without one by their keys."""
+        self.sql = sql
+        self.values = values
+        self.by_key = by_key
+        """Whether they lie in the order of their keys: then the first ones cost nothing more."""

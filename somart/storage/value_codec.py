@@ -1,0 +1,277 @@
+"""How values are stored: a type tag and a text, so that what is stored comes back equal.
+
+The tags are those of spec 3 §1.6. Differences, all towards keeping more: big integers keep the
+tag `int`, Maps keep their order, NaN and infinities keep their value inside Lists and Maps, and
+a Map with a key that the encoding itself uses is wrapped in `{"__map__": [[key, value], …]}`.
+"""
+
+from __future__ import annotations
+
+import json
+from binascii import a2b_base64
+from collections.abc import Callable, Iterable, Sequence
+from functools import cache
+from itertools import repeat
+from operator import contains
+from sys import intern
+from typing import Any, cast
+
+from ..base import limits
+from ..errors import type_error
+from ..values import Lambda, Value, Variant, text
+from ..values.byte_strings import NAME as BYTES_NAME
+from ..values.byte_strings import TYPE as BYTES
+from ..values.byte_strings import base64_of
+from ..values.response_marker import as_data
+
+_SCALARS = frozenset({int, float, str, bool, type(None)})
+_EXACT = _SCALARS - {float}
+_VARIANT = "__variant__"
+_MAP = "__map__"
+_MARK = '"__'
+"""How both of them begin in a text."""
+_USUAL_DEPTH = 8
+"""Deeper values are written the slow way, which needs less of the stack."""
+
+
+def storable(value: Value) -> Value:
+    """The value as a slot keeps it: Lambdas become the text `<lambda>`, at any depth."""
+    kind = value.__class__
+    if kind in _SCALARS:
+        return value
+    if kind is list:
+        if _SCALARS.issuperset(map(type, value)):
+            return value
+        items = [storable(item) for item in value]
+        return value if _same(items, value) else items
+    if kind is dict:
+        if _SCALARS.issuperset(map(type, value.values())):
+            return as_data(value)
+        kept = [storable(item) for item in value.values()]
+        if not _same(kept, value.values()):
+            value = dict(zip(value, kept, strict=True))
+        return as_data(value)
+    if kind is Variant:
+        return _storable_variant(value)
+    if kind is bytes:
+        return value
+    return "<lambda>" if kind is Lambda else text(value)
+
+
+def _same(new: Any, old: Any) -> bool:
+    return all(a is b for a, b in zip(new, old, strict=True))
+
+
+def _storable_variant(value: Variant) -> Variant:
+    if value.items is not None:
+        return Variant(value.type_name, value.name, tuple(storable(item) for item in value.items))
+    if value.fields is not None:
+        fields = {name: storable(item) for name, item in value.fields.items()}
+        return Variant(value.type_name, value.name, None, fields)
+    return value
+
+
+# --- writing -------------------------------------------------------------------------------------
+
+
+def encode(value: Value) -> tuple[str, str]:
+    """The type tag and the text of a storable value. Raises SomaError for what cannot be kept."""
+    kind = value.__class__
+    if kind is str:
+        return _encode_string(value)
+    if kind is bool:
+        return "bool", "true" if value else "false"
+    if kind is int:
+        return "int", str(value)
+    if kind is float:
+        return "float", repr(value)
+    if value is None:
+        return "null", ""
+    if _is_plain_json(value, _USUAL_DEPTH):
+        try:
+            return "json", fast_encoder()(value).decode()
+        except ValueError:
+            pass  # half a character, or more digits than Python writes
+    tag = "variant" if kind is Variant or kind is bytes else "json"
+    if _deeper_than(value, limits.STORED_DEPTH):
+        raise type_error(f"a value nested deeper than {limits.STORED_DEPTH} cannot be stored")
+    encoded = json.dumps(_plain(value), ensure_ascii=False, separators=(",", ":"))
+    if not _is_unicode(encoded):
+        encoded = json.dumps(_plain(value), separators=(",", ":"))
+    return tag, encoded
+
+
+def _is_plain_json(value: Value, depth: int) -> bool:
+    """Whether it is a List or a Map within that depth, of which the quick writer makes the very
+    text that Python's does. Limits and checksums are taken of that text."""
+    kind = value.__class__
+    if kind is dict:
+        if _VARIANT in value or _MAP in value:
+            return False
+        value = value.values()
+    elif kind is not list:  # the two write exponents in different ways
+        return kind is float and (value == 0 or 1e-4 <= abs(value) < 1e16)
+    if depth <= 0:
+        return False
+    if _EXACT.issuperset(map(type, value)):
+        return True
+    return all(item.__class__ in _EXACT or _is_plain_json(item, depth - 1) for item in value)
+
+
+@cache
+def fast_encoder() -> Callable[[Value], bytes]:
+    """Writes JSON. Imported with the first row that needs it, as the parser is."""
+    import msgspec
+
+    return msgspec.json.Encoder().encode
+
+
+def _deeper_than(value: Value, limit: int) -> bool:
+    """Level by level, without recursion."""
+    level = [value]
+    for _ in range(limit + 1):
+        level = [inner for outer in level for inner in _children(outer)]
+        if not level:
+            return False
+    return True
+
+
+def _children(value: Value) -> Iterable[Value]:
+    kind = value.__class__
+    if kind is list:
+        return cast("list[Value]", value)
+    if kind is dict:
+        return cast("dict[str, Value]", value).values()
+    if kind is Variant:
+        return value.items or (value.fields or {}).values()
+    return ()
+
+
+def _encode_string(value: str) -> tuple[str, str]:
+    if _is_unicode(value):
+        return "string", value
+    return "json", json.dumps(value)  # lone surrogates have no UTF-8 form
+
+
+def _is_unicode(value: str) -> bool:
+    if value.isascii():
+        return True
+    try:
+        value.encode()
+    except UnicodeEncodeError:
+        return False
+    return True
+
+
+def check_key(key: str) -> None:
+    """Raises SomaError when a key has no UTF-8 form and so cannot be stored."""
+    if not _is_unicode(key):
+        raise type_error("a key of a persistent slot must be valid Unicode text")
+
+
+def _plain(value: Value) -> Any:
+    kind = value.__class__
+    if kind in _SCALARS:
+        return value
+    if kind is list:
+        return [_plain(item) for item in value]
+    if kind is Variant:
+        return _plain_variant(value)
+    if kind is bytes:
+        return _plain_variant(Variant(BYTES, BYTES_NAME, (base64_of(value),)))
+    if _VARIANT in value or _MAP in value:
+        return {_MAP: [[key, _plain(item)] for key, item in value.items()]}
+    return {key: _plain(item) for key, item in value.items()}
+
+
+def _plain_variant(value: Variant) -> dict[str, Any]:
+    kind, fields = "unit", None
+    if value.items is not None:
+        kind, fields = "tuple", [_plain(item) for item in value.items]
+    elif value.fields is not None:
+        kind, fields = "struct", [[name, _plain(item)] for name, item in value.fields.items()]
+    return {
+        "__fields__": fields,
+        "__kind__": kind,
+        "__name__": value.name,
+        _VARIANT: value.type_name,
+    }
+
+
+# --- reading -------------------------------------------------------------------------------------
+
+
+def decode(tag: str, stored: str) -> Value:
+    """The value behind a tag and a text. Raises SomaError when the record is damaged."""
+    try:
+        if tag != "json" and tag != "variant":
+            return _scalar(tag, stored)
+        parse, unreadable = _fast_decoder()
+        try:
+            plain = parse(stored)
+        except unreadable:  # only Python takes it for JSON: NaN, infinities, lone surrogates
+            plain = json.loads(stored)
+        if "_" in stored and (_VARIANT in stored or _MAP in stored):  # one letter is found sooner
+            return _restore_values(plain)
+        return plain
+    except (ValueError, KeyError, TypeError) as error:
+        raise type_error(f"damaged record in the database: {tag} {stored[:40]!r}") from error
+
+
+def decode_batch(tags: Sequence[str], stored: Sequence[str]) -> Sequence[Value] | None:
+    """The values of many records at once, if all are Strings, or all plain JSON, as in most tables.
+    Else None: `decode` reads them one by one, and says which is damaged."""
+    kinds = set(tags)
+    if kinds == {"string"}:
+        return stored
+    if kinds != {"json"}:
+        return None
+    parse, unreadable = _fast_decoder()
+    try:
+        marked = any(map(contains, stored, repeat(_MARK)))
+        return None if marked else list(map(parse, stored))
+    except (unreadable, ValueError, TypeError):
+        return None
+
+
+def _scalar(tag: str, stored: str) -> Value:
+    if tag == "string":
+        return stored
+    if tag == "int":
+        return int(stored)
+    if tag == "float":
+        return float(stored)
+    if tag == "bool":
+        return stored == "true"
+    if tag == "null":
+        return None
+    raise ValueError(f"unknown tag {tag}")
+
+
+@cache
+def _fast_decoder() -> tuple[Callable[[str], Any], type[Exception]]:
+    """What `json.loads` does, several times as fast, and with one text for a field's name in all
+    rows. Imported with the first row that needs it: many programs have none."""
+    import msgspec
+
+    return msgspec.json.Decoder().decode, msgspec.DecodeError
+
+
+def _restore_values(found: Any) -> Value:
+    """Plain data with the Maps and variants that are written in it."""
+    if found.__class__ is list:
+        return [_restore_values(item) for item in found]
+    if found.__class__ is not dict:
+        return found
+    if _MAP in found:
+        return {key: _restore_values(item) for key, item in found[_MAP]}
+    if _VARIANT not in found:
+        return {key: _restore_values(item) for key, item in found.items()}
+    kind, fields = found["__kind__"], found["__fields__"]
+    items = tuple(map(_restore_values, fields)) if kind == "tuple" else None
+    if items is not None and found[_VARIANT] == BYTES:
+        return a2b_base64(items[0])
+    named = (
+        {intern(name): _restore_values(item) for name, item in fields} if kind == "struct" else None
+    )
+    return Variant(intern(found[_VARIANT]), intern(found["__name__"]), items, named)

@@ -1,0 +1,1 @@
+"""Transactions and the objects that handlers use inside them: slots, state machines and events."""

@@ -1,0 +1,567 @@
+"""Slots: what `slot.get(k)` and its relatives do (spec 3 §1.5), with enforced properties."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine, Iterable, Sequence
+from functools import partial
+from types import NoneType
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast, overload
+
+from .. import ops
+from ..base import limits
+from ..errors import (
+    FAILURES,
+    UNDEFINED_FUNCTION,
+    UNDEFINED_VARIABLE,
+    as_soma_error,
+    require_failed,
+)
+from ..model.program_spec import Prop
+from ..model.query import Asked, Columns, is_state
+from ..model.row_fields import sort_rows, top_rows
+from ..storage.eviction import EvictionCursor, EvictionOrder
+from ..storage.indexes import TableIndexes
+from ..storage.table import IncrementEntry, Table, TableEntry
+from ..storage.value_codec import encode, storable
+from ..values import Lambda, Value, text
+from ..values.json_codec import looks_like_json
+from ..values.numbers import as_int
+from .index_scan import IndexScanner
+from .slot_properties import rules_of
+from .transaction import CURRENT, PendingWrites, Transaction
+
+if TYPE_CHECKING:
+    from ..model.cell import Cell
+    from .async_slot import SharedSlot
+    from .state_machine import Machine
+
+S = TypeVar("S", "Slot", "SharedSlot")
+Values = list[Any]
+Keys = list[str]
+Invariant = Callable[[int, str, str], Any]
+Make = Callable[[Any, int, int], TableEntry]
+"""From a value and the times of writing and expiry."""
+
+
+def drive(result: Any, what: str = "an invariant") -> Any:
+    """The value of a call that may be a coroutine which never waits."""
+    if not isinstance(result, Coroutine):
+        return result
+    try:
+        result.send(None)
+    except StopIteration as end:
+        return end.value
+    result.close()
+    raise RuntimeError(f"{what} must not wait")
+
+
+class Slot:
+    """A slot of a cell, bound to its tables. Operations need a running transaction."""
+
+    def __init__(self, decl: SlotDecl[Any], cell: Cell) -> None:
+        engine = self._engine = cell.app.engine
+        base = f"{cell.soma_path}.{decl.name}"
+        self.name = decl.name
+        self.rules = rules_of(decl.props)
+        self._table = engine.table(base, self.rules)
+        self._log = engine.table(f"{base}#log", self.rules, log=True)
+        self._history: Table | None = None
+        if self.rules.versioned:
+            self._history = engine.table(f"{base}#versions", self.rules, log=True)
+        self._clock = engine.clock
+        self._record_key = engine.record_key
+        self._sums = engine.sums(self._table) and not (self.rules.timed or self.rules.immutable)
+        self._invariants: list[Invariant] = [
+            getattr(cell, info.method)
+            for info in cell.soma_invariants.values()
+            if decl.name in info.slots
+        ]
+        self._asked = decl.indexes
+        self._reader: IndexScanner | None = None
+        self._parses = not _holds_strings(decl.type_text)
+        self._timed = self.rules.timed
+        self._evicts = self.rules.evict is not None
+        self._free = not self._invariants and not (
+            self.rules.timed
+            or self.rules.has_size_limits
+            or self.rules.immutable
+            or self.rules.versioned
+            or self.rules.capacity is not None
+        )
+
+    def index(self, machine: Machine | None) -> None:
+        """Makes the indexes that the program's questions need. Their entities have the states of
+        this machine."""
+        if not self._asked or self._engine.sharded(self._table):
+            return
+        states = any(is_state(column) for columns in self._asked for column in columns)
+        if machine is None or not states:
+            indexes = TableIndexes(self._table, self._asked)
+        else:
+            indexes = TableIndexes(self._table, self._asked, machine.table, machine.decl.initial)
+        self._reader = IndexScanner(indexes)
+
+    @property
+    def table(self) -> Table:
+        """Where the values lie."""
+        return self._table
+
+    @property
+    def log(self) -> Table:
+        """Where the records of `append` lie."""
+        return self._log
+
+    @property
+    def reads_before_set(self) -> bool:
+        """Whether `set` depends on what the key was."""
+        return not self._free
+
+    # --- reading ---------------------------------------------------------------------------------
+
+    def get(self, key: Value) -> Value:
+        """The value, or unit. A String that reads as a JSON Map or List comes back parsed, unless
+        the slot is declared to hold Strings."""
+        if key.__class__ is not str:
+            key = text(key)
+        if self._timed:
+            self._expire()
+        entry = CURRENT.get().read(self._table, key)
+        if entry is None:
+            return None
+        if self._evicts:
+            CURRENT.get().use(self._table, key)
+        value = entry.value
+        return (
+            looks_like_json(value) if self._parses and value.__class__ is str and value else value
+        )
+
+    def has(self, key: Value) -> bool:
+        """Whether the key is there, even with unit as its value."""
+        self._expire()
+        return CURRENT.get().read(self._table, text(key)) is not None
+
+    def len(self) -> int:
+        """Visible keys plus records of the log."""
+        self._expire()
+        transaction = CURRENT.get()
+        return transaction.count(self._table) + transaction.count(self._log)
+
+    def keys(self, after: Value = None, most: Value = None, last: bool = False) -> Keys:
+        """Ascending, without reserved ones. With `most` no more than the first ones after a key, or
+        the last ones; all when it is negative."""
+        self._expire()
+        number = -1 if most is None else as_int(most)
+        if number < 0 or type(after) not in (str, NoneType):
+            return CURRENT.get().keys(self._table)
+        return CURRENT.get().page_of_keys(self._table, number, last, after)
+
+    def values(self, most: Value = None, last: bool = False) -> Values:
+        """In the order of `keys`, as stored."""
+        self._expire()
+        number = -1 if most is None else as_int(most)
+        if number < 0:
+            return [entry.value for _, entry in CURRENT.get().entries(self._table)]
+        return [entry.value for _, entry in CURRENT.get().page(self._table, number, last)]
+
+    def among(self, *conditions: Asked, few: bool = False) -> Iterable[Any]:
+        """Those of `values` that may fulfil all conditions: the others are read by an index, if one
+        knows, and not at all. With `few` somebody reads only some of them, and must not write
+        before the last."""
+        if self._reader is not None:
+            self._expire()
+            found = self._reader.among(CURRENT.get(), conditions, few)
+            if found is not None:
+                return found
+            if not self._table.resident:
+                read = self._reader.scan_pages if few else self._reader.scan_snapshot
+                return read(CURRENT.get())
+        return self.values()
+
+    def first(
+        self,
+        most: Value,
+        test: Lambda | None,
+        *conditions: Asked,
+        by: str = "",
+        descending: bool = False,
+    ) -> Values:
+        """So many of `values` that pass a test, in the order of a field as `sort_by` has it. The
+        conditions say the same as the test, to an index."""
+        number = as_int(most)
+        passes = None if test is None else test.fn
+        if self._reader is not None:
+            self._expire()
+            found = self._reader.first(CURRENT.get(), number, (by, descending), passes, conditions)
+            if found is not None:
+                return found
+            if not self._table.resident and number >= 0:
+                all_rows = self._reader.scan_snapshot(CURRENT.get())
+                passing = (row for row in all_rows if passes is None or ops.truthy(passes(row)))
+                if by:
+                    return top_rows(passing, by, descending, number)
+                return [row for place, row in enumerate(passing) if place < number]
+        rows = self.values()
+        if passes is not None:
+            rows = [row for row in rows if ops.truthy(passes(row))]
+        if by:
+            rows = sort_rows(rows, by, descending)
+        return rows[:number] if number >= 0 else rows
+
+    def counted(self, column: str) -> Values | None:
+        """What `agg` gives that only counts by a field, if an index knows."""
+        if self._reader is None:
+            return None
+        self._expire()
+        found = self._reader.tally(CURRENT.get(), column)
+        if found is None:
+            return None
+        return [{column: value, "count": n, f"{column}_count": n} for value, n in found]
+
+    def list(self, most: Value = None, last: bool = False) -> Values:
+        """The log in order, or the values when it is empty."""
+        self._expire()
+        number = -1 if most is None else as_int(most)
+        transaction = CURRENT.get()
+        if number < 0:
+            log = transaction.entries(self._log)
+        else:
+            log = transaction.page(self._log, number, last)
+        return [entry.value for _, entry in log] if log else self.values(most, last)
+
+    def as_map(self) -> dict[str, Any]:
+        """The Map that a bare slot name denotes in a guard (§2.3)."""
+        self._expire()
+        return {key: entry.value for key, entry in CURRENT.get().entries(self._table)}
+
+    def backend(self) -> str:
+        """`memory` or `sqlite`."""
+        return "sqlite" if self._table.durable else "memory"
+
+    # --- writing ---------------------------------------------------------------------------------
+
+    def set(self, key: Value, value: Value) -> Value:
+        """Inserts or replaces; gives unit. Raises SomaError when a rule forbids it."""
+        if key.__class__ is not str:
+            key = text(key)
+        if self._free:
+            CURRENT.get().write(self._table, key, TableEntry(storable(value)))
+        else:
+            self._put(key, storable(value), TableEntry)
+        return None
+
+    def add(self, key: Value, amount: Value, default: Value = None) -> Value:
+        """`set(key, (get(key) ?? default) + amount)`, in a form that keeps the additions that other
+        nodes make at the same time. Gives unit. Raises SomaError when `+` or `set` would."""
+        return self._increment(key, amount, default, ops.add)
+
+    def subtract(self, key: Value, amount: Value, default: Value = None) -> Value:
+        """The same with `-`."""
+        return self._increment(key, amount, default, ops.sub)
+
+    def _increment(
+        self, key: Value, amount: Value, default: Value, operator: Callable[[Value, Value], Value]
+    ) -> Value:
+        if key.__class__ is not str:
+            key = text(key)
+        value = self.get(key)
+        before = default if value is None else value
+        after = operator(before, amount)
+        self._put(key, storable(after), self._increment_factory(key, before, after, value is None))
+        return None
+
+    def _increment_factory(self, key: str, before: Value, after: Value, absent: bool) -> Make:
+        """How to make the entry: with the amount for other nodes to add, if it can be summed."""
+        if not self._sums or before.__class__ is not int or after.__class__ is not int:
+            return TableEntry
+        transaction = CURRENT.get()
+        pending = transaction.writes.get(self._table)
+        own = pending is not None and key in pending.data
+        entry = transaction.read(self._table, key)
+        if own and not isinstance(entry, IncrementEntry):
+            return TableEntry  # written here before: a plain write it stays
+        amount, default = after - before, before if absent else 0
+        base = None if transaction.far is None else transaction.far.states.get((self._table, key))
+        if isinstance(entry, IncrementEntry):
+            amount, default = amount + entry.amount, entry.default
+        return lambda value, _written, _expires: IncrementEntry(value, amount, default, base)
+
+    def _put(self, key: str, value: Value, make: Make) -> None:
+        transaction = CURRENT.get()
+        if self._free:
+            transaction.write(self._table, key, make(value, 0, 0))
+            return
+        mark = transaction.guard()
+        try:
+            self._set(transaction, key, value, make)
+            self._check(f'set("{key}")', key)
+        except FAILURES:
+            transaction.rollback(mark)
+            raise
+        transaction.release()
+
+    def delete(self, key: Value) -> bool:
+        """Whether the key was there. Raises SomaError when `retain` or an invariant forbids it."""
+        self._expire()
+        key = text(key)
+        transaction = CURRENT.get()
+        entry = transaction.read(self._table, key)
+        if entry is None:
+            return False
+        mark = transaction.guard()
+        try:
+            self._reject_if_retained(entry, f'delete("{key}")')
+            self._save_version(transaction, key, entry)
+            transaction.write(self._table, key, None)
+            self._check(f'delete("{key}")', key)
+        except FAILURES:
+            transaction.rollback(mark)
+            raise
+        transaction.release()
+        return True
+
+    def append(self, value: Value) -> Value:
+        """Adds a record to the slot's log; gives unit."""
+        transaction = CURRENT.get()
+        key = self._record_key(self._log)
+        mark = transaction.guard()
+        try:
+            stored = storable(value)
+            self._expire()
+            self._limit_element(stored)
+            self._ensure_capacity(transaction, "append()", log_first=True)
+            self._add(transaction, self._log, key, self._entry(stored), new=True)
+            self._check("append()", "")
+        except FAILURES:
+            transaction.rollback(mark)
+            raise
+        transaction.release()
+        return None
+
+    def _set(self, transaction: Transaction, key: str, value: Value, make: Make) -> None:
+        self._expire()
+        self._limit_sizes(key, value)
+        old = transaction.read(self._table, key)
+        if old is None:
+            self._ensure_capacity(transaction, f'set("{key}")', log_first=False)
+        elif self.rules.immutable:
+            raise require_failed(
+                f"slot '{self.name}' is immutable: set(\"{key}\") refused, the key exists"
+            )
+        else:
+            self._save_version(transaction, key, old)
+            if self._evicts:
+                transaction.use(self._table, key)
+        self._add(transaction, self._table, key, self._entry(value, make), old is None)
+
+    @staticmethod
+    def _add(
+        transaction: Transaction, table: Table, key: Any, entry: TableEntry, new: bool
+    ) -> None:
+        transaction.write(table, key, entry)
+        if new and table.order is not None:
+            _eviction_cursor(transaction.writes[table], table, table.order).add(key)
+
+    # --- properties ------------------------------------------------------------------------------
+
+    def _expire(self) -> None:
+        if self._timed:
+            now = self._clock()
+            for table in (self._table, self._log):
+                table.ready()
+                if table.agreed:
+                    _delete_expired(table, now)
+                else:
+                    table.expire(now)
+
+    def _entry(self, value: Value, make: Make = TableEntry) -> TableEntry:
+        if not self._timed:
+            return make(value, 0, 0)
+        now = self._clock()
+        ttl = self.rules.ttl
+        return make(value, now, 0 if ttl is None else now + max(ttl, self.rules.retain or 0))
+
+    def _retained(self, entry: TableEntry) -> bool:
+        retain = self.rules.retain
+        return retain is not None and self._clock() < entry.written + retain
+
+    def _reject_if_retained(self, entry: TableEntry, what: str) -> None:
+        if self._retained(entry):
+            left = entry.written + (self.rules.retain or 0) - self._clock()
+            raise require_failed(
+                f"slot '{self.name}' retains its entries: {what} refused for {left} ms more"
+            )
+
+    def _save_version(self, transaction: Transaction, key: str, old: TableEntry) -> None:
+        if self._history is not None:
+            number = self._record_key(self._history)
+            record = {"key": key, "value": old.value, "replaced_at": self._clock()}
+            transaction.write(self._history, number, TableEntry(record))
+            if self._history.textual:
+                self._trim_history(transaction, self._history)
+                return
+            oldest = number - limits.VERSIONS_PER_SLOT
+            if oldest > 0 and transaction.read(self._history, oldest) is not None:
+                transaction.write(self._history, oldest, None)
+
+    @staticmethod
+    def _trim_history(transaction: Transaction, history: Table) -> None:
+        """In a cluster records have stamps for keys; they go by the hundred, as that takes time."""
+        spare = transaction.count(history) - limits.VERSIONS_PER_SLOT
+        if spare >= limits.VERSIONS_TRIMMED:
+            for oldest in transaction.keys(history)[:spare]:
+                transaction.write(history, oldest, None)
+
+    def _limit_sizes(self, key: str, value: Value) -> None:
+        if not self.rules.has_size_limits:
+            return
+        self._limit("max_key_bytes", self.rules.max_key_bytes, key)
+        if self.rules.max_value_bytes is not None:
+            self._limit("max_value_bytes", self.rules.max_value_bytes, encode(value)[1])
+        if value.__class__ is list:
+            for item in value:
+                self._limit_element(item)
+
+    def _limit_element(self, value: Value) -> None:
+        if self.rules.max_element_bytes is not None:
+            self._limit("max_element_bytes", self.rules.max_element_bytes, encode(value)[1])
+
+    def _limit(self, name: str, limit: int | None, stored: str) -> None:
+        size = len(stored.encode("utf-8", "surrogatepass"))
+        if limit is not None and size > limit:
+            raise require_failed(f"{name}({limit}) of slot '{self.name}' exceeded: {size} bytes")
+
+    def _ensure_capacity(self, transaction: Transaction, what: str, log_first: bool) -> None:
+        capacity = self.rules.capacity
+        if capacity is None:
+            return
+        used = transaction.count(self._table) + transaction.count(self._log)
+        while used >= capacity:
+            if not (self._evicts and self._evict(transaction, log_first)):
+                raise require_failed(
+                    f"capacity({capacity}) of slot '{self.name}' reached: {what} refused"
+                )
+            used -= 1
+
+    def _evict(self, transaction: Transaction, log_first: bool) -> bool:
+        tables = (self._log, self._table) if log_first else (self._table, self._log)
+        return any(self._evict_from(transaction, table) for table in tables)
+
+    def _evict_from(self, transaction: Transaction, table: Table) -> bool:
+        order = table.order
+        assert order is not None, "`evict` gives a table an order"
+        order.release(self._clock())
+        pending = transaction.writes.get(table)
+        room = EvictionCursor(order) if pending is None else _eviction_cursor(pending, table, order)
+        key = room.take(table.rng, partial(transaction.read, table), self._retained)
+        if key is not None:
+            transaction.write(table, key, None)
+            transaction.writes[table].room = room
+        return key is not None
+
+    # --- invariants ------------------------------------------------------------------------------
+
+    def _check(self, what: str, key: str) -> None:
+        """Raises SomaError when an invariant of the slot's memory block is false now (§1.9)."""
+        if self._invariants:
+            transaction, near = CURRENT.get(), CURRENT.get().near
+            transaction.near = True  # an invariant must not wait for other nodes
+            try:
+                self._check_invariants(what, key)
+            finally:
+                transaction.near = near
+
+    def _check_invariants(self, what: str, key: str) -> None:
+        for invariant in self._invariants:
+            try:
+                holds = drive(invariant(self.len(), self.name, key))
+            except FAILURES as error:
+                if as_soma_error(error).kind in (UNDEFINED_VARIABLE, UNDEFINED_FUNCTION):
+                    raise  # it can never hold, and guards nothing
+                continue  # else only an outcome of `false` is a violation
+            if holds is False:
+                raise require_failed(f"memory invariant violated on '{self.name}' after {what}")
+
+
+class SlotDecl(Generic[S]):
+    """A slot of a cell class. On an instance it is the bound slot."""
+
+    @overload
+    def __init__(
+        self: SlotDecl[Slot],
+        name: str,
+        type_text: str,
+        props: Sequence[Prop] = (),
+        shared: Literal[False] = False,
+        indexes: Sequence[Columns] = (),
+    ) -> None: ...
+
+    @overload
+    def __init__(
+        self: SlotDecl[SharedSlot],
+        name: str,
+        type_text: str,
+        props: Sequence[Prop] = (),
+        *,
+        shared: Literal[True],
+        indexes: Sequence[Columns] = (),
+    ) -> None: ...
+
+    def __init__(
+        self,
+        name: str,
+        type_text: str,
+        props: Sequence[Prop] = (),
+        shared: bool = False,
+        indexes: Sequence[Columns] = (),
+    ) -> None:
+        self.name = name
+        self.type_text = type_text
+        self.props = tuple(props)
+        self.shared = shared
+        self.indexes = tuple(indexes)
+        self.attribute = name
+
+    def __set_name__(self, owner: type[Cell], attribute: str) -> None:
+        self.attribute = attribute
+
+    @overload
+    def __get__(self, cell: None, owner: type[Cell]) -> SlotDecl[S]: ...
+
+    @overload
+    def __get__(self, cell: Cell, owner: type[Cell]) -> S: ...
+
+    def __get__(self, cell: Cell | None, owner: type[Cell]) -> SlotDecl[S] | S:
+        if cell is None:
+            return self
+        bound: Any = _replicated_slot(self, cell) if self.shared else Slot(self, cell)
+        cell.__dict__[self.attribute] = bound  # from now on found before the declaration
+        return cast("S", bound)
+
+
+def _eviction_cursor(pending: PendingWrites, table: Table, order: EvictionOrder) -> EvictionCursor:
+    """Made anew after a rollback, which may have brought back what was evicted."""
+    if pending.room is None:
+        own = pending.data.items()
+        added = (key for key, entry in own if entry is not None and not table.has(key))
+        pending.room = EvictionCursor(order, added)
+    return pending.room
+
+
+def _holds_strings(type_text: str) -> bool:
+    """Whether a declared type says that the values are Strings."""
+    return "".join(type_text.split()).rpartition(",")[2].rstrip(">?") == "String"
+
+
+def _replicated_slot(decl: SlotDecl[Any], cell: Cell) -> SharedSlot:
+    from .async_slot import SharedSlot
+
+    return SharedSlot(decl, cell)
+
+
+def _delete_expired(table: Table, now: int) -> None:
+    """Lets the transaction that looks delete what is over."""
+    transaction = CURRENT.get()
+    for key in table.overdue(now):
+        entry = transaction.read(table, key)
+        if entry is not None and entry.expires and entry.expires <= now:
+            transaction.write(table, key, None)

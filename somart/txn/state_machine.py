@@ -1,0 +1,244 @@
+"""State machines: instances that move along declared arrows (spec 3 §2)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from inspect import isawaitable
+from typing import TYPE_CHECKING, Any, overload
+
+from ..errors import illegal_transition, type_error
+from ..model.program_spec import Arrow, Prop
+from ..storage.history.disk_state_counts import DiskStateCounts
+from ..storage.history.entity_history import EntityHistory
+from ..storage.history.state_counts import InitialStateTracker
+from ..storage.table import Table, TableEntry
+from ..values import Value, operand_type_name, text
+from .slot_properties import SlotRules
+from .transaction import CURRENT
+
+if TYPE_CHECKING:
+    from ..executor.app import App
+    from ..model.cell import Cell
+
+
+SINCE = ".#since"
+"""Ends the names of tables that say when entities came into their states."""
+
+
+class Machine:
+    """A machine of a cell, bound to the table of its instances."""
+
+    def __init__(self, decl: MachineDecl, cell: Cell) -> None:
+        self.decl = decl
+        self.cell = cell
+        engine = cell.app.engine
+        rules = SlotRules(persistent=cell.app.persistent)
+        name = f"{cell.soma_path}.#machine.{decl.name}"
+        self.table = engine.table(name, rules)
+        self.table.by_key = True
+        self._timed = timed_states(type(cell), decl)
+        self.since = engine.table(name + SINCE, rules) if self._timed else None
+        """When entities came into the states that an `after` watches (`jobs/state_timeouts.py`)."""
+        if self.since is not None:
+            self.since.looked_through = True
+        self.past = EntityHistory(
+            engine, self.table, cell.soma_path, cell.app.spec.manifest.history
+        )
+        self.census = DiskStateCounts(
+            self.table, engine.clock, decl.initial, decl.states, decl.final, self.past.is_manual
+        )
+        self.home = home = _entity_table(cell)
+        """Where the entities lie that have not moved yet."""
+        if home is not None and home.census is None:
+            home.census = InitialStateTracker(
+                self.census, self.census.excludes_initial, engine.clock
+            )
+        self._limit = _max_instances(decl.props)
+
+    def status(self, instance: Value) -> str:
+        """The current state; the initial one for an instance never seen."""
+        transaction, name = CURRENT.get(), text(instance)
+        transaction.entity = name
+        entry = transaction.read(self.table, name)
+        return self.decl.initial if entry is None else str(entry.value)
+
+    def targets(self, instance: Value) -> list[Value]:
+        """The targets of arrows that leave the current state, in declaration order."""
+        return self._targets(self.status(instance))
+
+    def transition(self, instance: Value, to: Value) -> dict[str, Value]:
+        """Moves an instance. Raises SomaError when no arrow or its guard lets it (§2.3)."""
+        names, arrow = self._begin(instance, to)
+        if arrow.guard is not None:
+            self._check_guard(names, getattr(self.cell, arrow.guard)(**names))
+        return self._end(names, arrow)
+
+    async def transition_async(self, instance: Value, to: Value) -> dict[str, Value]:
+        """The same for machines whose guards or effects may wait."""
+        names, arrow = self._begin(instance, to)
+        if arrow.guard is not None:
+            allowed = getattr(self.cell, arrow.guard)(**names)
+            self._check_guard(names, await allowed if isawaitable(allowed) else allowed)
+        self._store(names)
+        if arrow.effect is not None:
+            outcome = getattr(self.cell, arrow.effect)(**names)
+            if isawaitable(outcome):
+                await outcome
+        return _transition_result(names)
+
+    def _begin(self, instance: Value, to: Value) -> tuple[dict[str, str], Arrow]:
+        current, target = self.status(instance), text(to)
+        for arrow in self.decl.arrows:
+            if arrow.target == target and arrow.source in (current, "*"):
+                return {"_from": current, "_to": target, "_id": text(instance)}, arrow
+        listed = ", ".join(map(str, self._targets(current)))
+        raise illegal_transition(
+            f"invalid transition: {current} → {target}. "
+            f"Current state: '{current}'. Valid targets: [{listed}]"
+        )
+
+    def _check_guard(self, names: dict[str, str], allowed: Value) -> None:
+        """Raises SomaError unless the guard said yes, and left the instance where it was."""
+        if allowed is True:
+            current = self.status(names["_id"])
+            if current == names["_from"]:
+                return
+            raise illegal_transition(
+                f"guard failed for transition {names['_from']} → {names['_to']}:"
+                f" it has moved '{names['_id']}' to '{current}'"
+            )
+        if allowed is False:
+            raise illegal_transition(
+                f"guard failed for transition {names['_from']} → {names['_to']}: condition is false"
+            )
+        raise type_error(f"guard must return Bool, got {operand_type_name(allowed)}")
+
+    def _end(self, names: dict[str, str], arrow: Arrow) -> dict[str, Value]:
+        self._store(names)
+        if arrow.effect is not None:
+            getattr(self.cell, arrow.effect)(**names)
+        return _transition_result(names)
+
+    def _store(self, names: dict[str, str]) -> None:
+        transaction, instance = CURRENT.get(), names["_id"]
+        if (
+            self._limit is not None
+            and transaction.read(self.table, instance) is None
+            and transaction.count(self.table) >= self._limit
+        ):
+            raise illegal_transition(
+                f"max_instances({self._limit}) of state machine '{self.decl.name}' reached: "
+                f'transition("{instance}") refused'
+            )
+        now = self.cell.app.engine.clock()
+        entry = self.past.entry(transaction, instance, names["_to"], now)
+        transaction.write(self.table, instance, entry)
+        if names["_to"] in self._timed:
+            self.arrived(instance, names["_to"])
+        elif self.since is not None and names["_from"] in self._timed:
+            transaction.write(self.since, instance, None)
+
+    def arrived(self, instance: str, state: str) -> None:
+        """Counts the stay of an entity in a state from now."""
+        assert self.since is not None
+        stay = {"state": state, "since": self.cell.app.engine.clock(), "runs": {}}
+        CURRENT.get().write(self.since, instance, TableEntry(stay))
+
+    def sample_state_durations(self, state: str) -> None:
+        """Looks up in some histories how long entities stay in their states, once, where nobody has
+        left a state since the start of the process."""
+        census = self.census
+        if census.usual(state) is not None or census.learnt:
+            return
+        stays = self.past.stays(sorted(census.sample()), self.cell.app.engine.clock())
+        for known, times in stays.items():
+            census.learn(known, times)
+        census.learnt = True
+
+    def _targets(self, current: str) -> list[Value]:
+        return [arrow.target for arrow in self.decl.arrows if arrow.source in (current, "*")]
+
+
+def _entity_table(cell: Cell) -> Table | None:
+    """The slot that holds the entities of a cell's lifecycle: what the cell is sharded by, else the
+    first Map of records, else the first Map."""
+    scale = type(cell).soma_scale
+    found = [slot for slot in cell.soma_slots.values() if slot.type_text.startswith("Map")]
+    plain = ("Int>", "Float>", "String>", "Bool>")
+    found.sort(key=lambda slot: slot.type_text.endswith(plain))
+    if scale is not None and scale.shard:
+        found.sort(key=lambda slot: slot.name != scale.shard)
+    if not found:
+        return None
+    slot = getattr(cell, found[0].attribute)
+    table: Table = getattr(slot, "local", slot).table
+    return table
+
+
+def timed_states(cell: type[Cell], decl: MachineDecl) -> frozenset[str]:
+    """The states of a machine that an `after` of its cell watches."""
+    return frozenset(info.state for info in cell.soma_timers if info.state in decl.states)
+
+
+def volatile_machines(app: App) -> tuple[str, ...]:
+    """The machines whose states are gone at a restart: without a persistent slot, all but those
+    that consensus stores (§2.2)."""
+    if app.persistent:
+        return ()
+    stored: frozenset[str] = getattr(app.engine, "strong_names", frozenset())
+    return tuple(
+        name
+        for cell in app.spec.all_cells
+        for name in cell.soma_machines
+        if f"{cell.soma_path}.#machine.{name}" not in stored
+    )
+
+
+def _transition_result(names: dict[str, str]) -> dict[str, Value]:
+    return {"id": names["_id"], "from": names["_from"], "to": names["_to"]}
+
+
+def _max_instances(props: Sequence[Prop]) -> int | None:
+    for prop in props:
+        if prop.name == "max_instances" and prop.args:
+            return int(prop.args[0])
+    return None
+
+
+class MachineDecl:
+    """A machine of a cell class. On an instance it is the bound machine."""
+
+    def __init__(
+        self,
+        name: str,
+        initial: str,
+        arrows: Sequence[Arrow] = (),
+        props: Sequence[Prop] = (),
+        shared: bool = False,
+    ) -> None:
+        self.name = name
+        self.initial = initial
+        self.arrows = tuple(arrows)
+        self.props = tuple(props)
+        self.shared = shared
+        self.attribute = name
+        named = (state for arrow in self.arrows for state in (arrow.source, arrow.target))
+        self.states = tuple(dict.fromkeys((initial, *(s for s in named if s != "*"))))
+        left = {arrow.source for arrow in self.arrows}
+        self.final = frozenset(s for s in self.states if s not in left)
+        """Those that no arrow of their own leaves."""
+
+    def __set_name__(self, owner: type[Cell], attribute: str) -> None:
+        self.attribute = attribute
+
+    @overload
+    def __get__(self, cell: None, owner: type[Cell]) -> MachineDecl: ...
+
+    @overload
+    def __get__(self, cell: Cell, owner: type[Cell]) -> Machine: ...
+
+    def __get__(self, cell: Cell | None, owner: type[Cell]) -> Any:
+        if cell is None:
+            return self
+        bound = cell.__dict__[self.attribute] = Machine(self, cell)
+        return bound

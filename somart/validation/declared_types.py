@@ -1,0 +1,393 @@
+"""Declared types, as what comes from outside is checked against them.
+
+A type is read once (`type_of`). It takes values of JSON (`accept`) and texts of URLs, forms and
+command lines (`read`), converts them where nothing is lost, and else raises `TypeMismatch`. Names
+that are no types of data (`T`, `Money`, a sum type) are documentation, and let everything through.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ..values import Value, text
+from ..values.byte_strings import bytes_of
+from ..values.json_codec import InvalidJSON, parse_json, to_json
+
+Place = tuple[str | int, ...]
+Schema = dict[str, Any]
+Fields = tuple[tuple[str, str], ...]
+
+_INTEGER = re.compile(r"[+-]?[0-9]{1,4000}")
+_NUMBER = re.compile(r"[+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]{1,3})?")
+_TRUTH = {"true": True, "1": True, "on": True, "yes": True}
+_TRUTH |= {"false": False, "0": False, "off": False, "no": False}
+_SHOWN_CHARS = 40
+_EXACT = 2.0**53
+"""Beyond that a Float stands for many an Int, and does not say which one was meant."""
+_WORD = re.compile(r"\s*([A-Za-z_][A-Za-z0-9_.]*|[<>,?])")
+
+
+class TypeMismatch(ValueError):
+    """A value that is not what was declared: where, what came, what is wanted."""
+
+    def __init__(self, wanted: str, got: str, place: Place = ()) -> None:
+        super().__init__(f"expected {wanted}, got {got}")
+        self.wanted = wanted
+        self.got = got
+        self.place = place
+
+    def inside(self, key: str | int) -> TypeMismatch:
+        """The same, seen from the value around it."""
+        return TypeMismatch(self.wanted, self.got, (key, *self.place))
+
+
+def preview_value(value: Value) -> str:
+    """A value for a message: JSON, cut short."""
+    found = to_json(value)
+    return found if len(found) <= _SHOWN_CHARS else f"{found[: _SHOWN_CHARS - 1]}…"
+
+
+class Type:
+    """Any value: the type of what is not declared more closely."""
+
+    optional = True
+    """Whether a value may be missing; it is `()` then."""
+
+    plain = True
+    """Whether a URL can carry its values."""
+
+    exact: type | None = None
+    """The Python type whose values `accept` gives back as they are."""
+
+    def __init__(self, name: str = "Any") -> None:
+        self.name = name
+
+    def schema(self) -> Schema:
+        """What `accept` takes and the program gets, as JSON Schema; record types by reference."""
+        return {}
+
+    def accept(self, value: Value) -> Value:
+        """The value of JSON as the program gets it. Raises Mismatch."""
+        return value
+
+    def read(self, word: str) -> Value:
+        """The value that a text of a URL, a form or a command line stands for. Raises Mismatch."""
+        return word
+
+    def read_all(self, words: Sequence[str]) -> Value:
+        """The value of a field that was given once or several times; the last one counts."""
+        return self.read(words[-1])
+
+
+class StringType(Type):
+    optional = False
+    exact = str
+
+    def schema(self) -> Schema:
+        return {"type": "string"}
+
+    def accept(self, value: Value) -> Value:
+        if type(value) is str:
+            return value
+        if type(value) in (int, float):  # nothing is lost, and many clients send ids so
+            return text(value)
+        raise TypeMismatch(self.name, preview_value(value))
+
+
+class IntType(Type):
+    optional = False
+    exact = int
+
+    def schema(self) -> Schema:
+        return {"type": "integer"}
+
+    def accept(self, value: Value) -> Value:
+        if type(value) is int:
+            return value
+        if type(value) is float and value.is_integer() and abs(value) <= _EXACT:
+            return int(value)
+        if type(value) is str and _INTEGER.fullmatch(value):
+            return int(value)
+        raise TypeMismatch(self.name, preview_value(value))
+
+    def read(self, word: str) -> Value:
+        return self.accept(word)
+
+
+class FloatType(Type):
+    optional = False
+    exact = float
+
+    def schema(self) -> Schema:
+        return {"type": "number"}
+
+    def accept(self, value: Value) -> Value:
+        if type(value) is float:
+            return value
+        if type(value) is int:
+            return _exact_float(value, self.name)
+        if type(value) is str and _NUMBER.fullmatch(value):
+            return float(value)
+        raise TypeMismatch(self.name, preview_value(value))
+
+    def read(self, word: str) -> Value:
+        return self.accept(word)
+
+
+class BoolType(Type):
+    optional = False
+    exact = bool
+
+    def schema(self) -> Schema:
+        return {"type": "boolean"}
+
+    def accept(self, value: Value) -> Value:
+        if type(value) is bool:
+            return value
+        raise TypeMismatch(self.name, preview_value(value))
+
+    def read(self, word: str) -> Value:
+        """Also what forms send for a tick: `on`."""
+        found = _TRUTH.get(word.lower())
+        if found is None:
+            raise TypeMismatch(self.name, preview_value(word))
+        return found
+
+
+class BytesType(Type):
+    """Bytes: of a body as they are, of JSON and URLs as base64, of a form as the file."""
+
+    optional = False
+    plain = False
+
+    def schema(self) -> Schema:
+        return {"type": "string", "contentEncoding": "base64"}
+
+    def accept(self, value: Value) -> Value:
+        if type(value) is bytes:
+            return value
+        if type(value) is dict and {"name", "type", "bytes"} <= value.keys():
+            found = value.get("text", value.get("base64"))
+            if type(found) is str:  # a file of a form
+                return found.encode() if "text" in value else self.accept(found)
+        found = bytes_of(value) if type(value) is str else None
+        if found is None:
+            raise TypeMismatch(f"{self.name} (in base64)", preview_value(value))
+        return found
+
+    def read(self, word: str) -> Value:
+        return self.accept(word)
+
+
+def is_bytes(kind: Type) -> bool:
+    """Whether a type is that of Bytes, which may be missing or not."""
+    return isinstance(kind.inner if isinstance(kind, OptionalType) else kind, BytesType)
+
+
+class ListType(Type):
+    optional = False
+
+    def __init__(self, name: str, item: Type) -> None:
+        super().__init__(name)
+        self.item = item
+        self.plain = item.plain and not isinstance(item, ListType)
+
+    def schema(self) -> Schema:
+        return {"type": "array", "items": self.item.schema()}
+
+    def accept(self, value: Value) -> Value:
+        if type(value) is not list:
+            raise TypeMismatch(self.name, preview_value(value))
+        return [_accept_nested(self.item, at, item) for at, item in enumerate(value)]
+
+    def read(self, word: str) -> Value:
+        return self.read_all([word])
+
+    def read_all(self, words: Sequence[str]) -> Value:
+        """JSON, or the values of a field that is repeated."""
+        if len(words) == 1 and words[0].lstrip()[:1] == "[":
+            return self.accept(_json(words[0], self.name))
+        return [self.item.read(word) for word in words]
+
+
+class MapType(Type):
+    optional = False
+    plain = False
+
+    def __init__(self, name: str, item: Type) -> None:
+        super().__init__(name)
+        self.item = item
+
+    def schema(self) -> Schema:
+        items = self.item.schema()
+        return {"type": "object", "additionalProperties": items} if items else {"type": "object"}
+
+    def accept(self, value: Value) -> Value:
+        if type(value) is not dict:
+            raise TypeMismatch(self.name, preview_value(value))
+        if type(self.item) is Type:
+            return value
+        return {key: _accept_nested(self.item, key, item) for key, item in value.items()}
+
+    def read(self, word: str) -> Value:
+        return self.accept(_json(word, self.name))
+
+
+RECORD_MARK = "_type"
+"""Where a record that was written `Order { … }` says what it is, also in the JSON of an answer."""
+
+
+class RecordType(Type):
+    """A Map with these fields and no others. A client may send back what it got, mark and all."""
+
+    optional = False
+    plain = False
+
+    def __init__(self, name: str, fields: Mapping[str, Type]) -> None:
+        super().__init__(name)
+        self.fields = fields
+
+    def schema(self) -> Schema:
+        return {"$ref": f"#/components/schemas/{self.name}"}
+
+    def definition(self) -> Schema:
+        """What `schema` refers to."""
+        fields = {name: kind.schema() for name, kind in self.fields.items()}
+        needed = [name for name, kind in self.fields.items() if not kind.optional]
+        return {
+            "type": "object",
+            "properties": {**fields, RECORD_MARK: {"const": self.name}},
+            "required": needed,
+            "additionalProperties": False,
+        }
+
+    def accept(self, value: Value) -> Value:
+        if type(value) is not dict:
+            raise TypeMismatch(self.name, preview_value(value))
+        for key in value:
+            if key not in self.fields and not (key == RECORD_MARK and value[key] == self.name):
+                raise TypeMismatch(
+                    f"a field of {self.name} ({', '.join(self.fields)})", preview_value(key), (key,)
+                )
+        found = {}
+        for key, wanted in self.fields.items():
+            if key in value:
+                found[key] = _accept_nested(wanted, key, value[key])
+            elif wanted.optional:
+                found[key] = None
+            else:
+                raise TypeMismatch(wanted.name, "nothing", (key,))
+        return found
+
+    def read(self, word: str) -> Value:
+        return self.accept(_json(word, self.name))
+
+
+class OptionalType(Type):
+    """`T?`: the value may be missing, or null."""
+
+    def __init__(self, inner: Type) -> None:
+        super().__init__(f"{inner.name}?")
+        self.inner = inner
+        self.plain = inner.plain
+
+    def schema(self) -> Schema:
+        found = self.inner.schema()
+        if "type" in found:
+            return {**found, "type": [found["type"], "null"]}
+        return {"anyOf": [found, {"type": "null"}]} if found else found
+
+    def accept(self, value: Value) -> Value:
+        return None if value is None else self.inner.accept(value)
+
+    def read(self, word: str) -> Value:
+        return self.inner.read(word)
+
+    def read_all(self, words: Sequence[str]) -> Value:
+        return self.inner.read_all(words)
+
+
+ANYTHING = Type()
+_SCALARS: Mapping[str, type[Type]] = {
+    "String": StringType,
+    "Int": IntType,
+    "BigInt": IntType,
+    "Float": FloatType,
+    "Bool": BoolType,
+}
+
+
+BYTES = "Bytes"
+"""Younger than programs that may have a record type of this name, which then counts."""
+
+
+Records = Mapping[str, RecordType]
+
+
+def records_of(declared: Mapping[str, Fields]) -> Records:
+    """The record types of a program, which may hold each other and themselves."""
+    fields: dict[str, dict[str, Type]] = {name: {} for name in declared}
+    records = {name: RecordType(name, fields[name]) for name in declared}
+    for name, listed in declared.items():
+        fields[name].update((field, type_of(text, records)) for field, text in listed)
+    return records
+
+
+def type_of(declared: str, records: Records | None = None) -> Type:
+    """The type that a text like `Map<String, Int?>` declares."""
+    return _read(_WORD.findall(declared), records or {})
+
+
+def _read(words: list[str], records: Records) -> Type:
+    """Takes a type from the beginning of the words."""
+    if not words:
+        return ANYTHING
+    name, items = words.pop(0), list[Type]()
+    if words[:1] == ["<"]:
+        while words and words.pop(0) != ">":
+            items.append(_read(words, records))
+    found = _named(name, items, records)
+    if words[:1] == ["?"]:
+        words.pop(0)
+        return OptionalType(found)
+    return found
+
+
+def _named(name: str, items: list[Type], records: Records) -> Type:
+    inner = items[-1] if items else ANYTHING
+    whole = f"{name}<{', '.join(item.name for item in items)}>" if items else name
+    if name == "List":
+        return ListType(whole, inner)
+    if name == "Map":
+        return MapType(whole, inner)
+    if name in _SCALARS:
+        return _SCALARS[name](name)
+    if name == BYTES and name not in records:
+        return BytesType(name)
+    return records.get(name) or Type(whole)
+
+
+def _accept_nested(wanted: Type, key: str | int, value: Value) -> Value:
+    try:
+        return wanted.accept(value)
+    except TypeMismatch as mismatch:
+        raise mismatch.inside(key) from None
+
+
+def _exact_float(number: int, name: str) -> float:
+    try:
+        found = float(number)
+    except OverflowError:
+        found = 0.0
+    if found != number:
+        raise TypeMismatch(name, preview_value(number))
+    return found
+
+
+def _json(word: str, name: str) -> Value:
+    try:
+        return parse_json(word, exact=True)
+    except InvalidJSON:
+        raise TypeMismatch(name, preview_value(word)) from None

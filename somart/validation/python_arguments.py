@@ -1,0 +1,31 @@
+"""Arguments of a call from Python, by place and by name, as a handler takes them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from ..errors import SomaError, stack_overflow, type_error, wrong_arity
+from ..values import Value
+from ..values.from_python import from_python
+from .handler_signature import HandlerContract, ValidationError
+
+
+def arguments_of(
+    contract: HandlerContract, args: Sequence[object], named: Mapping[str, object]
+) -> list[Value]:
+    """Copies of what was given, of the declared types. Raises SomaError for what does not fit."""
+    params = contract.params
+    if len(args) > len(params):
+        raise wrong_arity(contract.name, len(params), len(args))
+    given = dict(zip(params, args, strict=False))
+    for name in named:
+        if name in given or name not in params:
+            why = "was given twice" if name in given else "is none of its parameters"
+            raise type_error(f"{contract.name}({', '.join(params)}): '{name}' {why}")
+    try:
+        values = from_python({**given, **named})
+        return contract.arguments((), (), values or None)
+    except ValidationError as unfit:
+        raise SomaError(str(unfit)) from unfit
+    except RecursionError:  # a list that holds itself
+        raise stack_overflow() from None

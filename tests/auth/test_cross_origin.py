@@ -1,0 +1,70 @@
+"""What pages of other sites can make a browser do: a GET needs no script there, only a picture."""
+
+from __future__ import annotations
+
+import pytest
+from served_programs import Served
+
+SHOP = """
+cell Shop {
+    memory { orders: List<String> [persistent] }
+    on order(item: String) { orders.append(item)  orders.len }
+    on place(item: String, req: Request) { orders.append(item)  req.method }
+    on count() { orders.len }
+    on leave() { sign_out() }
+}
+cell Audit { memory { seen: List<Int> } on note(n: Int) { seen.append(n) } }
+"""
+WRITING = ("/order/pen", "/place/pen", "/signal/order?item=pen", "/Shop/order/pen", "/Audit/note/1")
+PICTURE = {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "no-cors"}
+SCRIPT = {"Sec-Fetch-Site": "cross-site", "Origin": "https://evil.example"}
+OLD_BROWSER = {"Origin": "https://evil.example"}
+
+
+@pytest.mark.parametrize("headers", [PICTURE, SCRIPT, OLD_BROWSER])
+@pytest.mark.parametrize("method", ["GET", "HEAD"])
+def test_cross_origin_get_cannot_call_mutating_handlers(
+    method: str, headers: dict[str, str]
+) -> None:
+    shop = Served(SHOP)
+    for target in (*WRITING, "/leave"):
+        answer = shop.ask(method, target, headers=headers)
+        assert answer.status == 403, target
+        assert "changes something" in answer.json["error"]
+    assert shop.ask(method, "/count", headers=headers).json == {"result": 0}
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        {},
+        {"Sec-Fetch-Site": "none"},
+        {"Sec-Fetch-Site": "same-origin"},
+        {"Sec-Fetch-Site": "same-site", "Origin": "http://shop.example:3000"},
+    ],
+)
+def test_other_clients_may_write_by_get(headers: dict[str, str]) -> None:
+    shop = Served(SHOP)
+    for target in WRITING:
+        assert shop.ask("GET", target, headers=headers).status == 200, target
+    assert shop.ask("GET", "/count").json == {"result": 4}
+
+
+def test_pages_that_the_program_lists_may_write() -> None:
+    listed = Served(SHOP, cors=("https://desk.example",))
+    desk = {"Sec-Fetch-Site": "cross-site", "Origin": "https://desk.example"}
+    assert listed.ask("GET", "/order/pen", headers=desk).json == {"result": 1}
+    assert listed.ask("GET", "/order/pen", headers=SCRIPT).status == 403
+    assert listed.ask("GET", "/order/pen", headers=PICTURE).status == 403
+    everybody = Served(SHOP, cors=("*",))
+    for headers in (PICTURE, SCRIPT):
+        assert everybody.ask("GET", "/order/pen", headers=headers).status == 200
+
+
+def test_links_lead_to_a_site_that_answers_all_paths_itself() -> None:
+    site = Served(
+        "cell Site { memory { seen: List<String> }"
+        " on request(method: String, path: String, body: String) { seen.append(path)  method } }"
+    )
+    link = {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"}
+    assert site.ask("GET", "/tea", headers=link).json == {"result": "GET"}

@@ -1,0 +1,100 @@
+"""The file of a large table counts its rows, also when it has none yet."""
+
+from __future__ import annotations
+
+import gc
+from pathlib import Path
+from typing import Any
+
+import apsw
+import pytest
+
+from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler
+from somart.backends.sqlite.database import Database
+from somart.backends.sqlite.table_rows import SqlRows
+from somart.base import limits
+from somart.storage.durable_table import StoredTable
+from somart.storage.table import Table
+from somart.txn.slot_properties import SlotRules
+
+
+@pytest.mark.parametrize("before", [[], ["a"], ["a", "__x", "__y"]])
+def test_triggers_keep_the_numbers_of_any_table(before: list[str]) -> None:
+    base = apsw.Connection(":memory:")
+    base.execute("CREATE TABLE t1(key PRIMARY KEY, value, type, written, expires)")
+
+    def put(keys: list[str]) -> None:
+        base.executemany("INSERT INTO t1 VALUES (?, 1, 'int', 0, 0)", [(key,) for key in keys])
+
+    def run(_table: Table, sql: str, values: Any) -> list[tuple[Any, ...]]:
+        return base.execute(sql, tuple(values)).fetchall()
+
+    def change(script: str) -> None:
+        base.execute(script)
+
+    put(before)
+    rows = SqlRows(Table("C.m", SlotRules()), "t1", run, change, *[lambda *row: row[-1]] * 2)
+    reserved = sum(key.startswith("__") for key in before)
+    assert rows.count() == (len(before) - reserved, reserved)
+    put(["b", "__z"])
+    base.execute("DELETE FROM t1 WHERE key = 'a'")
+    visible = len({*before, "b"} - {"a", "__x", "__y"})
+    counts = base.execute("SELECT visible, reserved FROM soma_counts").fetchall()
+    assert counts == [(visible, reserved + 1)]
+
+
+class Shelf(Cell):
+    """A durable slot."""
+
+    soma_name = "Shelf"
+    rows = SlotDecl("rows", "Map<String, Any>", (Prop("persistent"),))
+
+    @handler("change", "put", "gone")
+    def change_configuration(self, put: Value, gone: Value) -> Value:
+        for key in put:
+            self.rows.set(key, "x" * 100)
+        for key in gone:
+            self.rows.delete(key)
+
+    @handler("size")
+    def size(self) -> Value:
+        return self.rows.len()
+
+
+SPEC = ProgramSpec("shelf", (Shelf,))
+
+
+def test_a_table_that_outgrows_the_memory_is_not_read_to_be_counted(tmp_path: Path) -> None:
+    """The commit that moves it has yet to add, replace and delete rows."""
+    old = [*(f"k{number}" for number in range(3_000)), "__kept", "__gone", "__replaced"]
+    new = [*(f"n{number}" for number in range(300)), "it's\0é", "__new", "k1", "__replaced"]
+    engine, steps = StandaloneEngine(tmp_path, cache=1_800_000), []
+    with App(SPEC, engine) as app:
+        app.call("Shelf", "change", [old, []])
+        table, database = engine.known("Shelf.rows"), engine.database
+        assert isinstance(table, StoredTable)
+        assert isinstance(database, Database)
+        assert table.resident
+        database._connection.set_exec_trace(lambda _, sql, __: steps.append(sql) or True)
+        app.call("Shelf", "change", [new, ["k2", "__gone"]])
+        assert not table.resident
+        (counting,) = (sql for sql in steps if "INTO soma_counts" in sql)
+        assert 'count(*) AS whole FROM "Shelf_rows"' not in counting
+        assert database._connection.execute("SELECT * FROM soma_counts").fetchall() == [
+            ("Shelf_rows", 3_300, 3)
+        ]
+    with App(SPEC, StandaloneEngine(tmp_path, cache=0)) as app:
+        assert app.call("Shelf", "size") == 3_300
+
+
+def test_young_objects_are_collected_while_rows_make_space_for_others(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "COLLECT_ROWS", 10)
+    collected: list[int] = []
+    monkeypatch.setattr(gc, "collect", collected.append)
+    for cache, expected in ((1_000_000, []), (0, [1, 1])):
+        with App(SPEC, StandaloneEngine(tmp_path, cache=cache)) as app:
+            for number in range(25):
+                app.call("Shelf", "change", [[f"k{number}"], []])
+        assert collected == expected

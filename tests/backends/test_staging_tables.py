@@ -1,0 +1,141 @@
+"""What a snapshot brings takes the place of what there is at once, or not at all."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from somart.backends.sqlite.database import Database
+from somart.backends.strong.tables import StrongTables
+from somart.base import limits
+from somart.storage.durable_table import StoredTable
+from somart.storage.row_cache import RowCache
+from somart.txn.slot_properties import SlotRules
+
+RULES = SlotRules(persistent=True)
+NEW = [("C.data", f"n{number:04}", (str(number), "int", 5, 0)) for number in range(2_500)]
+LOG = [("C.data#log", number, ("text", "string", 5, 0)) for number in (3, 4)]
+
+
+class Node:
+    """The strong tables of a node, with nothing but a database."""
+
+    stores = True
+
+    def __init__(self, folder: Path) -> None:
+        self.database = Database(folder)
+        self.tables = StrongTables(self)
+        self.cache = RowCache()
+        self.add("C.data", False)
+        self.add("C.data#log", True)
+
+    def stored_form(self, table, key, entry, row):
+        return (key, *row)
+
+    def successor(self, table):
+        return self.database.rows_of(table, successor=True)
+
+    def unknown(self, name, log):
+        return None
+
+    def breathe(self):
+        return
+
+    def add(self, name: str, log: bool) -> None:
+        table = StoredTable(name, RULES, log, self.cache)
+        self.database.prepare([table])
+        table.load_from(self.database.rows_of(table), lambda: self.database.load(table))
+        self.tables.add(table)
+
+    def write(self, number: int) -> None:
+        for key in range(number):
+            self.tables.write("C.data", f"k{key}", ("old", "string", 1, 0), 1)
+        self.database.write(self.tables.take_rows())
+
+    def stage(self) -> None:
+        for part, begin in ((NEW[:1_500], True), (NEW[1_500:], False), (LOG, False)):
+            self.database.write(self.tables.stage(part, begin))
+
+    def rows(self) -> list[object]:
+        return sorted(self.tables.dump(), key=str)
+
+
+def tables_of(node: Node) -> list[str]:
+    found = node.database._connection.execute("SELECT name FROM soma_tables ORDER BY name")
+    return [name for (name,) in found]
+
+
+@pytest.mark.parametrize("given_up", [True, False])
+def test_a_snapshot_that_is_not_whole_changes_nothing(tmp_path: Path, given_up: bool) -> None:
+    node = Node(tmp_path)
+    node.write(3)
+    before = node.rows()
+    node.stage()
+    assert node.rows() == before
+    if given_up:
+        node.database.write(node.tables.give_up())
+    else:
+        node.database.close()
+        node = Node(tmp_path)
+    assert node.rows() == before
+    assert len(tables_of(node)) == 4
+    while node.database.purge_replaced_rows():
+        pass
+    assert tables_of(node) == ["C.data", "C.data#log"]
+    node.database.close()
+
+
+def test_a_whole_snapshot_replaces_everything(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    node.write(3)
+    node.tables.write("C.data", "unstored", ("old", "string", 1, 0), 2)
+    node.stage()
+    steps = node.tables.install(7)
+    found = sorted([*NEW, *LOG], key=str)
+    assert node.rows() == found, "already before it is stored"
+    table = node.tables.tables["C.data"]
+    assert (table.total(), table.revision("n0001"), table.resident) == (2_500, 7, False)
+    assert node.tables.next_key("C.data#log") == 5
+    node.database.write(steps | node.tables.take_rows())
+    node.tables.write("C.data", "later", ("new", "string", 1, 0), 8)
+    node.database.write(node.tables.take_rows())
+    while node.database.purge_replaced_rows():
+        pass
+    assert tables_of(node) == ["C.data", "C.data#log"]
+    node.database.close()
+    node = Node(tmp_path)
+    assert node.rows() == sorted([*found, ("C.data", "later", ("new", "string", 1, 0))], key=str)
+    node.database.close()
+
+
+def test_a_table_that_comes_while_a_snapshot_does_is_emptied(tmp_path: Path) -> None:
+    """The log of before may still have written to it; the snapshot knows nothing of it."""
+    node = Node(tmp_path)
+    node.stage()
+    node.add("New.data", False)
+    node.tables.write("New.data", "k", ("old", "string", 1, 0), 2)
+    node.database.write(node.tables.take_rows())
+    steps = node.tables.install(7)
+    node.database.write(steps | node.tables.take_rows())
+    assert node.rows() == sorted([*NEW, *LOG], key=str)
+    node.database.close()
+    node = Node(tmp_path)
+    node.add("New.data", False)
+    assert node.rows() == sorted([*NEW, *LOG], key=str)
+    node.database.close()
+
+
+def test_large_rows_that_were_replaced_are_deleted_a_few_at_a_time(tmp_path: Path) -> None:
+    node = Node(tmp_path)
+    value = "x" * (limits.CLEARED_BYTES // 2)
+    rows = [("C.data", f"k{number}", (value, "string", 1, 0)) for number in range(7)]
+    node.database.write(node.tables.stage(rows, True))
+    name = node.database._sql["C.data#next"]
+    node.database.write(node.tables.give_up())
+    left = []
+    while name in node.database._sql.values():
+        left += node.database._connection.execute(f'SELECT count(*) FROM "{name}"').fetchone()
+        assert node.database.purge_replaced_rows()
+    assert sorted(set(left)) == [1, 3, 5, 7]
+    node.database.close()

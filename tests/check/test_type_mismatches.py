@@ -1,0 +1,60 @@
+"""Advice that rests on the kinds of values is given where these are known, and nowhere else."""
+
+from __future__ import annotations
+
+import pytest
+
+from somac.check import check
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+
+
+def advised(body: str) -> list[tuple[str, str | None]]:
+    program = load_text(
+        "cell type User { age: Int, town: String }\n"
+        "cell A { memory { on_sale: Map<String, Bool> users: Map<String, User> }\n"
+        f"on f(name: String, n: Int, xs: List<Int>, any: Any) {{\n{body}\n}} }}"
+    ).program
+    assert program is not None
+    return [(d.code, d.fix) for d in check(program, Manifest())]
+
+
+@pytest.mark.parametrize(
+    ("body", "code", "instead"),
+    [
+        ("let half = n // 2", "A343", "idiv(n, 2)"),
+        ("n //= 10", "A343", "n = idiv(n, 10)"),
+        ("let mean = 12 // len(xs)", "A343", "idiv(12, len(xs))"),
+        ("let mid = (n + 1) // 2", "A343", "idiv(n + 1, 2)"),
+        ('"Hello ${name}"', "A343", '"Hello {name}"'),
+        ('for x in xs { print("no. " + x) }', "A342", "to_string(x)"),
+        ("let u = users.get(name)\n!u", "A342", "u == ()"),
+        ("let u = users.get(name)\nu?.age ?? 0", "A347", "(u ?? map()).age"),
+        ("users.get(name).twon", "A341", "users.get(name).town"),
+        ("for u in users.values { print(u.twon) }", "A341", "u.town"),
+        ("if n > 0 { push(xs, n) }\nxs", "A342", "xs = push(xs, n)"),
+    ],
+)
+def test_the_warning_says_what_to_write(body: str, code: str, instead: str) -> None:
+    assert advised(body) == [(code, f"write `{instead}`")]
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "n // the count",
+        "let port = 80 // 443",
+        "pow(n, 2) // 9",
+        "name // 3",
+        '"costs ${n}"',
+        '"no. " + any',
+        'let v = 1\nv = "one"\n"no. " + v',
+        "!on_sale.get(name)",
+        "!n",
+        "push(xs, n)",
+        "if n > 0 { push(xs, n) } else { xs }",
+        'for line in name { print(line) }\nfor entry in map("a", 1) { print(entry.key) }',
+    ],
+)
+def test_plausible_code_gets_no_warning(body: str) -> None:
+    assert advised(body) == []

@@ -1,0 +1,133 @@
+"""`serve` keeps what it has compiled, and never runs what is out of date or somebody else's."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from somac.cli import compile_pipeline
+from somac.cli.compile_cache import CompiledProgram, load_compiled
+
+PROGRAM = """use lib::rates
+cell Shop {
+    memory { stock: Map<String, Int> [persistent] }
+    on price() { rate() * 2 }
+}
+"""
+LIBRARY = "cell Rates { on rate() { 21 } }\n"
+STARTING = """
+import sys, somart.node.process
+from somac.cli import run_command
+from somart.http.application import Site
+
+def opened(site):
+    print(*sys.modules, flush=True)
+    __import__("os")._exit(0)
+
+Site.open = opened
+run_command(["serve", "app.cell", "-p", "0"])
+"""
+
+
+@pytest.fixture(autouse=True)
+def compilings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """A project as the working folder; grows whenever the compiler reads it."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
+    Path("app.cell").write_text(PROGRAM)
+    Path("lib").mkdir()
+    Path("lib/rates.cell").write_text(LIBRARY)
+    paths: list[str] = []
+    read = compile_pipeline.read
+    monkeypatch.setattr(compile_pipeline, "read", lambda path: paths.append(path) or read(path))
+    return paths
+
+
+def served() -> CompiledProgram:
+    found = load_compiled("app.cell")
+    assert found is not None
+    return found
+
+
+def test_the_cache_holds_the_compiled_program(compilings: list[str]) -> None:
+    assert served() == served()
+    assert len(compilings) == 1
+    assert served().spec().evidence["Shop"].slots > 0
+
+
+CHANGES = {
+    "app.cell": PROGRAM.replace("* 2", "* 3"),
+    "lib/rates.cell": LIBRARY.replace("21", "22"),
+    "soma.toml": '[package]\nname = "shop"\n[serve]\nstatic = "public"\n',
+}
+
+
+@pytest.mark.parametrize("name", CHANGES)
+def test_a_change_is_compiled(name: str) -> None:
+    before = served()
+    Path(name).write_text(CHANGES[name])
+    assert served().modules.texts != before.modules.texts
+
+
+@pytest.mark.parametrize("name", CHANGES)
+def test_a_change_saved_during_compilation_is_compiled(name: str, monkeypatch) -> None:
+    compile_modules = compile_pipeline.compile_modules
+
+    def meanwhile(unit):
+        Path(name).write_text(CHANGES[name])
+        return compile_modules(unit)
+
+    monkeypatch.setattr(compile_pipeline, "compile_modules", meanwhile)
+    assert served().modules.texts != served().modules.texts
+
+
+def test_warnings_are_shown_at_each_start(capsys: pytest.CaptureFixture[str]) -> None:
+    Path("app.cell").write_text("cell Shop {\n on price() { 1 }\n on price() { 2 }\n}")
+    for _ in range(2):
+        served()
+        assert "warning" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("flaw", ["others may write it", "another one's", "cut", "another form"])
+def test_an_entry_that_cannot_be_trusted_is_not_run(
+    flaw: str, compilings: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    before = served()
+    (entry,) = Path("cache").iterdir()
+    if flaw == "others may write it":
+        entry.chmod(0o666)
+    elif flaw == "another one's":
+        monkeypatch.setattr(os, "geteuid", lambda: entry.stat().st_uid + 1)
+    elif flaw == "cut":
+        entry.write_text(entry.read_text()[:-20])
+    else:
+        entry.write_text(entry.read_text().replace('"evidence"', '"other"'))
+    assert served() == before
+    assert len(compilings) == 2
+
+
+def test_a_program_from_a_pipe_is_not_cached() -> None:
+    reader, writer = os.pipe()
+    with open(writer, "w") as stream:
+        stream.write(LIBRARY)
+    assert load_compiled(f"/dev/fd/{reader}") is not None
+    os.close(reader)
+    assert not Path("cache").exists()
+
+
+def test_a_node_alone_starts_again_without_the_compiler_and_the_cluster() -> None:
+    served()
+    command = [sys.executable, "-c", STARTING]
+    loaded = subprocess.run(command, capture_output=True, text=True, timeout=60).stdout.split()
+    assert "somart.http.application" in loaded
+    heavy = {
+        "somac.frontend",
+        "somac.codegen",
+        "somart.backends.eventual.replicated_memory",
+        "somart.protocols.raft.core",
+    }
+    assert not heavy & {*loaded}

@@ -1,0 +1,176 @@
+"""The page of a node in a real browser: whoever is on call finds what is wrong from it alone."""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+from urllib.request import urlopen
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from browsers import NEEDED, opened_browser
+from hour_ago import MARKUP, live_an_hour_ago, write_program
+from playwright.sync_api import Browser, Page, expect
+from servers import Server
+
+pytestmark = [pytest.mark.slow, NEEDED]
+SERVE = [sys.executable, "-m", "somac", "serve", "queue.cell"]
+PATIENCE_MS = 30_000
+
+
+class Place(NamedTuple):
+    folder: Path
+    key: str
+
+
+@pytest.fixture(scope="module")
+def place(tmp_path_factory: pytest.TempPathFactory) -> Place:
+    folder = tmp_path_factory.mktemp("queue")
+    key = write_program(folder)
+    live_an_hour_ago(folder)
+    return Place(folder, key)
+
+
+@pytest.fixture(scope="module")
+def server(place: Place) -> Iterator[Server]:
+    running = Server(SERVE, place.folder, place.folder / "data")
+    running.call("/share/0")
+    running.call("/charge/4711")
+    yield running
+    running.stop()
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    expect.set_options(timeout=PATIENCE_MS)
+    with opened_browser() as opened:
+        yield opened
+
+
+@pytest.fixture
+def page(browser: Browser, server: Server) -> Iterator[Page]:
+    """The page, whose console has nothing to say."""
+    context = browser.new_context(color_scheme="dark")
+    opened = context.new_page()
+    said: list[str] = []
+    opened.on("console", lambda message: said.append(message.text))
+    opened.on("pageerror", lambda error: said.append(str(error)))
+    opened.goto(f"{server.url}/__soma/")
+    yield opened
+    context.close()
+    assert said == []
+
+
+def test_the_dashboard_shows_problems(page: Page) -> None:
+    todo = page.locator("#todo li")
+    expect(todo.filter(has_text="stuck")).to_contain_text("1 entity has been running for too long")
+    expect(todo.filter(has_text="every 1 s")).to_contain_text("division by zero, queue.cell:17")
+    expect(todo.filter(has_text="Queue.share")).to_contain_text("division by zero, queue.cell:13")
+    expect(todo.filter(has_text="Queue.pay")).to_contain_text("was given up: ")
+    expect(page.locator("#verdict")).to_contain_text("Degraded.")
+    expect(page).to_have_title(re.compile("▲ 4 problems · queue"))
+    expect(page.locator("#changes")).to_contain_text("Queue.share began to fail: division by zero")
+    expect(page.locator("#changes")).to_contain_text(re.compile(r"build \w{8}"))
+    expect(page.locator("#lives svg")).to_have_attribute("aria-label", re.compile("9 completed"))
+
+
+def test_stuck_entities_are_reported_in_json(server: Server) -> None:
+    with urlopen(f"{server.url}/__soma/metrics", timeout=30) as answer:
+        lines = answer.read().decode().splitlines()
+    assert 'soma_entities{cell="Queue",lifecycle="job",state="completed"} 9' in lines
+    assert 'soma_late_entities{cell="Queue",lifecycle="job",state="running"} 1' in lines
+
+
+def test_an_entity_shows_its_history_and_user_text_is_escaped(page: Page) -> None:
+    page.get_by_role("button", name="4711").first.click()
+    one = page.locator("#entity")
+    expect(one).to_contain_text("running for 6")
+    expect(one.locator("li")).to_contain_text(re.compile(r"running .*by claim for Python"))
+    expect(one.locator("pre")).to_contain_text(MARKUP)
+    expect(page.locator("#forged")).to_have_count(0)
+    expect(one.get_by_role("button")).to_have_text(["completed", "failed"])
+
+
+def test_the_dashboard_is_accessible(page: Page, browser: Browser, server: Server) -> None:
+    page.get_by_role("button", name="4711").first.click()
+    expect(page.locator("#entity pre")).to_be_visible()
+    for details in page.locator("footer summary").all():
+        details.click()
+    for scheme in ("dark", "light"):
+        page.emulate_media(color_scheme=scheme)
+        for width in (1200, 390):
+            page.set_viewport_size({"width": width, "height": 900})
+            found = Axe().run(page)
+            assert found.violations_count == 0, found.generate_report()
+            wider = "document.documentElement.scrollWidth - document.documentElement.clientWidth"
+            assert page.evaluate(wider) == 0
+
+
+def test_a_marked_text_stays_marked(page: Page) -> None:
+    timer = page.locator("#todo li").filter(has_text="every 1 s")
+    page.evaluate("getSelection().selectAllChildren(document.querySelector('#todo li'))")
+    marked, counted = page.evaluate("getSelection().toString()"), timer.inner_text()
+    while not page.evaluate("waits"):  # a newer state has come, and has to wait
+        page.wait_for_timeout(100)
+    assert page.evaluate("getSelection().toString()") == marked
+    assert timer.inner_text() == counted
+    page.evaluate("getSelection().removeAllRanges()")
+    expect(timer).not_to_have_text(counted)
+
+
+def test_a_lagging_node_is_named_and_stuck_entities_are_counted(page: Page, server: Server) -> None:
+    """What the page makes of a cluster of which one member is away, and of a bad night."""
+    state = server.call("/__soma/state")
+    member = {**state["nodes"][0], "id": "n3", "status": "dead", "outbox": 1204}
+    state["nodes"].append(member)
+    since = state["now"] - 60_000
+    away = {"kind": "node", "level": "bad", "node": "n3", "count": 1204, "since": since}
+    stuck = next(one for one in state["attention"] if one["kind"] == "stuck")
+    many = {**stuck, "count": 1000, "at_least": True, "entities": stuck["entities"] * 3}
+    state["attention"] = [away, many]
+    answer = {"content_type": "text/event-stream", "body": f"data: {json.dumps(state)}\n\n"}
+    page.route("**/events", lambda route: route.fulfill(**answer))
+    page.reload()
+    todo = page.locator("#todo li")
+    expect(todo.first).to_contain_text("n3 cannot be reached; 1,204 writes wait")
+    expect(todo.last).to_contain_text("1,000+ entities have been running for too long")
+    expect(page.locator("#nodes")).to_contain_text("✖ dead")
+
+
+def test_operators_move_entities_and_pause_timers(page: Page, server: Server, place: Place) -> None:
+    page.on("dialog", lambda dialog: dialog.accept())
+    page.get_by_role("button", name="4711").first.click()
+    page.get_by_text("Steering: for operators").click()
+    page.fill("#key", place.key)
+    page.locator("#entity").get_by_role("button", name="failed").click()
+    expect(page.locator("#told")).to_have_text("4711 went from running to failed.")
+    expect(page.locator("#entity li").first).to_contain_text("by hand for ann")
+    page.locator("#calls").get_by_role("button", name="Pause").first.click()
+    expect(page.locator("#calls")).to_contain_text("paused")
+    page.locator("#calls p").get_by_role("button", name="Pause").click()
+    queue = page.locator("#todo li").filter(has_text="The queue Queue.pay was paused by ann")
+    queue.get_by_role("button", name="Go on").click()
+    expect(queue).to_have_count(0)
+    expect(page.locator("#changes")).to_contain_text("paused by ann")
+
+
+def test_the_page_survives_the_node(browser: Browser, place: Place) -> None:
+    first = Server(SERVE, place.folder, place.folder / "other")
+    port = int(first.url.rpartition(":")[2])
+    page = browser.new_page()
+    page.goto(f"{first.url}/__soma/")
+    expect(page.locator("#age")).to_have_text("live")
+    first.kill()
+    expect(page.locator("#age")).to_contain_text("no answer")
+    expect(page).to_have_title("✖ no answer · queue")
+    second = Server(SERVE, place.folder, place.folder / "other", port)
+    try:
+        expect(page.locator("#age")).to_have_text("live")
+        expect(page).not_to_have_title(re.compile("no answer"))
+    finally:
+        page.close()
+        second.stop()

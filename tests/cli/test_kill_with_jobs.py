@@ -1,0 +1,174 @@
+"""Stored calls of a real process that is killed: none is lost, none is carried out for nothing."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+from provider import Provider
+from provider import provider as providing
+from servers import Server, python_module
+
+from somac.cli import run_command
+
+SHOP = """
+cell Shop {
+    memory { receipts: Map<String, List> [persistent] }
+    state order { initial: new  new -> paying -> paid  paying -> refused }
+    on pay(id: String) {
+        transition(id, "paying")
+        later charge(id) [pause 100ms..200ms]
+        require id != "nobody" else Nobody
+    }
+    on pay_once(id: String) {
+        transition(id, "paying")
+        later charge(id) [tries 1]
+    }
+    on charge(id: String) [outside] { http_post("URL", map("id", id, "key", call_key())) }
+    on charge_done(id: String, answer: Map) {
+        if answer.refused { transition(id, "refused") } else { transition(id, "paid") }
+        receipts.set(id, push(receipts.get(id) ?? list(), answer.receipt ?? "none"))
+    }
+    on order(id: String) { map("status", get_status(id), "receipts", receipts.get(id)) }
+    on ended() { receipts.len }
+    on ping() { "pong" }
+}
+"""
+
+
+@pytest.fixture
+def provider() -> Iterator[Provider]:
+    with providing() as found:
+        yield found
+
+
+@pytest.fixture
+def start(tmp_path: Path, provider: Provider) -> Iterator[Callable[[], Server]]:
+    """Starts the shop on the same data each time; ends what still runs."""
+    (tmp_path / "shop.cell").write_text(SHOP.replace("URL", provider.url))
+    started: list[Server] = []
+
+    def start_server() -> Server:
+        command = [*python_module("somac"), "serve", "shop.cell"]
+        started.append(Server(command, tmp_path, tmp_path / "data"))
+        return started[-1]
+
+    yield start_server
+    for server in started:
+        if server.process.poll() is None:
+            server.kill()
+
+
+def wait_for(condition: Callable[[], bool], seconds: float = 60) -> None:
+    end = time.monotonic() + seconds
+    while not condition():
+        assert time.monotonic() < end, "it has not come to that"
+
+
+@pytest.mark.slow
+def test_a_job_interrupted_by_a_crash_is_retried_with_the_same_key(
+    start: Callable[[], Server], provider: Provider
+) -> None:
+    provider.open.clear()
+    server = start()
+    server.call("/pay/a", method="POST")
+    provider.wait_asked(1)
+    server.kill()
+    provider.open.set()
+    server = start()
+    wait_for(lambda: server.call("/order/a")["status"] == "paid")
+    assert server.call("/order/a") == {"status": "paid", "receipts": ["a"]}
+    first, second = provider.asked
+    assert first == second
+
+
+@pytest.mark.slow
+def test_each_order_ends_once_whatever_kills_the_process(
+    start: Callable[[], Server], provider: Provider
+) -> None:
+    """The provider is slow, and half of its first answers are lost, charged or not."""
+    provider.seconds, provider.faulty = 0.05, True
+    server, good, broke = start(), [], []
+    for life in range(3):
+        good += (fresh := [f"{life}-{number}" for number in range(16)])
+        broke += (poor := [f"broke{life}-{number}" for number in range(4)])
+        for order in fresh + poor:
+            server.call(f"/pay/{order}", method="POST")
+        assert server.call("/pay/nobody", method="POST")[0] == 409
+        provider.wait_asked(20 * life + 1)
+        server.kill()
+        server = start()
+    wait_for(lambda: server.call("/ended") == {"result": 60})
+    assert Counter(provider.charged.values()) == Counter(good)
+    for order in good:
+        assert server.call(f"/order/{order}") == {"status": "paid", "receipts": [order]}
+    for order in broke:
+        assert server.call(f"/order/{order}") == {"status": "refused", "receipts": ["none"]}
+
+
+@pytest.mark.slow
+def test_two_hundred_wait_for_a_provider_at_once_and_the_cell_answers(
+    start: Callable[[], Server], provider: Provider
+) -> None:
+    provider.open.clear()
+    server = start()
+    for number in range(200):
+        server.call(f"/pay/{number}", method="POST")
+    provider.wait_asked(200)
+    assert server.call("/ping") == {"result": "pong"}
+    provider.open.set()
+    wait_for(lambda: server.call("/ended") == {"result": 200})
+    assert len(provider.asked) == 200
+
+
+@pytest.mark.slow
+def test_shutdown_waits_for_running_jobs(start: Callable[[], Server], provider: Provider) -> None:
+    provider.seconds = 0.5
+    server = start()
+    server.call("/pay/a", method="POST")
+    provider.wait_asked(1)
+    assert server.stop() == 0
+    assert start().call("/order/a")["status"] == "paid"
+    assert len(provider.asked) == 1
+
+
+@pytest.mark.slow
+def test_an_operator_retries_a_dead_letter_job(
+    start: Callable[[], Server], provider: Provider, capsys: pytest.CaptureFixture[str]
+) -> None:
+    provider.faulty = True
+    server = start()
+    wait_for(lambda: any("bus: listening" in line for line in server.log))
+    bus = next(line for line in server.log if "bus: listening" in line)
+    address = f"127.0.0.1:{bus.strip().rpartition(':')[2]}"
+    server.call("/pay_once/a", method="POST")
+    server.call("/pay_once/b", method="POST")
+
+    def calls(*words: str) -> str:
+        code = run_command(["calls", words[0], address, *words[1:]])
+        return f"{code} {capsys.readouterr().out}"
+
+    wait_for(lambda: calls("list").startswith("0 2 for a person, 0 on their way"))
+    found = {call["call"]: call for call in json.loads(calls("list", "--json")[2:])["calls"]}
+    call = found["Shop.charge(a)"]
+    assert (call["state"], call["tried"]) == ("stopped", 1)
+    assert "status code 503" in call["error"]
+    assert calls("retry", call["key"]) == "0 1 call tried again\n"
+    wait_for(lambda: server.call("/order/a")["status"] == "paid")
+    assert server.call("/order/b")["status"] == "paying"
+    assert calls("drop", "--all") == "0 1 call dropped\n"
+    assert calls("list") == "0 0 for a person, 0 on their way\n"
+    assert calls("retry") == "2 "
+
+
+@pytest.mark.slow
+def test_job_handlers_are_not_reachable_by_clients(start: Callable[[], Server]) -> None:
+    server = start()
+    status, answer = server.call("/charge_done/a", {"answer": {}})
+    assert status == 404
+    assert answer["available"] == ["pay, pay_once, order, ended, ping"]
+    assert server.call("/signal/charge", {"id": "a"})[0] != 200

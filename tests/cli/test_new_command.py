@@ -1,0 +1,50 @@
+"""`soma new`: each starter passes everything that it tells the newcomer to try."""
+
+from __future__ import annotations
+
+import io
+import tomllib
+from pathlib import Path
+
+import pytest
+
+from somac.check import check
+from somac.cli.compile_pipeline import compile_in_memory, read_runnable
+from somac.cli.new import new_project, starters
+from somac.verify import verify
+from somart.node.cell_test_runner import run_tests
+from somart.protocols.capabilities import delivers
+
+
+@pytest.fixture(autouse=True)
+def _here(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.mark.parametrize("template", starters())
+def test_a_starter_is_right(template: str) -> None:
+    assert new_project('my "shop"', template) == 0
+    folder = Path('my "shop"')
+    assert tomllib.loads((folder / "soma.toml").read_text())["package"]["name"] == 'my "shop"'
+    unit = read_runnable(str(folder / "main.cell"))
+    assert unit is not None
+    assert check(unit.program, unit.manifest) == ()
+    told = io.StringIO()
+    result = run_tests(compile_in_memory(unit), told, told)
+    assert result is not None
+    assert (result.total >= 3, result.failed) == (True, 0), told.getvalue()
+    report = verify([unit.program], unit.manifest, delivers)
+    assert report.passed
+
+
+def test_existing_files_are_not_overwritten(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "shop").mkdir()
+    (tmp_path / "shop" / "notes").write_text("mine")
+    assert new_project("shop", "service") == 1
+    assert "exists and is not empty" in capsys.readouterr().err
+    assert new_project("other", "servcie") == 2
+    assert "did you mean 'service'" in capsys.readouterr().err
+    assert sorted(path.name for path in tmp_path.rglob("*")) == ["notes", "shop"]
+    assert new_project(" ", "service") == 1

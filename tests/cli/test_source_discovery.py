@@ -1,0 +1,82 @@
+"""Which program a command works on when none is named, in this process."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from somac.cli.help_groups import SECTIONS
+from somac.cli.process_setup import CliUsageError
+from somac.cli.source_discovery import program_path, split_words, stored_program
+
+MAIN = 'cell Main { on greet(name: String) { "Hello {name}" } on run() { 42 } }'
+
+
+@pytest.fixture
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    (tmp_path / "soma.toml").write_text('[package]\nname = "p"\nentry = "src/shop.cell"\n')
+    (tmp_path / "src").mkdir()
+    (tmp_path / "src" / "shop.cell").write_text(MAIN)
+    monkeypatch.chdir(tmp_path)
+    return tmp_path
+
+
+def test_a_project_has_its_program(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert program_path(None) == stored_program(None) == "src/shop.cell"
+    assert program_path("other.cell") == stored_program("other.cell") == "other.cell"
+    monkeypatch.chdir(project / "src")
+    assert program_path(None) == "../src/shop.cell"
+
+
+def test_data_is_stored_in_the_project_directory(
+    project: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Else `run` in another folder would begin with empty memory, and say nothing."""
+    monkeypatch.chdir(project / "src")
+    with pytest.raises(CliUsageError):
+        stored_program(None)
+    assert "`cd ..` first" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("words", "wanted"),
+    [
+        (["greet", "Ada"], ("src/shop.cell", ["greet", "Ada"])),
+        ([], ("src/shop.cell", [])),
+        (["src/shop.cell", "greet", "Ada"], ("src/shop.cell", ["greet", "Ada"])),
+        (["gone.cell", "greet"], ("gone.cell", ["greet"])),
+    ],
+)
+def test_the_first_word_of_run(project: Path, words: list[str], wanted: object) -> None:
+    assert split_words(words) == wanted
+
+
+def test_without_a_project_a_word_is_a_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert split_words(["greet", "Ada"]) == ("greet", ["Ada"])
+    for ask in (program_path, stored_program):
+        with pytest.raises(CliUsageError):
+            ask(None)
+        assert "name the program, or begin one with `soma new NAME`" in capsys.readouterr().err
+
+
+def test_an_entry_that_is_not_there(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (project / "src" / "shop.cell").unlink()
+    with pytest.raises(CliUsageError):
+        program_path(None)
+    told = capsys.readouterr().err
+    assert "'src/shop.cell' does not exist" in told
+    assert "[package] entry of soma.toml" in told
+
+
+def test_each_command_has_a_heading() -> None:
+    from typer.main import get_command
+
+    from somac.cli.commands import app
+
+    placed = [name for names in SECTIONS.values() for name in names.split()]
+    assert sorted(placed) == sorted(set(placed))
+    assert set(get_command(app).commands) <= set(placed)

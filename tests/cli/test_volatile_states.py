@@ -1,0 +1,32 @@
+"""A served program says at its start that a restart forgets its states."""
+
+import pytest
+from servers import Server, python_module
+
+PROGRAM = """
+cell Coupons {
+    memory { names: Map<String, Int> [%s] }
+    state coupon { initial: fresh  fresh -> used }
+    on redeem(code: String) { transition(code, "used") }
+    on look(code: String) { get_status(code) }
+}
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("durability", ["ephemeral", "persistent"])
+def test_startup_warns_that_a_restart_loses_states(tmp_path, durability):
+    (tmp_path / "app.cell").write_text(PROGRAM % durability)
+    command = [*python_module("somac"), "serve", "app.cell"]
+    first = Server(command, tmp_path, tmp_path / "data")
+    first.call("/redeem/X")
+    first.stop()
+    again = Server(command, tmp_path, tmp_path / "data")
+    state = again.call("/look/X")
+    again.stop()
+    line = " warning: the states of 'coupon' are gone at a restart: no slot is [persistent]\n"
+    assert (
+        (line in "".join(first.log))
+        == (state == {"result": "fresh"})
+        == (durability == "ephemeral")
+    )

@@ -1,0 +1,169 @@
+"""Which nodes belong together, by name; and who takes the place of whom at an address."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+from msgspec.structs import replace
+from tiny_network import TinyNetwork, cluster
+
+from somart.cluster.membership.member_table import first_record
+from somart.cluster.membership.swim import Membership
+from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.protocols.wire.handshake import Hello
+from somart.protocols.wire.messages import Join, MemberState
+
+
+class _Still:
+    def monotonic(self) -> int:
+        return 1_000_000
+
+    def wall(self) -> int:
+        return 0
+
+
+def node(id: str, founder: bool = True, seeds: tuple[str, ...] = (), **more: object) -> Membership:
+    record = more.pop("record", None) or first_record(id, f"{id}:1", "", founder)
+    return Membership(record, ClusterConfig(), _Still(), Random(id), seeds, **more)
+
+
+def shake(dialler: Membership, acceptor: Membership, address: str = "") -> str | None:
+    """A handshake as the bus does it: why it fails, None if there is a link."""
+    address = address or acceptor.me.address
+    mine, theirs = Hello("node", dialler.id, "i1"), Hello("node", acceptor.id, "i2")
+    refused = acceptor.belonging.judge(theirs, dialler.belonging.introduce(mine, address))
+    return refused or dialler.belonging.judge(mine, acceptor.belonging.introduce(theirs), address)
+
+
+def test_a_new_node_adopts_the_cluster_name_only_from_its_seed() -> None:
+    ours, theirs = node("a1"), node("b1")
+    new = node("b2", founder=False, seeds=("b1:1", "a1:1"))
+    assert new.belonging.name == ""
+    assert shake(ours, new) == "'b2' has yet to join"
+    late = node("b3", founder=False)
+    assert shake(late, new) == "'b2' has yet to join, too: start one node without --join and seeds"
+    assert shake(new, theirs) is None
+    assert new.belonging.name == theirs.belonging.name != ours.belonging.name
+    both = f"'a1' belongs to the cluster {ours.belonging.name}, 'b2' to {theirs.belonging.name}"
+    assert shake(ours, new) == both
+    assert ours.belonging.name in str(shake(new, ours)), "also where it was told to dial"
+    assert new.belonging.name == theirs.belonging.name
+
+
+def test_clusters_whose_nodes_are_called_alike_are_two() -> None:
+    one, two = node("n1"), node("n1")
+    two.belonging.name = "n1-other"
+    assert "belongs to the cluster" in str(shake(one, two))
+
+
+def test_a_name_survives_a_restart() -> None:
+    first = node("n1")
+    name = first.belonging.name
+    again = node("n1", record=first.me, cluster=name)
+    assert again.belonging.name == name
+
+
+def known(id: str) -> MemberState:
+    return MemberState(id, f"{id}:1", "", 3, "alive", "ready", f"boot-{id}", 1)
+
+
+def test_a_member_without_a_name_takes_that_of_members_it_knows() -> None:
+    late = node("n3", record=known("n3"), known=[known("n1")])
+    assert late.belonging.name == ""
+    stranger, member = node("x1"), node("n1")
+    assert "a cluster that 'n3' never met" in str(shake(stranger, late))
+    assert shake(member, late) is None
+    assert late.belonging.name == member.belonging.name
+
+
+def test_a_cluster_is_named_when_all_members_say_the_same() -> None:
+    one = node("n1", record=known("n1"), known=[known("n2"), known("n3")])
+    proposal, named = one.belonging.greeting()
+    assert not named
+    for peer, said in (("n2", proposal), ("n3", "a smaller one"), ("n2", "a smaller one")):
+        assert one.belonging.name == ""
+        one.receive(peer, Join(known(peer), 0, 3, said, False))
+        one.take()
+    assert one.belonging.name == "a smaller one"
+    old = node("n1", record=known("n1"), known=[known("n2")])
+    old.receive("n2", Join(known("n2"), 0, 2))  # of a version that knows no names
+    old.take()
+    assert old.belonging.name == ""
+
+
+def test_a_lone_old_bootstrap_node_names_its_cluster_at_once() -> None:
+    alone = node("n1", record=known("n1"))
+    alone.take()
+    assert alone.belonging.name.startswith("n1-")
+
+
+def test_only_a_fresh_bootstrap_node_is_missed_and_only_under_its_id() -> None:
+    member = node("n2", record=known("n2"), known=[known("n1")], cluster="ours")
+    missed: list[str] = []
+
+    def founder(id: str, **more: object) -> Membership:
+        return node(id, missed=lambda peer: missed.append(peer.id) or "it comes", **more)
+
+    assert shake(member, founder("n1")) == "it comes"
+    assert missed == ["n2"]
+    for other in (founder("x1"), founder("n1", record=known("n1"), cluster="theirs")):
+        assert "belongs to the cluster" in str(shake(member, other, "n1:1"))
+    assert missed == ["n2"]
+
+
+# --- the next one at an address ------------------------------------------------------------------
+
+
+def come(net: TinyNetwork, id: str, address: str) -> None:
+    """A newcomer that has its data at once."""
+    place = net.start(id, seeds=["n1:1"], address=address, wipe=True)
+    net.run(5_000)
+    net.do(place, place.life, Membership.ready)
+
+
+def ring(net: TinyNetwork) -> tuple[str, ...]:
+    place = net.places["n1:1"]
+    assert place.node is not None
+    return place.node.ring.ids
+
+
+@pytest.mark.parametrize("leaves", [False, True])
+def test_a_new_node_replaces_the_member_at_its_address(leaves: bool) -> None:
+    net = cluster(3)
+    place = net.places["n3:1"]
+    net.leave(place) if leaves else net.kill(place)
+    net.run(1_000)
+    come(net, "x1", "n3:1")
+    assert ring(net) == ("n1", "n2", "n3", "x1"), "who restarts comes back soon"
+    net.run(30_000)
+    assert ring(net) == ("n1", "n2", "x1")
+    assert "cluster: node 'x1' takes the place of 'n3' at their address" in [
+        note for place in net.running for note in place.notes
+    ]
+
+
+def test_a_new_node_on_another_port_or_without_data_replaces_no_member() -> None:
+    net = cluster(3)
+    net.kill(net.places["n3:1"])
+    net.run(1_000)
+    come(net, "x1", "n3:2")
+    net.start("x2", seeds=["n1:1"], address="n3:1", wipe=True)
+    net.run(60_000)
+    assert ring(net) == ("n1", "n2", "n3", "x1", "x2")
+
+
+def test_two_members_that_claim_one_address_do_not_evict_each_other() -> None:
+    """Behind one translated address, wrongly advertised: the first one dies later."""
+    net = cluster(3)
+    place = net.start("x1", seeds=["n1:1"], address="x1:1")
+    assert place.node is not None
+    me = replace(place.node.me, address="n3:1", incarnation=place.node.me.incarnation + 1)
+    net.do(place, place.life, lambda node: node._update_own_state(me))
+    net.run(5_000)
+    net.do(place, place.life, Membership.ready)
+    net.run(20_000)
+    assert net.places["n1:1"].node.members["x1"].state.address == "n3:1"
+    net.kill(net.places["n3:1"])
+    net.run(60_000)
+    assert ring(net) == ("n1", "n2", "n3", "x1")

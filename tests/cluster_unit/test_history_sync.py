@@ -1,0 +1,114 @@
+"""The histories of entities on several nodes: they go along with the states."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+from cluster_cells import ManualClock, Node
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from somart import SomaError
+from somart.protocols.wire.messages import VersionWire, Write, _Message
+from somart.storage.history.entity_history import KEEP, HistoryRecord
+
+NAMES = "abc"
+DEEDS = st.one_of(
+    st.tuples(st.sampled_from(NAMES), st.sampled_from(["o1", "o2"])),
+    st.tuples(st.sampled_from(NAMES), st.sampled_from(NAMES).map(str.upper)),
+)
+
+
+class EarlierWrite(_Message, frozen=True):
+    """`Write` as nodes of 0566303 know it."""
+
+    table: str
+    key: str
+    version: VersionWire
+    kind: str | None
+    value: str
+    written: int = 0
+    expires: int = 0
+
+
+def history(node: Node, entity: str) -> list[HistoryRecord]:
+    return node.app.Shop.soma_bound[0].past.of(entity, node.engine.clock())
+
+
+def move(node: Node, entity: str) -> None:
+    for state in ("paid", "sent"):
+        try:
+            node.call("move", entity, state)
+        except SomaError:
+            continue
+        return
+
+
+def stream(node: Node, other: Node) -> list[tuple[str, str]]:
+    """Gives another node all batches, again or not; says which histories that one lacks then."""
+    return [one for batch in node.batches for one in other.replica.merge(batch).lacking]
+
+
+@settings(deadline=None, max_examples=25)
+@given(st.lists(DEEDS, max_size=20), st.sampled_from([Node.tell, stream]))
+def test_all_nodes_end_with_the_same_histories(deeds: list[tuple[str, str]], tell) -> None:
+    clock = ManualClock()
+    nodes = {name: Node(name, clock=clock) for name in NAMES}
+    for number, (name, deed) in enumerate(deeds):
+        clock.now += number % 2
+        if deed.isupper():
+            (tell if number % 3 else Node.tell)(nodes[name], nodes[deed.lower()])
+        else:
+            move(nodes[name], deed)
+    for _ in NAMES:
+        for one in nodes.values():
+            for other in nodes.values():
+                tell(one, other)
+    for entity in ("o1", "o2"):
+        first, *others = (history(node, entity) for node in nodes.values())
+        assert others == [first, first]
+        if first:
+            assert first[-1].state == nodes["a"].app.Shop.soma_bound[0].table.entry(entity).value
+        assert len(first) <= KEEP
+
+
+def test_a_node_whose_clock_is_behind_continues_a_history_at_its_end() -> None:
+    node, late = Node("a"), Node("b")
+    node.clock.now += 5_000
+    move(node, "o1")
+    assert stream(node, late) == []
+    move(late, "o1")
+    told = [(step.at - late.clock.now, step.state) for step in history(late, "o1")]
+    assert told == [(5_000, "paid"), (0, "sent")]
+
+
+def test_a_batch_has_one_step_and_shows_that_another_was_missed() -> None:
+    node, other = Node("a"), Node("b")
+    move(node, "o1")
+    move(node, "o1")
+    del node.batches[0]
+    assert stream(node, other) == [("Shop.#machine.order", "o1")]
+    assert history(other, "o1") == history(node, "o1")[1:]
+
+
+def test_a_history_that_came_from_another_node_is_stored(tmp_path: Path) -> None:
+    node, other = Node("a"), Node("b", tmp_path)
+    node.call("move", "o1", "paid")
+    node.tell(other)
+    other.close()
+    again = Node("b", tmp_path)
+    assert history(again, "o1") == history(node, "o1") != []
+    again.close()
+
+
+def test_nodes_with_and_without_histories_understand_each_other() -> None:
+    node, other = Node("a"), Node("b")
+    node.call("move", "o1", "paid")
+    [[write]] = node.batches
+    earlier = msgspec.msgpack.decode(msgspec.msgpack.encode(write), type=EarlierWrite)
+    assert (earlier.key, earlier.kind, earlier.value) == ("o1", "string", "paid")
+    back = msgspec.msgpack.decode(msgspec.msgpack.encode(earlier), type=Write)
+    assert other.replica.merge([back]).applied == 1
+    assert other.app.Shop.soma_bound[0].table.entry("o1").value == "paid"
+    assert history(other, "o1") == []

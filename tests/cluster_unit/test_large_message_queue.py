@@ -1,0 +1,109 @@
+"""Large messages go in pieces: heartbeats overtake them, all else keeps its order."""
+
+from __future__ import annotations
+
+from functools import partial
+from unittest.mock import patch
+
+import pytest
+import trio
+from trio.testing import memory_stream_pair
+
+from somart.cluster.bus.channel import Channel
+from somart.protocols.raft.messages import Append, Entry, Heartbeat
+from somart.protocols.wire import handshake
+from somart.protocols.wire.cluster_config import ClusterConfig
+from somart.protocols.wire.frames import FrameReader, FrameWriter
+from somart.protocols.wire.handshake import NONCE_BYTES, Handshake, Hello
+from somart.protocols.wire.large_message_queue import PIECE_BYTES, WHOLE_BYTES, LargeMessageQueue
+from somart.protocols.wire.messages import Alive, Message, Signal
+from somart.protocols.wire.transport_security import BusSecurity
+
+KEY = b"k" * 32
+LARGE = Append(3, "a~1", 7, 2, 6, 0, (Entry(8, 3, "data", bytes(range(256)) * 12_288),))
+AFTER = Signal("a", 1, "tick", "[1]")
+BEAT = Heartbeat(3, "a~1", 6, 0)
+
+
+def handshakes(pieces: bool) -> tuple[Handshake, Handshake]:
+    """Both ends, which have come to trust each other."""
+    with patch.object(handshake, "PIECES", pieces):
+        ends = [
+            Handshake(Hello("node", name), dials, KEY, name.encode() * NONCE_BYTES, lambda _: None)
+            for name, dials in (("a", True), ("b", False))
+        ]
+    said, turn = ends[0].start(), 1
+    while said is not None:
+        said, turn = ends[turn].receive(said), 1 - turn
+    assert [end.pieces for end in ends] == [pieces, pieces]
+    return ends[0], ends[1]
+
+
+def talk(sent: list[Message], pieces: bool, config: ClusterConfig) -> tuple[list[Message], str]:
+    """What arrives of messages that are posted at once, and why the link has ended."""
+    found: list[Message] = []
+
+    async def run() -> str:
+        streams = memory_stream_pair()
+        protection = BusSecurity(secret=KEY)
+        channels = [
+            Channel(stream, FrameReader(100), shaken, protection, config, dials)
+            for stream, shaken, dials in zip(
+                streams, handshakes(pieces), (True, False), strict=True
+            )
+        ]
+
+        async def receive(batch: list[tuple[Message, int]]) -> None:
+            found.extend(message for message, _ in batch)
+            if len(found) == len(sent):
+                channels[1].finish()
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(channels[1].run, receive)
+            nursery.start_soon(partial(channels[0].run, receive))
+            await trio.testing.wait_all_tasks_blocked()
+            for message in sent:
+                channels[0].send(message)
+            await channels[0].ended.wait()
+            await channels[1].ended.wait()
+        return channels[0].reason or ""
+
+    return found, trio.run(run)
+
+
+def test_a_heartbeat_overtakes_and_nothing_else_does() -> None:
+    sent = [LARGE, AFTER, BEAT, Alive(1, "a", [])]
+    found, reason = talk(sent, pieces=True, config=ClusterConfig())
+    assert (found, reason) == ([BEAT, Alive(1, "a", []), LARGE, AFTER], "")
+
+
+def test_older_peers_get_one_frame() -> None:
+    sent = [LARGE, AFTER, BEAT]
+    assert talk(sent, pieces=False, config=ClusterConfig()) == (sent, "")
+
+
+def test_one_message_may_be_larger_than_all_that_may_wait() -> None:
+    config = ClusterConfig(queue_bytes=1024 * 1024, frame_bytes=PIECE_BYTES * 2)
+    assert talk([LARGE, AFTER, BEAT], pieces=True, config=config)[1] == ""
+    found, reason = talk([LARGE, LARGE, AFTER], pieces=True, config=config)
+    assert found == []
+    assert reason.startswith("it reads too slowly: 2 frames, 314")
+
+
+def test_a_queued_message_is_sent_chunk_by_chunk() -> None:
+    writer = FrameWriter(2 * PIECE_BYTES, KEY)
+    held = LargeMessageQueue(writer, pieces=True)
+    assert held.most == WHOLE_BYTES
+    assert not LargeMessageQueue(writer, pieces=False).most < 2**60
+    size = held.add(writer.body(LARGE))
+    held.add(writer.body(AFTER))
+    reader, found, frames = FrameReader(100), [], 0
+    reader.begin(2 * PIECE_BYTES, KEY)
+    while held.bodies:
+        reader.feed(held.next_frame())
+        found += reader.messages()
+        frames += 1
+    assert [message for message, _ in found] == [LARGE, AFTER]
+    assert frames == size // PIECE_BYTES + 2
+    with pytest.raises(ValueError, match="cannot be sent"):
+        held.add(bytes(256 * 1024 * 1024 + 1))

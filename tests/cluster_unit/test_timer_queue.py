@@ -1,0 +1,58 @@
+"""A core that has nothing to do says so without asking its parts; whoever has something rings."""
+
+from __future__ import annotations
+
+import sys
+from functools import partial
+from pathlib import Path
+from types import FrameType
+from typing import Any
+
+from core_network import cluster
+from hypothesis import given
+from hypothesis import strategies as st
+
+from somart.protocols.wire.timer_queue import NEVER, TimerQueue
+
+
+@given(st.lists(st.tuples(st.integers(0, 9), st.booleans())), st.integers(0, 9))
+def test_due_tasks_run_in_order_unless_cancelled(plan: list[tuple[int, bool]], now: int) -> None:
+    agenda, ran = TimerQueue(), list[int]()
+    timers = [agenda.add(at, partial(ran.append, n)) for n, (at, _) in enumerate(plan)]
+    for timer, (_, cancelled) in zip(timers, plan, strict=True):
+        if cancelled:
+            timer.cancel()
+    left = sorted((at, n) for n, (at, cancelled) in enumerate(plan) if not cancelled)
+    assert agenda.first == min((at for at, _ in left), default=NEVER)
+    agenda.run(now)
+    assert ran == [n for at, n in left if at <= now]
+    assert agenda.first == min((at for at, _ in left if at > now), default=NEVER)
+
+
+def test_a_closed_agenda_runs_nothing() -> None:
+    agenda, ran = TimerQueue(), list[int]()
+    agenda.add(1, partial(ran.append, 1))
+    agenda.close()
+    agenda.add(2, partial(ran.append, 2))
+    agenda.run(9)
+    assert (ran, agenda.first) == ([], NEVER)
+
+
+def test_an_idle_core_asks_none_of_its_parts() -> None:
+    core = cluster(2).living[0].core
+    core.take()
+    entered: set[str] = set()
+
+    def note(frame: FrameType, event: str, _: Any) -> None:
+        if event == "call":
+            entered.add(Path(frame.f_code.co_filename).name)
+
+    before = sys.getprofile()
+    sys.setprofile(note)
+    try:
+        outputs, due = core.take(), core.next_wakeup()
+    finally:
+        sys.setprofile(before)
+    assert entered == {"core.py"}
+    assert outputs == []
+    assert core.context.clock.monotonic() <= due < NEVER

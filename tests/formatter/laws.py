@@ -1,0 +1,82 @@
+"""What holds of the formatter for every program there is."""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import lru_cache
+from unittest.mock import patch
+
+from somac import formatter
+from somac.formatter import format_text
+from somac.frontend import nodes as n
+from somac.frontend.diagnostics import Severity
+from somac.frontend.lexer import TOKEN, ScanResult
+from somac.frontend.parser import ParseResult, parse
+from somac.frontend.source import Source
+
+
+@lru_cache(maxsize=4)
+def parsed(path: str, text: str) -> ParseResult:
+    return parse(Source(path, text))
+
+
+def parse_once(source: Source, _scanned: ScanResult | None = None) -> ParseResult:
+    """For the formatter, which reads the same texts as the laws."""
+    return parsed(source.path, source.text)
+
+
+def tree_of(text: str) -> n.Module | None:
+    return parsed("program.cell", text).module
+
+
+def comments(text: str) -> list[str]:
+    """The comments of a text in their order, found by leaving out all that is none."""
+    found, position = [], 0
+    while position < len(text):
+        token = TOKEN.match(text, position)
+        assert token is not None
+        kind = str(token.lastgroup)
+        start, end = token.span(kind)
+        if kind == "comment":
+            end = _block_end(text, start)
+        if kind in ("comment", "line"):
+            found.append(text[start:end].rstrip())
+        position = end
+    return found
+
+
+def _block_end(text: str, start: int) -> int:
+    depth, end = 0, start
+    while True:
+        mark, end = text[end : end + 2], end + 1
+        if mark in ("/*", "*/"):
+            depth, end = depth + (1 if mark == "/*" else -1), end + 1
+            if depth == 0:
+                return end
+
+
+def assert_formats(text: str) -> str | None:
+    """Checks a text against all laws; None when it is no program."""
+    with patch.object(formatter, "parse", parse_once):
+        return _assert_formats(text)
+
+
+def _assert_formats(text: str) -> str | None:
+    result = format_text(text)
+    formatted = result.text
+    if formatted is None:
+        assert any(found.severity is Severity.ERROR for found in result.diagnostics)
+        return None
+    if formatted == text:  # and so it is next time: the same program, the same comments
+        return text
+    assert tree_of(formatted) == tree_of(text), "another program"
+    assert comments(formatted) == comments(text), "other comments"
+    assert format_text(formatted).text == formatted, "not stable"
+    assert not any(line != line.rstrip() for line in _outside_texts(formatted)), "blanks"
+    return formatted
+
+
+def _outside_texts(text: str) -> list[str]:
+    """The lines, when no text or comment of several lines stands in them."""
+    several = '"""' in text or "/*" in text or Counter(text)['"'] % 2
+    return [] if several else text.splitlines()

@@ -1,0 +1,56 @@
+"""The same program, the same comments, and nothing to change at the second run."""
+
+from __future__ import annotations
+
+import random
+from pathlib import Path
+
+import pytest
+from grammar_programs import program
+from laws import assert_formats
+
+from somac.frontend.lexer import scan
+
+ROOT = Path(__file__).parents[2]
+FILES = sorted(
+    path
+    for folder in ("examples", "tests", "docs", "bench")
+    for path in (ROOT / folder).rglob("*.cell")
+)
+CORPUS = ROOT / "tests/frontend/corpus/everything.cell"
+
+
+def test_all_programs_of_the_repository_satisfy_the_invariants() -> None:
+    texts = {path.read_text(encoding="utf-8", errors="replace") for path in FILES}
+    formatted = [assert_formats(text) for text in sorted(texts)]
+    assert len([text for text in formatted if text is not None]) > 500
+
+
+def test_comments_of_neighbours_that_come_into_one_line() -> None:
+    """One behind the bracket, one before the number: the next time they belong together."""
+    assert assert_formats("cell A { on f() { match 0 % (/* a */\n/* b\n */-2) { _ -> { } } } }")
+
+
+def test_a_pipe_in_a_lambda_behind_a_prefix_keeps_its_line() -> None:
+    assert assert_formats("cell A { on f() { g(1 * !row => 2\n|> h) } }")
+
+
+@pytest.mark.parametrize("comments", [0.0, 0.05, 0.5])
+def test_programs_derived_from_the_grammar_satisfy_the_invariants(comments: float) -> None:
+    texts = [program(random.Random(f"{comments} {seed}"), comments) for seed in range(400)]
+    assert sum(assert_formats(text) is not None for text in texts) > 300
+
+
+@pytest.mark.parametrize(
+    "comment", ["// here\n", "\n// above\n", "/* here */", "\n/*\n above */\n"]
+)
+def test_a_comment_may_stand_behind_every_token(comment: str) -> None:
+    """All comments at once, then each alone in a file that has every production."""
+    text = CORPUS.read_text(encoding="utf-8")
+    ends = [token.end for token in scan(text).tokens]
+    for first in range(7):  # behind each seventh token, so that neighbours keep their lines
+        parts, start = [], 0
+        for end in ends[first::7]:
+            parts += [text[start:end], f" {comment} "]
+            start = end
+        assert_formats("".join([*parts, text[start:]]))

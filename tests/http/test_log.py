@@ -1,0 +1,148 @@
+"""The log of a node: what each line says, for people and for machines, and what it survives."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+from contextlib import redirect_stdout
+from pathlib import Path
+
+import pytest
+import trio
+from serve_cells import Shop, run, serving
+
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somart import App
+from somart.backends.sqlite.engine import wall_clock
+from somart.http.access_log import LogFile, ServerLog
+from somart.http.log_format import JSON, split_level
+from somart.jobs.timers import RUN, apply_decision, schedule_of
+from somart.txn import trace_context
+
+NOON = 1_767_268_800.25
+TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+
+
+def log_on(out: io.StringIO | LogFile, form: str = "text") -> ServerLog:
+    log = ServerLog(stream=out, form=form, clock=lambda: NOON)
+    log.node = "n1"
+    return log
+
+
+def test_each_line_has_time_node_and_level() -> None:
+    out = io.StringIO()
+    log_on(out).line("error: no room\ncluster: node 'n2' joined (10.0.0.2:8082)")
+    assert out.getvalue() == (
+        "2026-01-01T12:00:00.250Z n1 error: no room\n"
+        "2026-01-01T12:00:00.250Z n1 info: cluster: node 'n2' joined (10.0.0.2:8082)\n"
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "level"),
+    [
+        ("warning: no key", "warning"),
+        ("[scheduler:tick] tick error: no", "error"),
+        ("[later] Shop.pay has failed for good: 500", "error"),
+        ("cluster: node 'n2' does not answer", "warning"),
+        ("bus: cannot link with n1:8082: Connection refused (os error 111)", "warning"),
+        ("stopping", "info"),
+    ],
+)
+def test_log_levels_follow_from_the_message(text: str, level: str) -> None:
+    assert split_level(text)[0] == level
+
+
+def test_json_logs_have_the_handler_and_trace_of_a_request() -> None:
+    out = io.StringIO()
+
+    async def test() -> None:
+        async with serving(log=log_on(out, JSON)) as server:
+            client = server.client()
+            await client.ask("GET", "/add/1/2", b"", f"traceparent: {TRACE}")
+            await client.ask("GET", "/boom")
+
+    run(test)
+    first, second = map(json.loads, out.getvalue().splitlines())
+    assert first["handler"] == f"{Shop.soma_name}.add"
+    assert (first["trace"], first["level"], first["status"]) == (TRACE[3:35], "info", 200)
+    assert (second["level"], second["error"]) == ("error", "cannot add Int and String: 1 + x")
+    assert len(second["trace"]) == 32
+    assert second["trace"] != first["trace"]
+
+
+def test_handler_output_is_a_json_log_record() -> None:
+    out = io.StringIO()
+    output = log_on(io.StringIO(), JSON).output(out)
+    print("a", "b", file=output)
+    print("half", end="", file=output)
+    record = json.loads(out.getvalue())
+    assert (record["message"], record["printed"], record["node"]) == ("a b", True, "n1")
+
+
+def test_handler_output_and_timer_errors_name_their_source() -> None:
+    source = """cell Desk {
+        state order { initial: new  new -> paid  paid -> sent }
+        on pay(id: String) { transition(id, "paid")  print("paid") }
+        after 1ms in paid { 1 / 0 }
+    }"""
+    program, out = load_text(source, "desk.cell").program, io.StringIO()
+    assert program is not None
+    log = log_on(out, JSON)
+
+    async def test(app: App) -> None:
+        await app.invoke("Desk", "pay", ["7"])
+        app.engine.clock = lambda: wall_clock() + 1_000
+        [timer] = schedule_of(app).timers
+        await apply_decision(app, timer, RUN, log.line)
+
+    spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
+    with App(spec) as app, redirect_stdout(log.output(out)):
+        trio.run(test, app)
+    records = [json.loads(line) for line in out.getvalue().splitlines()]
+    assert [(one["level"], one["handler"], one["entity"]) for one in records] == [
+        ("info", "Desk.pay", "7"),
+        *[("error", "Desk.after 1ms in paid", "7")] * 2,
+    ]
+
+
+def test_a_log_continues_in_a_new_file_when_the_old_one_was_moved(tmp_path: Path) -> None:
+    path = tmp_path / "soma.log"
+    log = log_on(LogFile(path))
+    log.line("one")
+    path.rename(tmp_path / "soma.log.1")
+    log.line("two")
+    log.reopen()
+    log.line("three")
+    log.close()
+    assert (tmp_path / "soma.log.1").read_text().split()[3::4] == ["one", "two"]
+    assert path.read_text().split()[3::4] == ["three"]
+
+
+def test_a_full_disk_costs_lines_and_no_more() -> None:
+    if not os.access("/dev/full", os.W_OK):
+        pytest.skip("no /dev/full here")
+    log = log_on(LogFile(Path("/dev/full")))
+    log.line("lost")
+    log.reopen()
+    log.line("lost as well")
+    log.close()
+
+
+@pytest.mark.parametrize(
+    ("header", "known"),
+    [
+        (TRACE, True),
+        (TRACE.replace("00-4", "cc-4") + "-more", True),
+        (TRACE + "-more", False),
+        (TRACE.replace("00-4", "ff-4"), False),
+        ("00-" + "0" * 32 + "-00f067aa0ba902b7-01", False),
+        (TRACE.upper(), False),
+        ("", False),
+    ],
+)
+def test_headers_of_traces_are_read_as_the_standard_says(header: str, known: bool) -> None:
+    assert (trace_context.parse_traceparent(header) is not None) is known

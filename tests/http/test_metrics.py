@@ -1,0 +1,58 @@
+"""What Prometheus reads: both formats, taken by the parsers of its own client library."""
+
+from __future__ import annotations
+
+import pytest
+from prometheus_client import openmetrics, parser
+from prometheus_client.openmetrics import parser as open_parser
+from serve_cells import run, serving
+
+from somart.http.application import SiteOptions
+from somart.http.prometheus import COUNTER, MetricFamily, MetricSample, exposition
+
+OPEN = "Accept: application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5"
+
+
+@pytest.mark.parametrize("accept", ["Accept: */*", OPEN], ids=["text", "open"])
+def test_its_parser_takes_the_metrics(accept: str) -> None:
+    found: dict[str, object] = {}
+
+    async def test() -> None:
+        async with serving(SiteOptions(page_everywhere=True)) as server:
+            client = server.client()
+            for target in ("/add/1/2", "/add/3/4", "/boom"):
+                await client.ask("GET", target)
+            status, headers, body = await client.ask("GET", "/__soma/metrics", b"", accept)
+            found.update(status=status, kind=headers["content-type"], text=body.decode())
+
+    run(test)
+    assert found["status"] == 200
+    wanted = "application/openmetrics-text; version=1.0.0" if accept == OPEN else "text/plain; v"
+    assert str(found["kind"]).startswith(wanted)
+    parse = open_parser if accept == OPEN else parser
+    families = {f.name: f for f in parse.text_string_to_metric_families(str(found["text"]))}
+    calls = {
+        (s.labels["handler"], s.labels["result"]): s.value for s in families["soma_calls"].samples
+    }
+    assert calls["add", "ok"] == 2
+    assert calls["boom", "failed"] == 1
+    buckets = families["soma_call_duration_seconds"].samples
+    assert {s.value for s in buckets if s.labels == {"cell": "Shop", "handler": "add"}} >= {2}
+
+
+def test_metrics_require_dashboard_access() -> None:
+    async def test() -> None:
+        async with serving() as server:
+            target = "GET", "/__soma/metrics", b"", "X-Forwarded-For: 203.0.113.9"
+            assert (await server.client().ask(*target))[0] == 403
+
+    run(test)
+
+
+def test_names_of_the_program_are_text() -> None:
+    odd = 'a"b\\c\nd'
+    text = exposition(
+        [MetricFamily("x", COUNTER, "Odd.", [MetricSample(1, {"cell": odd}, "_total")])], True
+    )
+    (family,) = openmetrics.parser.text_string_to_metric_families(text)
+    assert family.samples[0].labels == {"cell": odd}

@@ -1,0 +1,116 @@
+"""Each hole of `markup("…")` is known by its place in HTML, or refused."""
+
+from __future__ import annotations
+
+import pytest
+from marked_programs import app_of, codes, page
+
+from somart.errors import SomaError
+
+VALUE = """<b a="1">&'/?"""
+TEXT = "&lt;b a=&quot;1&quot;&gt;&amp;&#39;/?"
+PART = "%3Cb%20a%3D%221%22%3E%26%27%2F%3F"
+
+WRITTEN = [
+    ("<p>{v}</p>", f"<p>{TEXT}</p>"),
+    ("a < b <!doctype html><!-- <p --><!--> {v}", f"a < b <!doctype html><!-- <p --><!--> {TEXT}"),
+    ("<!----!>{v}", f"<!----!>{TEXT}"),
+    ("<title>{v}</title>", f"<title>{TEXT}</title>"),
+    ("<TextArea rows=2>{v}</textarea >{v}", f"<TextArea rows=2>{TEXT}</textarea >{TEXT}"),
+    ("<p title='{v}' hidden class = \"{v}\"/>", f"<p title='{TEXT}' hidden class = \"{TEXT}\"/>"),
+    ("<a href='/item/{v}'>", f"<a href='/item/{PART}'>"),
+    ("<a href='?q={v}#{v}'>", f"<a href='?q={PART}#{PART}'>"),
+    ("<a href='{v}'>", f"<a href='{TEXT}'>"),
+    ("<script>if (a < b) f('</p>')</script>{v}", f"<script>if (a < b) f('</p>')</script>{TEXT}"),
+    ("<style>b { color: red; }</style>{v}", f"<style>b {{ color: red; }}</style>{TEXT}"),
+    ("<p style='width: {v}'>", "<p style='width: '>"),
+    ("<img src='data:image/png;base64,{v}'>", f"<img src='data:image/png;base64,{PART}'>"),
+    ("<script src='/static/{v}'></script>", f"<script src='/static/{PART}'></script>"),
+    ("{unknown} {v}", f"{{unknown}} {TEXT}"),
+]
+
+
+@pytest.mark.parametrize(("template", "expected"), WRITTEN)
+def test_a_value_is_escaped_for_its_html_context(template: str, expected: str) -> None:
+    assert str(page(template).call("A", "show", [VALUE])) == expected
+
+
+REFUSED = [
+    ("E241", "<{v}>"),
+    ("E241", "</{v}>"),
+    ("E241", "<p {v}>"),
+    ("E241", "<p {v}='1'>"),
+    ("E241", "<p data-{v}='1'>"),
+    ("E241", "<p class='a'{v}>"),
+    ("E241", "<p class={v}>"),
+    ("E241", "<p class=a{v}>"),
+    ("E241", "<!-- {v} -->"),
+    ("E241", "<!doctype {v}>"),
+    ("E241", "<?{v}>"),
+    ("E242", "<script>f('{v}')</script>"),
+    ("E242", "<script><!-- </scripts> {v}</script>"),
+    ("E242", "<style>{v}</style>"),
+    ("E242", "<b onclick='f({v})'>"),
+    ("E242", "<b hx-on:click='{v}'>"),
+    ("E242", "<b hx-vals='{v}'>"),
+    ("E242", "<iframe srcdoc='{v}'></iframe>"),
+    ("E242", "<svg><a><set attributeName='href' to='{v}'/></a></svg>"),
+    ("E242", "<a href='javascript:f({v})'>"),
+    ("E242", "<a href=' java&#10;Script:{v}'>"),
+    ("E242", "<a href='data:text/html,{v}'>"),
+    ("E242", "<a href='{v}:{v}'>"),
+    ("E242", "<script src='{v}'></script>"),
+    ("E242", "<b hx-get='{v}'>"),
+    ("E243", "{v}<p"),
+    ("E243", "{v}<p class='"),
+    ("E243", "{v}<!-- "),
+    ("E243", "{v}<script>"),
+    ("E243", "{v}<"),
+]
+
+
+@pytest.mark.parametrize(("code", "template"), REFUSED)
+def test_a_context_without_safe_escaping_is_rejected(code: str, template: str) -> None:
+    program = f'cell A {{ on show(v: String) {{ markup("""{template}""") }} }}'
+    assert set(codes(program)) == {code}
+    with pytest.raises(SomaError):  # a program that was not checked makes no such page either
+        app_of(program).call("A", "show", ["x"])
+
+
+def test_what_follows_a_rejected_interpolation_reads_right() -> None:
+    program = "cell A { on show(v: String) { markup(\"<p class={v} title='{v}'>\") } }"
+    assert codes(program) == ["E241"]
+
+
+def test_a_text_from_elsewhere_is_no_markup() -> None:
+    program = "cell A { on show(v: String) { markup(v) } }"
+    assert codes(program) == ["E240"]
+    with pytest.raises(SomaError, match="takes a text in quotes"):
+        app_of(program).call("A", "show", ["x"])
+
+
+@pytest.mark.parametrize(
+    ("address", "written"),
+    [
+        ("/a?b=1&c=2", "/a?b=1&amp;c=2"),
+        ("https://example.org/ü", "https://example.org/ü"),
+        ("mailto:ann@example.org", "mailto:ann@example.org"),
+        ("data:image/png;base64,AA==", "data:image/png;base64,AA=="),
+        ("data:image/svg+xml,<svg>", "about:invalid"),
+        ("javascript:alert(1)", "about:invalid"),
+        (" \x01JAVA\nscript:alert(1)", "about:invalid"),
+        ("vbscript:x", "about:invalid"),
+    ],
+)
+def test_a_whole_url_runs_no_code(address: str, written: str) -> None:
+    assert str(page("<a href='{v}'>").call("A", "show", [address])) == f"<a href='{written}'>"
+
+
+def test_a_url_segment_cannot_traverse_upwards() -> None:
+    show = page("<a href='/order/{v}/cancel?from={v}'>")
+    assert str(show.call("A", "show", [".."])) == "<a href='/order/%252E%252E/cancel?from=..'>"
+
+
+def test_numbers_need_no_function() -> None:
+    text = "cell A { on show() { let n = 3 markup(\"<p style='width: {n}%'>{n}</p>\") } }"
+    assert str(app_of(text).call("A", "show")) == "<p style='width: 3%'>3</p>"

@@ -1,0 +1,596 @@
+"""Defects to seed in consensus: each replaces a piece of one function's source."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+import textwrap
+from dataclasses import dataclass
+from types import FunctionType, ModuleType
+from typing import Any
+
+import pytest
+
+from somart.backends.sqlite import database
+from somart.protocols.raft import (
+    core,
+    follower_progress,
+    leader,
+    log,
+    log_storage,
+    messages,
+    service,
+    snapshot_transfer,
+    state_machine,
+)
+
+
+@dataclass(frozen=True)
+class Mutant:
+    """`old` stands once in the source of `name`, a function or `Class.method` of a module.
+    `hunts` are the examinations that ought to find it, the quickest first."""
+
+    module: ModuleType
+    name: str
+    old: str
+    new: str
+    hunts: tuple[str, ...]
+
+    def apply(self, patch: pytest.MonkeyPatch) -> None:
+        """Puts the changed function in place of the original."""
+        *path, last = self.name.split(".")
+        owner: Any = getattr(self.module, path[0]) if path else self.module
+        function = inspect.unwrap(getattr(owner, last))
+        source = textwrap.dedent(inspect.getsource(function))
+        assert source.count(self.old) == 1, f"{self.name} has changed: seed the defect anew"
+        changed = source.replace(self.old, self.new)
+        found: dict[str, Any] = {}
+        code = compile(f"from __future__ import annotations\n{changed}", self.name, "exec")
+        exec(code, function.__globals__, found)  # the test's own source
+        mutated = found[last]
+        assert isinstance(mutated, FunctionType)
+        patch.setattr(owner, last, mutated)
+        if owner is self.module:  # others have imported it by name
+            for other in list(sys.modules.values()):
+                if vars(other).get(last) is function:
+                    patch.setattr(other, last, mutated)
+
+
+H, S, L, G, Q = "histories", "state", "leases", "scenarios", "quorums"
+SYNC, DISK = "nothing before it is stored", "the disk keeps promises"
+REFUSED, DEFINITE = "what was refused is nowhere", "definite means that it was nowhere"
+LIFE, READS = "an earlier life is another one", "reads wait"
+HUNG = "reads give up"
+BESIDE, LATE = "a snapshot beside entries", "a snapshot that is late"
+AGREES = "commits what agrees"
+REPLACED = "what was replaced does not count"
+OWN = "own log counts when stored"
+POWER = "power is lost"
+
+MUTANTS: dict[str, Mutant] = {
+    # --- votes (§3.4, §3.6.1) ---
+    "votes twice in a term": Mutant(
+        core,
+        "Raft._handle_vote_request",
+        'free = self.vote in ("", request.sender) and not self.leader',
+        "free = True",
+        (H,),
+    ),
+    "votes for a log that is behind": Mutant(
+        core,
+        "Raft._handle_vote_request",
+        "granted = free and fresh",
+        "granted = free",
+        (G,),
+    ),
+    "compares only the lengths of logs": Mutant(
+        core,
+        "Raft._handle_vote_request",
+        "(request.last_term, request.last_index) >= last",
+        "request.last_index >= self.log.last",
+        (G,),
+    ),
+    "forgets its vote in a restart": Mutant(
+        log_storage,
+        "load",
+        'HardState(*_hard.decode(meta["hard"]))',
+        'HardState(_hard.decode(meta["hard"])[0])',
+        (DISK,),
+    ),
+    "forgets its term in a restart": Mutant(
+        log_storage,
+        "load",
+        'HardState(*_hard.decode(meta["hard"]))',
+        "HardState()",
+        (DISK,),
+    ),
+    "takes any answer for a vote": Mutant(
+        core,
+        "Raft._handle_vote_reply",
+        "self._tally_vote(reply.sender, reply.granted)",
+        "self._tally_vote(reply.sender, True)",
+        (G,),
+    ),
+    "keeps its vote of the last term": Mutant(
+        core,
+        "Raft.become_follower",
+        'self.term, self.vote = term, ""',
+        "self.term = term",
+        (G,),
+    ),
+    # --- the log (§3.5, §3.6.2, §10.2.1) ---
+    "commits entries of old terms by counting": Mutant(
+        leader,
+        "advance_commit",
+        "if index <= raft.commit or raft.log.term(index) != raft.term:",
+        "if index <= raft.commit:",
+        (G,),
+    ),
+    "sends before it has stored": Mutant(
+        service,
+        "ConsensusService._apply_proposal",
+        "self._stage = output\n",
+        "self._stage = output; self._sends += output.messages\n",
+        (SYNC,),
+    ),
+    "skips the sync of a new term": Mutant(
+        service,
+        "ConsensusService._apply_proposal",
+        "stored = output.state is not None or output.truncate is not None or output.entries",
+        "stored = output.truncate is not None or output.entries",
+        (SYNC,),
+    ),
+    "skips the sync of entries": Mutant(
+        service,
+        "ConsensusService._apply_proposal",
+        "output.truncate is not None or output.entries",
+        "output.truncate is not None",
+        (SYNC, POWER),
+    ),
+    "skips the sync of a commit": Mutant(
+        database,
+        "Database._acquire_lock",
+        "synchronous=FULL",
+        "synchronous=NORMAL",
+        (POWER,),
+    ),
+    "never syncs": Mutant(
+        database,
+        "Database._acquire_lock",
+        "synchronous=FULL",
+        "synchronous=OFF",
+        (POWER,),
+    ),
+    "counts its own log before it is stored": Mutant(
+        leader,
+        "append",
+        "raft.keep((entry,))",
+        "raft.keep((entry,)); raft.progress[raft.node].agreed(entry.index)",
+        (OWN,),
+    ),
+    "applies what is not committed": Mutant(
+        core,
+        "Raft.take",
+        "min(self.commit, self.stable)",
+        "self.stable",
+        (G,),
+    ),
+    "does not compare the entry before": Mutant(
+        core,
+        "Raft._handle_append",
+        "self.log.term(message.previous) != message.previous_term",
+        "self.log.term(message.previous) is None",
+        (G,),
+    ),
+    "keeps entries in conflict": Mutant(
+        core,
+        "Raft._store",
+        "if known == entry.term:",
+        "if known is not None:",
+        (H,),
+    ),
+    "learns of commits beyond what agrees": Mutant(
+        core,
+        "Raft._ack_append",
+        "min(message.commit, match)",
+        "min(message.commit, self.log.last)",
+        (AGREES,),
+    ),
+    "heartbeats commit what the member may not have": Mutant(
+        leader,
+        "_heartbeat",
+        "min(progress.match, raft.commit)",
+        "raft.commit",
+        (H,),
+    ),
+    "counts what is stored although it was replaced": Mutant(
+        core,
+        "Raft.persisted",
+        "if self.log.term(index) == term and index > self.stable:",
+        "if index > self.stable:",
+        (REPLACED,),
+    ),
+    "leaves replaced entries on disk": Mutant(
+        log_storage,
+        "write_output",
+        "range(output.truncate, last + 1)",
+        "()",
+        (DISK,),
+    ),
+    "hints that lead nowhere": Mutant(
+        leader,
+        "_handle_append_rejection",
+        "min(index, reply.match - 1) if index >= reply.match else index",
+        "index",
+        ("logs differ where one begins",),
+    ),
+    "hints ignored": Mutant(
+        leader,
+        "_handle_append_rejection",
+        "progress.next = max(index, progress.match) + 1",
+        "progress.next = reply.match + 1",
+        (G,),
+    ),
+    "a full window that is lost stays full": Mutant(
+        follower_progress,
+        "Progress.on_heartbeat_reply",
+        "self.inflight.popleft()",
+        "pass",
+        (G,),
+    ),
+    "a lost probe is never repeated": Mutant(
+        follower_progress,
+        "Progress.on_heartbeat_reply",
+        "self.waiting = False",
+        "pass",
+        (G,),
+    ),
+    # --- membership (§4) ---
+    "one majority suffices in joint consensus": Mutant(
+        messages,
+        "Configuration.is_quorum",
+        "(self.voters, self.outgoing)",
+        "(self.voters,)",
+        (Q,),
+    ),
+    "one majority commits in joint consensus": Mutant(
+        messages,
+        "Configuration.agreed",
+        "(self.voters, self.outgoing)",
+        "(self.voters,)",
+        (Q,),
+    ),
+    "learners count": Mutant(
+        messages,
+        "Configuration.agreed",
+        "for group in (self.voters, self.outgoing):",
+        "for group in (self.voters + self.learners, self.outgoing):",
+        (Q,),
+    ),
+    "half is a majority": Mutant(
+        messages,
+        "Configuration.is_quorum",
+        "> len(group) // 2",
+        ">= len(group) // 2",
+        (Q,),
+    ),
+    "a replaced change of membership stays in force": Mutant(
+        log,
+        "RaftLog.truncate",
+        "self._configurations.pop()",
+        "break",
+        (G,),
+    ),
+    "a change is lost with the compacted log": Mutant(
+        log,
+        "RaftLog.compact",
+        "self.snapshot_configuration = self.configuration(index)",
+        "pass",
+        (G,),
+    ),
+    "two changes at once": Mutant(
+        core,
+        "Raft.change_configuration",
+        "busy = current.is_joint or self.log.last_configuration_index > self.commit",
+        "busy = False",
+        (G,),
+    ),
+    "leaves joint consensus too early": Mutant(
+        leader,
+        "advance_commit",
+        "if raft.log.last_configuration_index <= raft.commit:",
+        "if True:",
+        (G,),
+    ),
+    "never leaves joint consensus": Mutant(
+        leader,
+        "_on_configuration_committed",
+        "if configuration.is_joint:",
+        "if False:",
+        (G,),
+    ),
+    "who is taken out never stands for election": Mutant(
+        core,
+        "Raft._is_promotable",
+        "before.votes(self.node) or ",
+        "",
+        (G,),
+    ),
+    "a cut off member disturbs": Mutant(
+        core,
+        "Raft._handle_higher_term",
+        "if not message.transfer and self._has_leader():",
+        "if False:",
+        (G,),
+    ),
+    "a leader without a quorum stays": Mutant(
+        leader,
+        "tick",
+        "if not raft.configuration.is_quorum(alive | {raft.node}):",
+        "if False:",
+        (G,),
+    ),
+    # --- snapshots (§5) ---
+    "a snapshot claims more than it has": Mutant(
+        snapshot_transfer,
+        "SnapshotTransfers._take_snapshot",
+        "index = raft.applied",
+        "index = raft.log.last",
+        (H,),
+    ),
+    "a snapshot without the sessions": Mutant(
+        state_machine,
+        "ReplicatedState.restore",
+        "self.sessions, self.counters, self.ticks = saved.sessions,",
+        "self.sessions, self.counters, self.ticks = {},",
+        (S,),
+    ),
+    "a snapshot without the window of changes": Mutant(
+        snapshot_transfer,
+        "SnapshotTransfers._take_snapshot",
+        "tuple(state.changes)",
+        "()",
+        (H,),
+    ),
+    "a snapshot over what was acknowledged": Mutant(
+        core,
+        "Raft.lacks",
+        " and self.log.term(chunk.index) != chunk.index_term",
+        "",
+        (LATE,),
+    ),
+    "entries beside a snapshot are stored": Mutant(
+        service,
+        "ConsensusService._install",
+        "output.truncate, output.entries = None, []",
+        "pass",
+        (BESIDE,),
+    ),
+    "pieces of a snapshot in any order": Mutant(
+        core,
+        "Raft._handle_snapshot_chunk",
+        "chunk.index != index or chunk.offset != offset",
+        "False",
+        (G,),
+    ),
+    "compacts what it has not applied": Mutant(
+        service,
+        "ConsensusService._compact",
+        "self.raft.compact(min(compaction_index(log, self.raft.applied, written,"
+        " self.config), awaited))",
+        "log.compact(log.last)",
+        (H,),
+    ),
+    # --- reads (§6.4) ---
+    "reads without an index": Mutant(
+        service,
+        "ConsensusService.read",
+        "self._joining.ready.append(ready)",
+        "ready(None)",
+        (READS,),
+    ),
+    "reads without asking a quorum": Mutant(
+        leader,
+        "_begin_read",
+        "raft.configuration.is_quorum({raft.node}) or _has_lease(raft)",
+        "True",
+        (H,),
+    ),
+    "reads before a commit of its term": Mutant(
+        leader,
+        "read",
+        "elif raft.log.term(raft.commit) != raft.term:",
+        "elif False:",
+        (G,),
+    ),
+    "reads that wait for the disk": Mutant(
+        service,
+        "ConsensusService.tick",
+        "if joining is not None and now >= joining.deadline:",
+        "if False:",
+        (HUNG,),
+    ),
+    "reads before they are applied": Mutant(
+        service,
+        "ConsensusService._serve_reads",
+        "if reading.index and reading.index <= applied:",
+        "if reading.index:",
+        (READS,),
+    ),
+    "answers to an earlier life": Mutant(
+        service,
+        "ConsensusService.__init__",
+        "self._read_number = session << 32",
+        "self._read_number = 0",
+        (LIFE,),
+    ),
+    "a round that was begun before counts": Mutant(
+        leader,
+        "_begin_read",
+        "newest.number > raft.round",
+        "True",
+        (G,),
+    ),
+    "a lease that never ends": Mutant(
+        leader,
+        "_has_lease",
+        "raft.now < started + raft.config.election_ms - drift",
+        "True",
+        (G,),
+    ),
+    "votes at once after a restart under leases": Mutant(
+        core,
+        "Raft._has_leader",
+        "self.now < self.promised",
+        "False",
+        (G,),
+    ),
+    "a lease survives a transfer": Mutant(
+        leader,
+        "transfer_leadership",
+        "raft.leases = False",
+        "pass",
+        (G,),
+    ),
+    # --- transactions ---
+    "no validation": Mutant(
+        state_machine,
+        "ReplicatedState._find_conflict",
+        "moved(proposal.keys, self.keys, at)",
+        "None",
+        (S,),
+    ),
+    "validation is off by one": Mutant(
+        state_machine,
+        "ReplicatedState._find_conflict",
+        "moved(proposal.keys, self.keys, at)",
+        "moved(proposal.keys, self.keys, at + 1)",
+        (S,),
+    ),
+    "phantoms": Mutant(
+        state_machine,
+        "ReplicatedState._find_conflict",
+        "moved(proposal.shapes, self.shapes, at)",
+        "None",
+        (S,),
+    ),
+    "the window is off by one": Mutant(
+        state_machine,
+        "ReplicatedState._find_conflict",
+        "at < oldest",
+        "at < oldest - 1",
+        (S,),
+    ),
+    "changes are forgotten too early": Mutant(
+        state_machine,
+        "ReplicatedState._record_change",
+        "while self.changes[0].revision <= revision - WINDOW:",
+        "while self.changes[0].revision < revision - WINDOW // 2:",
+        (S,),
+    ),
+    "doublets are carried out": Mutant(
+        state_machine,
+        "ReplicatedState.apply",
+        "if number < session.oldest or number in session.done:",
+        "if False:",
+        (S,),
+    ),
+    "old doublets are carried out": Mutant(
+        state_machine,
+        "ReplicatedState.apply",
+        "if number < session.oldest or number in session.done:",
+        "if number in session.done:",
+        (S,),
+    ),
+    "a tick twice": Mutant(
+        state_machine,
+        "ReplicatedState._find_conflict",
+        "due <= last_due",
+        "due < last_due",
+        (S,),
+    ),
+    "a tick after another one": Mutant(
+        state_machine,
+        "ReplicatedState._find_conflict",
+        "or since not in (-1, last_due)",
+        "",
+        (S,),
+    ),
+    "a tick of a deposed leader": Mutant(
+        state_machine,
+        "ReplicatedState._find_conflict",
+        "or term < last_term",
+        "",
+        (S,),
+    ),
+    "ids twice": Mutant(
+        state_machine,
+        "ReplicatedState._reserve",
+        "self.counters[command.counter] = last",
+        "pass",
+        (S,),
+    ),
+    "says definite of what was proposed": Mutant(
+        service,
+        "_timeout_failure",
+        "if not entry.open:",
+        "if True:",
+        (DEFINITE,),
+    ),
+    "a refusal counts for all attempts": Mutant(
+        service,
+        "ConsensusService._handle_rejection",
+        "entry.open.discard(attempt)",
+        "entry.open.clear()",
+        (REFUSED,),
+    ),
+    "what was refused is proposed after all": Mutant(
+        service,
+        "ConsensusService._handle_forward",
+        "if this <= self._heard.get(message.sender, (0, 0)):",
+        "if False:",
+        (REFUSED,),
+    ),
+    "a refusal of an earlier life": Mutant(
+        service,
+        "ConsensusService.receive",
+        "if message.session == self.session else ()",
+        "",
+        (LIFE,),
+    ),
+    "an earlier life's outcome": Mutant(
+        service,
+        "ConsensusService._is_own",
+        "and given.session == self.session",
+        "",
+        (LIFE,),
+    ),
+    "rows are not stored with what was applied": Mutant(
+        service,
+        "ConsensusService._apply_proposal",
+        "changes.update(self.tables.take_rows())",
+        "pass",
+        (H,),
+    ),
+    "says more is applied than is": Mutant(
+        service,
+        "ConsensusService._apply_proposal",
+        "write_applied(changes, self.state, self.raft.applied)",
+        "write_applied(changes, self.state, self.raft.log.last)",
+        (H,),
+    ),
+    "the window of changes is not stored": Mutant(
+        service,
+        "ConsensusService._apply_proposal",
+        "for change in self._changed:",
+        "for change in ():",
+        (H,),
+    ),
+    "keeps no promise to answer": Mutant(
+        service,
+        "ConsensusService._complete_proposal",
+        "entry.done(outcome)",
+        "pass",
+        (OWN,),
+    ),
+}

@@ -1,0 +1,115 @@
+"""What is large is on its way once, and the group keeps its leader meanwhile."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from typing import Any
+
+import pytest
+from service_cluster import World
+
+from somart.protocols.raft.core import RaftConfig
+from somart.protocols.raft.messages import Heartbeat, HeartbeatReply, SnapshotReply
+from somart.protocols.raft.proposal import Proposal, TransactionId
+from somart.protocols.raft.service import ProposalTooLarge, ServiceConfig
+from somart.protocols.raft.state_machine import CommandOutcome
+
+CONFIG = ServiceConfig(entry_bytes=10_000, light_bytes=1_000, command_bytes=50_000)
+
+
+def propose(world: World, name: str, size: int) -> list[Any]:
+    """Proposes a row of that size; gives where the answer will be."""
+    answers: list[Any] = []
+    node = world.nodes[name]
+
+    def make(given: TransactionId, oldest: int) -> Proposal:
+        return Proposal(given, oldest, 0, (), (), (), (("t", "k", ("x" * size, "string", 0, 0)),))
+
+    node.service.propose(make, answers.append, world.now)
+    node.drive()
+    return answers
+
+
+@pytest.mark.parametrize("where", ["leader", "follower"])
+def test_a_slow_proposal_is_appended_once(where: str) -> None:
+    patient = RaftConfig(election_ms=20_000, heartbeat_ms=1_000)
+    world = World(("a", "b", "c"), 1, CONFIG, patient)
+    world.until(lambda: world.leader() is not None, 100_000)
+    leader = world.leader()
+    assert leader is not None
+    world.run(2_000)
+    name = next(n for n in world.nodes if (n == leader.name) == (where == "leader"))
+    world.disk_ms = 0
+    world.delay_ms = 1_500  # longer than `resend_ms`, as for what is large on a slow network
+    answers = propose(world, name, 40_000)
+    world.until(lambda: bool(answers), 30_000)
+    assert isinstance(answers[0], CommandOutcome)
+    world.run(5_000)
+    large = [entry for entry in world.committed.values() if len(entry.data) > 40_000]
+    assert len(large) == 1
+
+
+def test_an_oversized_entry_is_not_proposed() -> None:
+    world = World(("a",), 1, CONFIG)
+    world.until(lambda: world.leader() is not None)
+    with pytest.raises(ProposalTooLarge) as caught:
+        propose(world, "a", 50_000)
+    assert (caught.value.definite, caught.value.size > 50_000) == (True, True)
+    assert not world.nodes["a"].service.pending
+    answers = propose(world, "a", 5)
+    world.until(lambda: bool(answers))
+
+
+def test_heartbeats_do_not_wait_for_the_disk_unless_their_term_does() -> None:
+    world = World(("a", "b", "c"), 1)
+    world.until(lambda: world.leader() is not None)
+    leader = world.leader()
+    assert leader is not None
+    world.run(500)
+    service = leader.service
+    propose(world, leader.name, 10)
+    service.poll(world.now)  # the write is under way
+    service.tick(world.now + world.raft.heartbeat_ms)
+    said = service.take_heartbeats()
+    assert {to for to, _ in said} == world.nodes.keys() - {leader.name}
+    assert all(isinstance(message, Heartbeat) for _, message in said)
+    assert service.take_heartbeats() == []
+
+    follower = next(node.service for node in world.nodes.values() if node is not leader)
+    later = Heartbeat(service.raft.term + 1, leader.name, 0, 1)
+    assert follower.keepalive_messages(world.now + 1_000) == [
+        (leader.name, SnapshotReply(service.raft.term, follower.node, 0, 0, 0))
+    ]
+    follower.receive(later, world.now + 1_000)
+    assert follower.take_heartbeats() == []
+    assert follower.keepalive_messages(world.now + 5_000) == []
+    turn = follower.poll(world.now + 5_000)
+    assert turn.write is not None
+    assert not any(isinstance(message, HeartbeatReply) for _, message in turn.sends)
+    follower.written(world.now + 5_000)
+    assert follower.keepalive_messages(world.now + 5_000)
+
+
+def test_a_log_of_large_entries_is_compacted_by_size() -> None:
+    config = ServiceConfig(log_bytes=300_000, entry_bytes=100_000, flush_ms=10, cut_bytes=1)
+    world = World(("a",), 1, config)
+    world.until(lambda: world.leader() is not None)
+    for _ in range(12):
+        answers = propose(world, "a", 60_000)
+        world.until(lambda answers=answers: bool(answers))
+        world.run(50)
+        assert world.nodes["a"].service.raft.log.size <= 400_000
+
+
+def test_small_writes_compact_earlier_large_entries_one_at_a_time() -> None:
+    config = ServiceConfig(log_entries=20, kept_entries=2, cut_bytes=1_000, flush_ms=10)
+    world = World(("a",), 1, config)
+    world.until(lambda: world.leader() is not None)
+    log, sizes = world.nodes["a"].service.raft.log, []
+    for size in [60_000] * 8 + [5] * 40:
+        answers = propose(world, "a", size)
+        world.until(lambda answers=answers: bool(answers))
+        world.run(50)
+        sizes.append(log.size // 60_000)
+    assert (max(sizes), sizes[-1]) == (8, 0)
+    assert all(after >= before - 1 for before, after in pairwise(sizes))

@@ -1,0 +1,48 @@
+"""Every replica decides alike, whatever it remembers: `ReplicatedState` against a reference."""
+
+from __future__ import annotations
+
+import pytest
+from state_reference import compare
+
+from somart.backends.strong.tables import StrongTables
+from somart.protocols.raft import state_machine
+from somart.protocols.raft.proposal import APPENDED, Key, Proposal, Row, TransactionId
+from somart.protocols.raft.state_machine import ReplicatedState
+from somart.storage.table import Table
+
+
+@pytest.mark.parametrize("window", [1, 5, 40])
+def test_it_decides_like_a_reference_that_forgets_nothing(
+    window: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(state_machine, "WINDOW", window)
+    for seed in range(12):
+        compare(seed)
+
+
+def test_a_replica_that_has_started_again_numbers_records_like_the_others() -> None:
+    """Also when the last ones are gone, by `ttl`: nothing of the table says how many there were."""
+    first, again = _replica(), _replica()
+    writes = [(APPENDED, RECORD), (APPENDED, RECORD), (1, None), (2, None)]
+    for number, (key, row) in enumerate(writes, start=1):
+        _write(first, number, key, row)
+    again.restore(first.save(), first.changes)
+    for replica in (first, again):
+        _write(replica, 5, APPENDED, RECORD)
+    assert list(first.tables.dump()) == list(again.tables.dump()) == [("C.words#log", 3, RECORD)]
+
+
+RECORD: Row = ("text", "string", 0, 0)
+
+
+def _replica() -> ReplicatedState:
+    tables = StrongTables()
+    tables.add(Table("C.words#log", log=True))
+    return ReplicatedState(tables)
+
+
+def _write(replica: ReplicatedState, number: int, key: Key, row: Row | None) -> None:
+    given = TransactionId("n", 1, number)
+    outcome = replica.apply(Proposal(given, 1, 0, (), (), (), (("C.words#log", key, row),)))
+    assert not outcome.refused

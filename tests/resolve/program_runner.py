@@ -1,0 +1,55 @@
+"""Programs as texts, and what `check`, `verify` and the run make of them."""
+
+from __future__ import annotations
+
+from somac.check import check
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.frontend.program import Program
+from somac.manifest import Manifest
+from somac.verify import verify
+from somac.verify.termination import TerminationChecker
+from somart import App, SomaError, StandaloneEngine
+from somart.protocols.capabilities import delivers
+
+
+def loaded(text: str) -> Program:
+    """The program of a text without syntax errors."""
+    found = load_text(text, "app.cell")
+    assert found.program is not None, (text, found.diagnostics)
+    return found.program
+
+
+def run(text: str, name: str, *args: object) -> object:
+    """What a handler of cell A returns, or its error as a text."""
+    spec = load_in_memory(generate(loaded(text), Manifest(), runtime="somart"))
+    with App(spec, StandaloneEngine(None)) as app:
+        try:
+            return app.call("A", name, list(args))
+        except SomaError as error:
+            return f"error: {error}"
+
+
+def errors(text: str) -> list[str]:
+    """The errors of `check`, with their codes."""
+    found = check(loaded(text), Manifest())
+    return [f"{d.code} {d.message}" for d in found if d.code.startswith("E")]
+
+
+def advice(text: str) -> list[str]:
+    """The codes of the advice of `check`."""
+    return [d.code for d in check(loaded(text), Manifest()) if d.code.startswith("A")]
+
+
+def about_termination(text: str) -> list[str]:
+    """What `verify` says of whether handlers end; it asks cells without a lifecycle, too."""
+    program = loaded(text)
+    endings = TerminationChecker(program)
+    return [c.message for cell in program.live for c in endings.checks(cell)]
+
+
+def refinement_doubts(text: str) -> list[str]:
+    """What `verify` does not take as proven of the handlers' transitions."""
+    blocks = verify([loaded(text)], Manifest(), delivers).blocks
+    checks = [check for block in blocks for check in block.checks]
+    return [c.message for c in checks if "refinement" in c.message and c.status != "pass"]

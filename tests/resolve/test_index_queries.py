@@ -1,0 +1,118 @@
+"""What of a program an index may answer, and how `soma explain` tells it."""
+
+from __future__ import annotations
+
+import pytest
+
+from somac.check import check
+from somac.frontend.load import load_text
+from somac.frontend.program import Program
+from somac.manifest import Manifest
+from somac.query_plans import plans, plans_text
+from somac.resolve import index_queries as asked
+from somart.model import query as told
+
+
+def program(handler: str) -> Program:
+    """A handler of a cell with orders and their lives."""
+    text = f"""cell Shop {{
+    memory {{ orders: Map<String, Map> names: Map<String, String> }}
+    state life {{ initial: queued queued -> done }}
+    {handler}
+    on fits(o: Map) {{ o.total > 5 }}
+}}"""
+    loaded = load_text(text, "app.cell")
+    assert loaded.program is not None, loaded.diagnostics
+    return loaded.program
+
+
+FOUND = {
+    "on f(c: String) { orders.values |> filter(o => o.customer == c) }": ("customer",),
+    "on f(c: String) { filter(orders.values, o => c == o.customer && fits(o)) }": ("customer",),
+    "on f(c: Int) { orders.values |> filter(o => o.total > c && o.customer == 1) }": (
+        "customer",
+        "total",
+    ),
+    "on f(m: Map) { orders.values |> any(o => o.due <= now() - m.days * 1d) }": ("due",),
+    'on f() { orders.values |> find(o => get_status(o.id) == "queued") }': ("state of id",),
+    'on f() { for o in orders.values { if get_status(o.id) == "queued" { return o } } }': (
+        "state of id",
+    ),
+    'on f(n: Int) { orders.values |> sort_by("due", "desc") |> top(n) }': ("due",),
+    'on f() { orders.values |> filter(o => o.a == 1) |> sort_by("due") |> top(3) }': ("a", "due"),
+}
+FOUND['on f() { orders.values |> agg("kind", "kind:count") }'] = ("kind",)
+NOT_FOUND = [
+    'on f() { orders.values |> agg("kind", "price:sum") }',
+    "on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }",  # fails first
+    "on f(c: String) { orders.values |> filter(o => o.customer == c || o.total > 1) }",
+    "on f() { orders.values |> filter(o => o.customer == o.payer) }",
+    "on f() { orders.values |> filter(o => o.total == random()) }",  # another one for each row
+    "on f() { orders.values |> filter(o => o.total == next_id()) }",
+    "on f() { orders.values |> filter(o => o.len == 2) }",  # the size of the Map
+    "on f() { orders.values |> filter(o => o.customer != 1) }",
+    "on f(o: Map) { for x in orders.values { if x.a == 1 { orders.delete(x.id) } } }",  # goes on
+    'on f() { orders.values |> filter(o => fits(o)) |> sort_by("due") |> top(3) }',
+    "on f(orders: Map) { orders.values |> filter(o => o.a == 1) }",  # a variable
+]
+
+
+@pytest.mark.parametrize(("handler", "columns"), FOUND.items())
+def test_an_index_is_found(handler: str, columns: tuple[str, ...]) -> None:
+    assert [plan.index for plan in plans(program(handler))] == [columns]
+
+
+@pytest.mark.parametrize("handler", NOT_FOUND)
+def test_no_index_is_used_where_it_would_change_behavior(handler: str) -> None:
+    assert not any(plan.index for plan in plans(program(handler)))
+
+
+def test_a_line_is_explained() -> None:
+    text = plans_text(program("on f() { orders.values |> count(o => o.open == true) }"), 4)
+    assert text.splitlines()[:3] == [
+        "app.cell:4  f  orders.values",
+        "    reads the rows with open == true",
+        "    by an index of open",
+    ]
+    assert plans_text(program("on f() { orders.get(1) }"), 4) == ""
+
+
+def test_a_declared_index_serves_what_would_have_one_of_its_own() -> None:
+    text = """cell Shop {
+    memory { orders: Map<String, Map> [indexed(customer), indexed(due)] }
+    on f(c: String, n: Int) { orders.values |> filter(o => o.customer == c && o.total > n) }
+}"""
+    loaded = load_text(text, "app.cell")
+    assert loaded.program is not None
+    assert [plan.index for plan in plans(loaded.program)] == [("customer",)]
+    assert plans_text(loaded.program, 2).splitlines()[:5] == [
+        "app.cell:2  Shop  orders",
+        "    keeps an index of customer, used by f",
+        "",
+        "app.cell:2  Shop  orders",
+        "    keeps an index of due, used by no handler yet",
+    ]
+    assert not check(loaded.program, Manifest())
+    (slot,) = (slot for _, slot in loaded.program.slots["orders"])
+    assert asked.analyze_queries(loaded.program).indexes(slot) == (("customer",), ("due",))
+
+
+def test_a_comparison_that_comes_too_late_is_named() -> None:
+    late = program("on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }")
+    found = [d.message for d in check(late, Manifest()) if d.code == "A360"]
+    assert found == ["this reads every row, as `o.customer == c` does not come first"]
+    first = program("on f(c: String) { orders.values |> filter(o => o.customer == c && fits(o)) }")
+    assert not [d for d in check(first, Manifest()) if d.code == "A360"]
+
+
+def test_the_runtime_has_the_same_words() -> None:
+    names = ("EQUAL", "RANGES", "STATE_OF")
+    assert [getattr(asked, name) for name in names] == [getattr(told, name) for name in names]
+
+
+def test_a_plan_names_the_page_that_is_read() -> None:
+    text = "on f(k: String) { [orders.keys |> filter(x => x > k) |> take(5), last(orders.values)] }"
+    assert [plan.lines for plan in plans(program(text))] == [
+        ("reads the first 5 entries after k",),
+        ("reads the last entry",),
+    ]

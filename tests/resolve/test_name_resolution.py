@@ -1,0 +1,96 @@
+"""A call means the same to `check`, to `verify` and to the running program.
+
+Each of the three is asked in its own words whether a call reaches a handler that has the name of a
+builtin: `check` counts the handler's parameters, `verify` sees a recursion, and the run returns
+what the handler returns.
+"""
+
+from __future__ import annotations
+
+import pytest
+from program_runner import about_termination, errors, refinement_doubts, run
+
+from somac.frontend.builtins import BUILTINS
+
+LEFT_OUT = sorted(name for name, builtin in BUILTINS.items() if not builtin.supported)
+LATE = sorted(name for name, builtin in BUILTINS.items() if builtin.late)
+LAMBDA_ONLY = sorted(name for name, builtin in BUILTINS.items() if builtin.lambda_only)
+PURE = sorted(
+    name
+    for name, builtin in BUILTINS.items()
+    if name not in {*LEFT_OUT, *LATE, *LAMBDA_ONLY} and builtin.effect == "pure"
+)
+CALLS = {  # with the number of arguments
+    "{0}()": 0,
+    "{0}(7)": 1,
+    "{0}(7, 8)": 2,
+    "{0}(list(7), x => x)": 2,
+    "7 |> {0}": 1,
+    "7 |> {0}(8)": 2,
+}
+
+
+def handler(name: str, count: int, body: str) -> str:
+    params = ", ".join(f"p{number}: Int" for number in range(count))
+    return f"on {name}({params}) {{ {body} }}"
+
+
+def reached(name: str, call: str, count: int) -> dict[str, bool]:
+    """Whether the call reaches the handler of that name, by each of the three."""
+    go = f"on go() {{ let r = {call.format(name)} r }}"
+    too_many = handler(name, count + 1, "0")
+    circle = handler(name, count, f"let r = {call.format(name)} r")
+    plain = handler(name, count, 'return "reached"')
+    wrong = f"E203 {name}() expected"  # that a handler takes another number
+    return {
+        "check": any(text.startswith(wrong) for text in errors(f"cell A {{ {too_many} {go} }}")),
+        "verify": any("recursive" in text for text in about_termination(f"cell A {{ {circle} }}")),
+        "run": run(f"cell A {{ {plain} {go} }}", "go") == "reached",
+    }
+
+
+@pytest.mark.parametrize("name", [*LEFT_OUT, *LATE])
+def test_an_omitted_or_late_builtin_leaves_its_name_to_a_handler(name: str) -> None:
+    for call, count in CALLS.items():
+        assert reached(name, call, count) == {"check": True, "verify": True, "run": True}, call
+
+
+@pytest.mark.parametrize("name", LAMBDA_ONLY)
+def test_a_builtin_that_needs_a_lambda_leaves_all_other_calls_to_a_handler(name: str) -> None:
+    for call, count in CALLS.items():
+        expected = "=>" not in call
+        found = reached(name, call, count)
+        assert found == {"check": expected, "verify": expected, "run": expected}, call
+
+
+@pytest.mark.parametrize("name", PURE)
+def test_any_other_builtin_hides_a_handler_when_it_has_its_arguments(name: str) -> None:
+    for call, count in CALLS.items():
+        expected = count < BUILTINS[name].min_args
+        found = reached(name, call, count)
+        assert found == {"check": expected, "verify": expected, "run": expected}, call
+
+
+@pytest.mark.parametrize("name", [*LEFT_OUT, *LAMBDA_ONLY, "accept"])
+def test_what_a_handler_of_any_name_does_is_known(name: str) -> None:
+    """Endless recursion, wrong counts, and transitions that it makes for its caller."""
+    endless = f"cell A {{ on {name}(id: String) {{ {name}(id) }} }}"
+    assert about_termination(endless) == [
+        f"handler `{name}`: recursive call without provable decreasing argument"
+    ]
+    assert run(endless, name, "x") == "error: stack overflow (recursion depth exceeded)"
+
+    wrong = f"cell A {{ on {name}(id: String) {{ id }} on go() {{ {name}() }} }}"
+    message = f"{name}() expected 1 argument, got 0"
+    assert errors(wrong) == [f"E203 {message}"]
+    assert run(wrong, "go") == f"error: {message}"
+
+    order = f"""cell A {{
+        state life {{ initial: open  open -> checked  checked -> paid }}
+        on {name}(id: String) {{ transition(id, "checked") }}
+        on pay(id: String) {{
+            if get_status(id) == "open" {{ {name}(id)  transition(id, "paid") }}
+        }}
+    }}"""
+    assert refinement_doubts(order) == []
+    assert run(order, "pay", "x") == {"id": "x", "from": "checked", "to": "paid"}

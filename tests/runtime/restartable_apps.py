@@ -1,0 +1,46 @@
+"""Programs that are stopped and started again, in virtual time."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somart.model.program_spec import ProgramSpec
+from somart.testing import TestApp
+
+BEGIN = datetime(2030, 5, 1, 9, tzinfo=UTC)
+
+
+def compiled(text: str) -> ProgramSpec:
+    loaded = load_text(text, "app.cell")
+    assert loaded.program is not None
+    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+
+
+class Machine:
+    """A machine with a clock and a disk, on which processes come and go."""
+
+    def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.folder = folder
+        self.now = BEGIN
+        clock = SimpleNamespace(time_ns=lambda: int(self.now.timestamp()) * 1_000_000_000)
+        monkeypatch.setattr("somart.testing.time", clock)
+
+    @contextmanager
+    def process(self, spec: ProgramSpec) -> Iterator[TestApp]:
+        with TestApp(spec, self.folder) as app:
+            yield app
+            self.now = app.clock.now
+
+    def run(self, spec: ProgramSpec, **span: float) -> None:
+        """A process that lives for so long."""
+        with self.process(spec) as app:
+            app.clock.move(**span)

@@ -1,0 +1,151 @@
+"""What runs while a handler waits for something outside of the program."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+import pytest
+import trio
+import trio.testing
+
+from somart import App, Cell, ProgramSpec, SlotDecl, Value, handler
+from somart import std as so
+from somart.txn.transaction import check_final, current_app
+
+
+class Shop(Cell):
+    """Pays by a provider that takes a second, in the four ways in which that can stand."""
+
+    soma_name = "Shop"
+    orders = SlotDecl("orders", "Map<String, Int>", ())
+    asked = 0
+
+    @handler("ping")
+    def ping(self) -> Value:
+        return "pong"
+
+    @handler("put", "who", "v")
+    def put(self, who: Value, v: Value) -> Value:
+        self.orders.set(who, v)
+        return v
+
+    async def ask(self, final: bool) -> None:
+        """A GET can be repeated, a POST cannot."""
+        self.asked += 1
+        if final:
+            check_final("http_post")
+        async with current_app().waiting():
+            await trio.sleep(1)
+
+    @handler("pay", "final")
+    async def pay(self, final: Value) -> Value:
+        await self.ask(bool(final))
+        number = (self.orders.get("a") or 0) + 1
+        self.orders.set("a", number)
+        return number
+
+    @handler("look_and_pay", "final")
+    async def look_and_pay(self, final: Value) -> Value:
+        before = self.orders.get("a") or 0
+        await self.ask(bool(final))
+        self.orders.set("a", before + 1)
+        return before + 1
+
+    @handler("nap")
+    async def nap(self) -> Value:
+        await so.sleep(1000)
+        return "rested"
+
+
+SHOP = ProgramSpec("shop", (Shop,))
+
+
+def run(main: Callable[[], Any]) -> Any:
+    return trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+async def beside(app: App, name: str, *args: Value) -> tuple[float, float, list[Value]]:
+    """Calls a handler four times at once, and a quick one: when that was done, when all were, and
+    what they gave."""
+    given: list[Value] = []
+    begun = trio.current_time()
+    pinged = 0.0
+
+    async def call() -> None:
+        given.append(await app.invoke("Shop", name, args))
+
+    async with trio.open_nursery() as nursery:
+        for _ in range(4):
+            nursery.start_soon(call)
+        await trio.testing.wait_all_tasks_blocked()
+        assert await app.invoke("Shop", "ping") == "pong"
+        pinged = trio.current_time() - begun
+    return pinged, trio.current_time() - begun, sorted(given, key=str)
+
+
+@pytest.mark.parametrize(
+    ("name", "args", "seconds"),
+    [("nap", (), 1), ("pay", (False,), 1), ("pay", (True,), 1)],
+)
+def test_handlers_that_have_read_nothing_wait_concurrently(
+    start: Callable[..., App], name: str, args: tuple[Value, ...], seconds: int
+) -> None:
+    app = start(SHOP)
+    pinged, done, given = run(partial(beside, app, name, *args))
+    assert (pinged, done) == (0, seconds)
+    if name == "pay":
+        assert given == [1, 2, 3, 4]
+        assert app.top_level[0].asked == 4
+
+
+def test_a_repeatable_handler_is_retried_on_conflict(
+    start: Callable[..., App],
+) -> None:
+    app = start(SHOP)
+    pinged, done, given = run(partial(beside, app, "look_and_pay", False))
+    assert pinged == 0
+    assert given == [1, 2, 3, 4], "no update is lost"
+    assert done == 4, "each that runs again keeps its turn"
+    assert app.top_level[0].asked == 7
+
+
+def test_a_non_repeatable_handler_keeps_its_lock(start: Callable[..., App]) -> None:
+    app = start(SHOP)
+    pinged, done, given = run(partial(beside, app, "look_and_pay", True))
+    assert (pinged, done, given) == (4, 4, [1, 2, 3, 4])
+    assert app.top_level[0].asked == 4, "nobody is charged twice"
+
+
+def test_exclusive_and_waiting_handlers_do_not_deadlock(
+    start: Callable[..., App], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("somart.base.limits.OPTIMISTIC_RUNS", 0)  # all want to run alone at once
+    app = start(SHOP)
+    assert run(partial(beside, app, "pay", False))[2] == [1, 2, 3, 4]
+    monkeypatch.setattr("somart.base.limits.OPTIMISTIC_RUNS", 1)
+
+    async def main() -> None:
+        with trio.fail_after(60):
+            async with trio.open_nursery() as nursery:
+                for name, args in (("pay", [False]), ("look_and_pay", [False]), ("nap", [])) * 3:
+                    nursery.start_soon(app.invoke, "Shop", name, args)
+                for number in range(20):
+                    await trio.sleep(0.3)
+                    await app.invoke("Shop", "put", ["a", number])
+
+    run(main)
+
+
+def test_a_handler_cancelled_while_waiting_releases_everything(start: Callable[..., App]) -> None:
+    app = start(SHOP)
+
+    async def main() -> None:
+        with trio.move_on_after(0.5):
+            await app.invoke("Shop", "pay", [False])
+        with trio.fail_after(60):
+            assert await app.invoke("Shop", "pay", [True]) == 1
+            assert await app.invoke("Shop", "ping") == "pong"
+
+    run(main)

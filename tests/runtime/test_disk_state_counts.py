@@ -1,0 +1,132 @@
+"""A lifecycle whose states lie on disk is counted as one in memory is, in bounded memory."""
+
+from __future__ import annotations
+
+from collections import Counter
+from random import Random
+from typing import Any
+
+import pytest
+from gauge_program import Clock
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from restartable_apps import compiled
+
+from somart import App, SomaError, StandaloneEngine
+from somart.base import limits
+from somart.executor.admin.node_overview import state_of
+from somart.sim.disk import SimulatedDisk
+from somart.txn.state_machine import Machine
+
+SPEC = compiled("""
+cell Lamps {
+    memory { lamps: Map<String, Map> [persistent] }
+    state lamp { initial: dark  dark -> lit  lit -> dark  lit -> broken }
+    on buy(id: String) { lamps.set(id, map("id", id)) }
+    on turn(id: String, to: String) { transition(id, to) }
+}
+""")
+
+
+class Node:
+    """The program on a simulated disk, with so many bytes for its tables."""
+
+    def __init__(self, cache: int) -> None:
+        self.disk, self.clock, self.cache = SimulatedDisk(Random(1)), Clock(), cache
+        self.start()
+
+    def start(self) -> None:
+        engine = StandaloneEngine(
+            "unused",
+            clock=self.clock,
+            database_factory=lambda _folder, _key: self.disk.open(),
+            cache=self.cache,
+        )
+        self.app = App(SPEC, engine)
+        self.machine: Machine = self.app.cells["Lamps"].soma_bound[0]
+        self.machine.table.ready()
+
+    def turn(self, lamp: str, to: str) -> None:
+        self.clock.now += 1_000
+        self.app.call("Lamps", "turn", [lamp, to])
+
+    def catch_up(self) -> None:
+        while self.app.engine.index_some():
+            pass
+
+
+DEEDS = st.tuples(
+    st.sampled_from(["lit", "lit", "lit", "dark", "broken", "count", "restart", "lose"]),
+    st.sampled_from("abcdefg"),
+)
+
+
+@settings(max_examples=80, deadline=None)
+@given(st.lists(DEEDS, min_size=8, max_size=40), st.sampled_from([0, 2_000]))
+def test_the_numbers_are_those_of_the_rows(deeds: list[tuple[str, str]], cache: int) -> None:
+    """Whatever happens while they are being counted."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(limits, "ROWS_PER_PAGE", 2)
+        node, there = Node(cache), dict[str, tuple[str, int]]()
+        for deed, lamp in deeds:
+            if deed == "count":
+                node.app.engine.index_some()
+            elif deed == "restart":
+                node.start()
+            else:
+                node.disk.full = deed == "lose"
+                try:
+                    node.turn(lamp, "lit" if deed == "lose" else deed)
+                except SomaError:
+                    continue
+                finally:
+                    node.disk.full = False
+                there[lamp] = deed, node.clock.now
+        node.catch_up()
+    census = node.machine.census
+    assert census.counted
+    assert +Counter(census.counts) == Counter(state for state, _ in there.values())
+    lit = {lamp: since for lamp, (state, since) in there.items() if state == "lit"}
+    assert census.late("lit", node.clock.now + 1).number == len(lit)
+
+
+def test_only_the_oldest_waiting_entities_are_in_memory_and_the_rest_load(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(limits, "LATE_COUNTED", 4)
+    node, lamps = Node(0), [f"lamp {number * 7 % 30}" for number in range(30)]
+    node.catch_up()
+    for lamp in lamps:
+        node.turn(lamp, "lit")
+    census = node.machine.census
+    for lamp in lamps:
+        node.clock.now += limits.RECOUNT_MS
+        census.oldest("lit")
+        node.catch_up()
+        oldest = census.oldest("lit")
+        assert oldest is not None
+        assert oldest[0] == lamp
+        assert len(census._waiting["lit"]) <= 8
+        node.turn(lamp, "broken")
+    assert census.counts == {"dark": 0, "lit": 0, "broken": 30}
+
+
+def test_numbers_that_are_not_complete_report_it() -> None:
+    node = Node(0)
+    node.turn("a", "lit")
+    node.start()
+
+    def lit() -> Any:
+        (life,) = state_of(node.app, {}, None)["lifecycles"]
+        return next((s["count"], "at_least" in s) for s in life["states"] if s["name"] == "lit")
+
+    assert lit() == (0, True)
+    node.catch_up()
+    assert lit() == (1, False)
+
+
+def test_an_entity_that_moves_before_it_is_stored_counts_once() -> None:
+    node = Node(limits.CACHE_BYTES)
+    node.turn("a", "lit")
+    node.app.call("Lamps", "buy", ["a"])
+    assert node.machine.census.counts == {"dark": 0, "lit": 1, "broken": 0}

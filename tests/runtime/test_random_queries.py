@@ -1,0 +1,177 @@
+"""Pipelines drawn at random give by index what they give without, whatever others commit."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
+from restartable_apps import compiled
+from test_indexes import disturbed
+
+from somart import App, SomaError, StandaloneEngine
+from somart.base import limits
+from somart.txn.transaction import CURRENT, Transaction
+
+PROGRAM = """
+cell Shop {{
+    memory {{ rows: Map<String, Map> [persistent] }}
+    state life {{ initial: new  new -> old  old -> new }}
+    on put(id: String, row: Map) {{ rows.set(id, with(row, "id", id)) }}
+    on drop(id: String) {{ rows.delete(id) }}
+    on move(id: String, to: String) {{ transition(id, to) }}
+    {handlers}
+}}
+"""
+PAIR = """
+    on ask{number}(n: Any, t: Any) {{ rows.values |> {pipeline} }}
+    on plain{number}(n: Any, t: Any) {{
+        let all = rows.values
+        all |> {pipeline}
+    }}
+"""
+
+
+def joined(*parts: Any) -> st.SearchStrategy[str]:
+    """Texts one after the other: each is given, or one of a list, or drawn."""
+    drawn = [st.just(p) if isinstance(p, str) else p for p in parts]
+    return st.tuples(*(st.sampled_from(p) if isinstance(p, list) else p for p in drawn)).map(
+        "".join
+    )
+
+
+OPS = [" == ", " == ", " < ", " <= ", " > ", " >= ", " != "]
+comparisons = st.one_of(
+    joined(["r.a", "r.b"], OPS, ["n", "1", "n + 1", "1.5"]),
+    joined(["n", "2"], OPS, ["r.a", "r.b"]),
+    joined("r.c", OPS, ["t", '"y"']),
+    joined("get_status(r.id) == ", ['"new"', '"old"']),
+)
+tests = st.lists(comparisons | st.just("r.a != r.b"), min_size=1, max_size=3).map(" && ".join)
+sorts = joined('sort_by("', ["a", "b", "c"], ['")', '", "desc")'])
+ends = ["take(1)", "take(3)", "top(n)", "first()"]
+pipelines = st.one_of(
+    joined(["filter", "find", "any", "count"], "(r => ", tests, ")"),
+    joined("filter(r => ", tests, ") |> ", ends),
+    joined("filter(r => ", tests, ") |> ", sorts, " |> ", ends),
+    joined(sorts, " |> ", ends),
+    st.just('agg("c", "c:count")'),
+)
+
+numbers, texts = st.integers(0, 3), st.sampled_from("xyz")
+odd = st.sampled_from([None, True, 1.0, 2.5, "2", "x", 2**70, float("nan"), []])
+usual = st.fixed_dictionaries({"a": numbers, "b": numbers, "c": texts})
+strange = st.fixed_dictionaries({}, optional={"a": numbers | odd, "b": numbers, "c": texts | odd})
+keys = st.sampled_from([f"k{number}" for number in range(8)])
+changes = st.one_of(
+    st.tuples(st.just("put"), keys, usual),
+    st.tuples(st.just("put"), keys, usual | strange),
+    st.tuples(st.just("drop"), keys),
+    st.tuples(st.just("move"), keys, st.sampled_from(["old", "old", "new"])),
+)
+Change = tuple[Any, ...]
+turns = st.tuples(st.tuples(numbers, texts), st.lists(changes, max_size=1), changes)
+"""The arguments of the questions, what their transactions write first, and another's commit."""
+
+
+def outcome(call: Callable[..., Any], *args: Any) -> str:
+    """The result or the error, as a text that tells 1 from 1.0 and True."""
+    try:
+        return repr(call(*args))
+    except SomaError as error:
+        return f"error: {error}"
+
+
+@contextmanager
+def under_way(app: App, own: list[Change]) -> Iterator[Transaction]:
+    """A transaction that has written something, and is not committed."""
+    transaction = Transaction(app, tracking=True)
+    token = CURRENT.set(transaction)
+    try:
+        for name, *args in own:
+            outcome(getattr(app.cells["Shop"], name), *args)
+        yield transaction
+    finally:
+        CURRENT.reset(token)
+
+
+def take_turn(
+    app: App, count: int, args: tuple[Any, ...], own: list[Change], other: Change
+) -> None:
+    """All questions are asked, each in a transaction; then another one commits. Those that may
+    still commit would get the same answer now."""
+    shop = app.cells["Shop"]
+
+    def plainly(number: int) -> str:
+        with under_way(app, own):
+            return outcome(getattr(shop, f"plain{number}"), *args)
+
+    asked = []
+    for number in range(count):
+        with under_way(app, own) as transaction:
+            answer = outcome(getattr(shop, f"ask{number}"), *args)
+        assert answer == plainly(number)
+        asked.append((transaction, answer, [read.span() for read in transaction.part_reads]))
+    with suppress(SomaError):
+        app.call("Shop", other[0], other[1:])
+    for number, (transaction, answer, spans) in enumerate(asked):
+        assert not transaction.valid() or answer == plainly(number)
+        transaction.part_reads.clear()  # other replicas know of these by their spans alone
+        if transaction.valid() and not disturbed(app, spans, other[1]):
+            assert answer == plainly(number)
+
+
+SOME = {f"k{number}": {"a": number, "b": 1, "c": "x"} for number in range(4)}
+
+
+@settings(max_examples=25, deadline=None)
+@given(
+    st.lists(pipelines, min_size=4, max_size=4),
+    st.dictionaries(keys, usual, min_size=3),
+    st.lists(turns, min_size=3, max_size=8),
+    st.sampled_from([0, 3_000, limits.CACHE_BYTES]),
+)
+@example(
+    ['filter(r => r.b == n) |> sort_by("a") |> take(1)'],
+    SOME,
+    [((1, "x"), [], ("put", "k7", {"a": "-5", "b": 1}))],
+    0,
+).via("a numeral among numbers is sorted as one, but not in an index")
+@example(
+    ["find(r => r.b == n)"],
+    {key: row for key, row in SOME.items() if key > "k1"},
+    [((1, "x"), [("put", "k1", {"a": 1, "b": 1})], ("put", "k0", {"a": 0, "b": 1}))],
+    0,
+).via("a search that ends at an own row has relied on the gap before it")
+@example(
+    ['filter(r => get_status(r.id) == "old")'],
+    SOME,
+    [((1, "x"), [("move", "k7", "old")], ("put", "k7", {"a": 0}))],
+    0,
+).via("an entity that the transaction has moved gets its row from another one")
+@example(
+    ['filter(r => r.c <= t && r.b == n) |> sort_by("b") |> take(1)'],
+    SOME,
+    [((1, "x"), [], ("put", "k7", {"b": 2, "c": 1.0}))] * 2,
+    limits.CACHE_BYTES,
+).via("a field that is in no index makes a row an error")
+@example(["take(1)"], SOME, [((1, "x"), [], ("put", "k0", {"a": 9}))], 0).via(
+    "a row of a page on disk changes"
+)
+def test_random_pipelines_answer_as_without_indexes(
+    asked: list[str], rows: dict[str, Any], played: list[Any], cache: int
+) -> None:
+    pairs = (PAIR.format(number=n, pipeline=pipeline) for n, pipeline in enumerate(asked))
+    spec = compiled(PROGRAM.format(handlers="".join(pairs)))
+    with TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(limits, "INDEXED_ROWS", 2)
+        patch.setattr(limits, "INDEX_SHARE", 0.01)
+        with App(spec, StandaloneEngine(folder, cache=cache)) as app:
+            for key, row in rows.items():
+                app.call("Shop", "put", (key, row))
+            for turn in played:
+                take_turn(app, len(asked), *turn)

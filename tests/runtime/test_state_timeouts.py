@@ -1,0 +1,149 @@
+"""`after 3d in awaiting_payment`: once for each stay of each entity, whoever restarts."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from restartable_apps import Machine, compiled
+
+from somart import SomaError
+
+SHOP = """
+cell Shop {
+    memory { notes: Log<String> [persistent] }
+    state order {
+        initial: new
+        new -> awaiting_payment -> paid
+        awaiting_payment -> expired
+        expired -> awaiting_payment
+    }
+    after 1d in awaiting_payment { notes.append("reminder {_id}") }
+    after 3d in awaiting_payment { transition(_id, "expired") }
+    on place(id: String) { transition(id, "awaiting_payment") }
+    on pay(id: String) { transition(id, "paid") }
+    on status(id: String) { get_status(id) }
+    on all() { notes.list }
+}
+"""
+
+
+def test_a_state_timeout_fires_only_if_the_entity_stays(machine: Machine) -> None:
+    with machine.process(compiled(SHOP)) as app:
+        app.Shop.place("a")
+        app.clock.move(hours=12)
+        app.Shop.place("b")
+        app.clock.move(hours=24)
+        assert app.Shop.all() == ["reminder a", "reminder b"]
+        app.Shop.pay("b")
+        app.clock.move(hours=36, seconds=-1)
+        assert app.Shop.status("a") == "awaiting_payment"
+        app.clock.move(seconds=1)
+        assert app.Shop.status("a") == "expired"
+        app.clock.move(days=30)
+        assert app.Shop.status("b") == "paid"
+        assert app.Shop.all() == ["reminder a", "reminder b"]
+
+
+def test_reentering_a_state_restarts_the_timeout(machine: Machine) -> None:
+    with machine.process(compiled(SHOP)) as app:
+        app.Shop.place("a")
+        app.clock.move(days=3)
+        app.Shop.place("a")
+        app.clock.move(days=2)
+        assert app.Shop.status("a") == "awaiting_payment"
+        assert app.Shop.all() == ["reminder a"] * 2
+        app.clock.move(days=1)
+        assert app.Shop.status("a") == "expired"
+
+
+def test_restarts_neither_forget_nor_repeat(machine: Machine) -> None:
+    spec = compiled(SHOP)
+    with machine.process(spec) as app:
+        app.Shop.place("a")
+    for _ in range(14):
+        machine.run(spec, hours=5)
+        machine.now += timedelta(minutes=7)
+    with machine.process(spec) as app:
+        assert app.Shop.status("a") == "awaiting_payment"
+        assert app.Shop.all() == ["reminder a"]
+    machine.now += timedelta(days=1)
+    with machine.process(spec) as app:
+        app.clock.move(seconds=1)
+        assert app.Shop.status("a") == "expired"
+
+
+def test_entities_that_came_before_the_program_had_the_block_count_from_then(
+    machine: Machine,
+) -> None:
+    lines = [line for line in SHOP.splitlines() if "after" not in line]
+    with machine.process(compiled("\n".join(lines))) as app:
+        app.Shop.place("a")
+        app.clock.move(days=10)
+    with machine.process(compiled(SHOP)) as app:
+        app.clock.move(days=3, seconds=-1)
+        assert app.Shop.status("a") == "awaiting_payment"
+        app.clock.move(seconds=1)
+        assert app.Shop.status("a") == "expired"
+
+
+def test_a_failed_timeout_is_retried_and_blocks_no_other(machine: Machine) -> None:
+    spec = compiled("""
+        cell Shop {
+            memory { open: Map<String, Bool> [persistent]  tries: Map<String, Int> }
+            state order { initial: new  new -> waiting -> done }
+            after 1min in waiting {
+                require open.get(_id) else closed
+                transition(_id, "done")
+            }
+            on place(id: String, ready: Bool) { open.set(id, ready) transition(id, "waiting") }
+            on let_in(id: String) { open.set(id, true) }
+            on status(id: String) { get_status(id) }
+        }
+        """)
+    with machine.process(spec) as app:
+        app.Shop.place("a", False)
+        app.Shop.place("b", True)
+        with pytest.raises(SomaError, match="closed"):
+            app.clock.move(minutes=1, seconds=10)
+        assert [app.Shop.status("a"), app.Shop.status("b")] == ["waiting", "done"]
+        app.Shop.let_in("a")
+    with machine.process(spec) as app:
+        app.clock.move(seconds=8)
+        assert app.Shop.status("a") == "done"
+
+
+def test_blocks_may_wait_and_states_may_lie_in_the_second_machine(machine: Machine) -> None:
+    spec = compiled("""
+        cell Shop {
+            memory { notes: Log<String> [persistent] }
+            state order { initial: new  new -> open -> closed }
+            state parcel { initial: packed  packed -> sent -> lost }
+            after 2s in sent { sleep(0) transition(_id, "lost") notes.append("{_id} is lost") }
+            on send(id: String) { transition(id, "sent") }
+            on all() { notes.list }
+        }
+        """)
+    with machine.process(spec) as app:
+        app.Shop.send("a")
+        app.clock.move(seconds=5)
+        assert app.Shop.all() == ["a is lost"]
+
+
+def test_timeouts_fire_in_order_of_entry(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("somart.base.limits.STAYS_AT_ONCE", 4)
+    spec = compiled("""
+        cell Shop {
+            memory { notes: Log<Int> [persistent] }
+            state order { initial: new  new -> open -> closed }
+            after 1h in open { transition(_id, "closed") notes.append(to_int(_id)) }
+            on place(id: String) { transition(id, "open") }
+            on all() { notes.list }
+        }
+        """)
+    with machine.process(spec) as app:
+        for number in range(30):
+            app.Shop.place(str(number))
+            app.clock.move(seconds=1)
+        app.clock.move(hours=1)
+        assert app.Shop.all() == list(range(30))

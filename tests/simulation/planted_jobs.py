@@ -1,0 +1,38 @@
+"""Bugs in how stored calls are carried out."""
+
+from __future__ import annotations
+
+import secrets
+from typing import Any
+
+from bug_injection import Patch, mutant
+from workloads import CAMPAIGNS
+
+from somart.cluster.job_ownership import ClusterJobOwnership
+from somart.jobs import dispatcher
+
+PAYMENTS = CAMPAIGNS["payments"].changes
+
+
+@mutant("payments strong_payments", **PAYMENTS)
+def asks_with_another_key(patch: Patch) -> None:
+    """The other side cannot know a repetition."""
+    patch.setattr(dispatcher, "job_id_of", lambda key: secrets.token_hex(4))
+
+
+@mutant("strong_payments", **PAYMENTS)
+def tells_what_has_been_told(patch: Patch) -> None:
+    """Two nodes may tell the program what has come of one call."""
+
+    def replace(place: Any, entry: Any, call: Any) -> bool:
+        plain(place, entry, call)
+        return True
+
+    plain = dispatcher._replace
+    patch.setattr(dispatcher, "_replace", replace)
+
+
+@mutant("payments", **{**PAYMENTS, "faults": ("depart", "crash")})
+def nobody_minds_the_calls_of_others(patch: Patch) -> None:
+    """What a node has stored that is gone for good is forgotten."""
+    patch.setattr(ClusterJobOwnership, "owns_job", lambda self, owner, node: node == self.me)

@@ -1,0 +1,33 @@
+"""Whom simulated programs ask: no request leaves the process, whichever builtin sends it."""
+
+from __future__ import annotations
+
+from random import Random
+
+import trio
+import trio.testing
+
+from somart import std
+from somart.sim.fake_http_service import FakeHttpService
+
+
+def test_requests_with_a_key_are_done_once_however_they_are_answered() -> None:
+    outside = FakeHttpService(Random(1))
+    statuses: list[int] = []
+
+    async def main() -> None:
+        for number in range(200):
+            options = {"json": {"n": number}, "headers": {"Idempotency-Key": f"k{number // 4}"}}
+            answer = await std.http_request("PUT", "https://pay.example/charge", options)
+            statuses.append(answer["status"])
+            assert ("error" in answer) == (answer["status"] == 0)
+        with_key = await std.http_post("https://pay.example/charge", {"key": "k0"})
+        assert "error" in with_key or with_key == {"key": "k0"}
+
+    plain = std.http_request
+    with outside.intercept_calls():
+        trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+    assert std.http_request is plain
+    assert {*statuses} == {0, 200, 503}
+    assert len(outside.asked) == 201
+    assert 45 <= len(outside.done) <= 50

@@ -1,0 +1,126 @@
+"""Instances that only a stored call leads on: is one under way, and do its ends move them?"""
+
+from __future__ import annotations
+
+import pytest
+from verify_programs import manifest_of
+
+from somac.frontend.load import load_text
+from somac.verify import verify
+from somac.verify.report import VerifyReport, status_of
+from somart.protocols.capabilities import delivers
+
+SHOP = """
+cell Shop {{
+    memory {{ paid: Map<String, Int> [persistent] }}
+    state order {{ initial: new  {arrows} }}
+    on charge(id: String) [outside] {{ http_post("http://a.example/", call_key()) }}
+    {handlers}
+}}
+"""
+ARROWS = "new -> paying -> paid  paying -> refused"
+PAY = 'on pay(id: String) { transition(id, "paying") later charge(id) }'
+DONE = 'on charge_done(id: String, answer: Map) { transition(id, "paid") }'
+FAILED = 'on charge_failed(id: String, error: Map) { transition(id, "refused") }'
+DEMANDS = '[verify]\ndeadlock_free = true\neventually = ["paid", "refused"]\n'
+
+
+def judged(*handlers: str, arrows: str = ARROWS) -> VerifyReport:
+    loaded = load_text(SHOP.format(arrows=arrows, handlers=" ".join(handlers)), "shop.cell")
+    assert loaded.program is not None, loaded.diagnostics
+    return verify([loaded.program], manifest_of(DEMANDS), delivers)
+
+
+def statuses(report: VerifyReport) -> set[str]:
+    return {status_of(verdict) for found in report.temporal for verdict in found.verdicts}
+
+
+def left(report: VerifyReport) -> list[str]:
+    """Why instances may stay where they are; and it must be so that the demands are refuted."""
+    found = [d.message for d in report.diagnostics if d.code == "N285"]
+    assert statuses(report) == ({"fail"} if found else {"pass"})
+    return [text.partition("for good: ")[2] for text in found]
+
+
+@pytest.mark.parametrize(
+    "handlers",
+    [
+        (PAY, DONE, FAILED),
+        (PAY.replace("charge(id)", "charge(id) [tries forever]"), DONE),
+        # whichever branch
+        (
+            PAY,
+            "on charge_done(id: String, answer: Map) {"
+            ' if answer.no { transition(id, "refused") } else { _end(id) } }',
+            'on _end(id: String) { let n = 1 transition(id, "paid") }',
+            FAILED,
+        ),
+        # by a helper that all callers use with a call
+        (
+            'on _go(id: String) { transition(id, "paying") }',
+            "on pay(id: String) { _go(id) later charge(id) }",
+            DONE,
+            FAILED,
+        ),
+        # a client may help, or a timer
+        (PAY, DONE, 'on give_up(id: String) { transition(id, "refused") }'),
+        (
+            'on pay(id: String) { transition(id, "paying") }',
+            "every 1min { for id in paid.keys { later charge(id) } }",
+            DONE,
+            FAILED,
+        ),
+        # the next try is stored by who hears of the last one
+        (PAY, DONE, "on charge_failed(id: String, error: Map) { later give_up(id) [in 1h] }",
+         'on give_up(id: String) { transition(id, "refused") }'),
+    ],
+)  # fmt: skip
+def test_a_job_is_a_step_that_will_be_taken(handlers: tuple[str, ...]) -> None:
+    assert left(judged(*handlers)) == []
+
+
+@pytest.mark.parametrize(
+    ("handlers", "why"),
+    [
+        (
+            (PAY, 'on rush(id: String) { transition(id, "paying") }', DONE, FAILED),
+            "`rush` stores no call that leads on",
+        ),
+        ((PAY, DONE), "`charge` may fail for good, and there is no `charge_failed`"),
+        ((PAY, FAILED), "no `charge_done` leads on"),
+        (
+            (PAY, DONE, "on charge_failed(id: String, error: Map) { paid.set(id, 0) }"),
+            "`charge_failed` may leave it there",
+        ),
+        (
+            (
+                PAY,
+                "on charge_done(id: String, answer: Map) {"
+                ' if answer.fine { transition(id, "paid") } }',
+                FAILED,
+            ),
+            "`charge_done` may leave it there",
+        ),
+        (
+            (
+                'on pay(id: String) { transition(id, "paying") if id != "" { later charge(id) } }',
+                DONE,
+                FAILED,
+            ),
+            "`pay` stores no call that leads on",
+        ),
+    ],
+)
+def test_an_order_that_nothing_will_ever_move_is_found(handlers: tuple[str, ...], why: str) -> None:
+    assert left(judged(*handlers)) == [why]
+
+
+def test_a_transition_that_enqueues_the_job_makes_progress() -> None:
+    arrows = "new -> paying { effect { later charge(_id) } }  paying -> paid  paying -> refused"
+    pay = 'on pay(id: String) { transition(id, "paying") }'
+    assert left(judged(pay, DONE, FAILED, arrows=arrows)) == []
+
+
+def test_job_only_handlers_run_only_after_an_enqueue() -> None:
+    report = judged(DONE, FAILED, 'on pay(id: String) { transition(id, "paying") }')
+    assert statuses(report) == {"fail"}

@@ -1,0 +1,127 @@
+"""Bugs that small data, one node or an undisturbed process do not show: none gets a check mark.
+
+The first line of each program in `elusive` is how one of its findings begins. Searches end by the
+number of their states, so that a slow machine finds the same.
+"""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from somac.explore import SearchBudget, explore
+from somac.explore.counterexample_report import TracedFinding
+from somac.explore.explorer import ProgramExplorer
+from somac.explore.replay import broken_after
+from somac.frontend.load import load, load_text
+from somac.manifest import Manifest, load_manifest
+from somac.verify import verify
+from somac.verify.finding_messages import summarize_report
+from somart.protocols.capabilities import delivers
+
+CASES = Path(__file__).parent / "elusive"
+
+
+def findings(path: Path, states: int = 400) -> tuple[TracedFinding, ...]:
+    program = load(path).program
+    assert program is not None
+    return explore(program, load_manifest(path)[0], SearchBudget(600, 600, states=states)).findings
+
+
+def of_text(tmp_path: Path, text: str, demands: str = "") -> tuple[TracedFinding, ...]:
+    (tmp_path / "app.cell").write_text(text)
+    (tmp_path / "soma.toml").write_text(f'[package]\nname = "app"\n[verify]\n{demands}')
+    return findings(tmp_path / "app.cell", 40)
+
+
+@pytest.mark.parametrize("name", sorted(folder.name for folder in CASES.iterdir()))
+def test_it_gets_no_check_mark(name: str) -> None:
+    path = CASES / name / "app.cell"
+    wanted = path.read_text().partition("\n")[0].removeprefix("// ")
+    found = findings(path)
+    assert "pass" not in [one.status for one in found]
+    assert any(f"{one.status}: {one.sentence}".startswith(wanted) for one in found), found
+    for one in found:
+        if one.demand and one.way:
+            assert broken_after(path, one.demand, [step.title for step in one.way])
+
+
+def test_a_saved_trace_continues_with_values_the_fixed_program_lacks(tmp_path: Path) -> None:
+    [found] = findings(CASES / "computed-boundary" / "app.cell")
+    mended = tmp_path / "app.cell"
+    mended.write_text((CASES / "computed-boundary" / "app.cell").read_text().replace("40", "90"))
+    assert found.way[0].args == ("a", 14)
+    assert not broken_after(mended, found.demand, [step.title for step in found.way])
+
+
+def test_a_rule_that_is_not_text_is_an_error(tmp_path: Path) -> None:
+    (tmp_path / "soma.toml").write_text('[package]\nname = "app"\n[verify.rules]\nfew = 3\n')
+    program = load_text("cell Empty { }").program
+    assert program is not None
+    [wrong] = explore(program, load_manifest(tmp_path / "app.cell")[0]).diagnostics
+    assert wrong.message == "soma.toml: the rule `few`: write its expression in quotes"
+
+
+def test_the_report_is_inconclusive_where_data_blocks_a_transition() -> None:
+    path = CASES / "release-never-succeeds" / "app.cell"
+    program = load(path).program
+    assert program is not None
+    report = verify([program], load_manifest(path)[0], delivers)
+    assert [one.status for one in summarize_report(report).findings] == ["pass"]
+    demanded, _ = summarize_report(replace(report, findings=findings(path))).findings
+    assert (demanded.status, demanded.sentence[:14]) == ("warning", "a stays 'held'")
+
+
+def test_a_line_that_no_call_gets_through_is_no_reason_to_reject() -> None:
+    [found] = findings(CASES / "chance" / "app.cell")
+    assert not found.refused
+
+
+def test_calls_say_when_they_need_one_process(tmp_path: Path) -> None:
+    text = """cell Seats {
+        memory { held: Map<String, Bool> [%s] }
+        rule "one seat" held.len <= 1
+        on hold(id: String) { held.set(id, true) }
+    }"""
+    [found] = of_text(tmp_path, text % "ephemeral")
+    assert found.calls[-1] == "# in one process (`soma serve`): each `run` forgets held"
+    [found] = of_text(tmp_path, text % "persistent")
+    assert len(found.calls) == 2
+
+
+def test_a_transition_rolled_back_by_try_is_not_counted(tmp_path: Path) -> None:
+    text = """cell Jobs {
+        memory { log: Map<String, Int> [persistent] }
+        state job { initial: queued  queued -> claimed }
+        on _probe(id: String) { transition(id, "claimed")  require false else "only a probe" }
+        on claim(id: String) { let tried = try { _probe(id) }  transition(id, "claimed") }
+    }"""
+    [found] = of_text(tmp_path, text, 'once = ["queued -> claimed"]')
+    assert "twice" not in found.sentence
+
+
+def test_two_nodes_give_no_id_twice(tmp_path: Path) -> None:
+    text = """cell Jobs {
+        memory { log: Map<String, Int> [persistent] }
+        scale { replicas: 2 consistency: eventual }
+        state job { initial: new  new -> queued }
+        on submit() { transition(next_id(), "queued")  transition(uuid(), "queued") }
+    }"""
+    [found] = of_text(tmp_path, text, 'once = ["new -> queued"]')
+    assert found.status == "pass"
+
+
+APPROVALS = """cell Approvals {
+    memory { by: Map<String, String> [persistent] }
+    on approve(id: String, user_id: String) { by.set("KEY" + id, user_id) }
+}"""
+
+
+@pytest.mark.parametrize(("key", "states"), [("by:", 3), ("by", 5)])
+def test_ids_change_places_within_keys_or_not_at_all(key: str, states: int) -> None:
+    """That `a` has approved `a` is like `b` for `b`, and not like `b` for `a`."""
+    program = load_text(APPROVALS.replace("KEY", key)).program
+    assert program is not None
+    place = ProgramExplorer(program, Manifest())
+    budget = SearchBudget(600, depth=1, thorough=True)
+    assert [place.walk(budget, alike=alike).states for alike in (False, True)] == [5, states]

@@ -1,0 +1,153 @@
+"""The page that a terminal shows: golden files for the examples, and how it behaves with others."""
+
+from __future__ import annotations
+
+import json
+import os
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from verify_programs import machine, report_on
+
+from somac.cli.verify_summary import (
+    LINES_MAX,
+    SummaryRenderer,
+    VerifySummary,
+    summary_from_json,
+    summary_from_report,
+)
+from somac.frontend.load import load_text
+from somac.frontend.source import Source, Span
+from somac.manifest import load_manifest
+from somac.verify import verify
+from somac.verify.finding_messages import entity_noun, summarize_report
+from somac.verify.findings import Finding
+from somart.protocols.capabilities import delivers
+
+ROOT = Path(__file__).parents[2]
+GOLDEN = Path(__file__).parent / "golden"
+EXAMPLES = ("pricing-paper", "jobqueue-paper", "chat", "pricing", "jobqueue")
+
+
+def page(example: str) -> VerifySummary:
+    path = ROOT / "examples" / example / "app.cell"
+    loaded = load_text(path.read_text("utf-8"), "app.cell")
+    assert loaded.program is not None
+    return summary_from_report(
+        summarize_report(verify([loaded.program], load_manifest(str(path))[0], delivers))
+    )
+
+
+def laid_out(shown: VerifySummary, width: int = 80) -> list[str]:
+    return list(SummaryRenderer(width, colour=False).lines(shown))
+
+
+@pytest.mark.parametrize("example", EXAMPLES)
+def test_the_examples_fit_a_screen(example: str) -> None:
+    """UPDATE_GOLDEN=1 writes the files anew."""
+    found = page(example)
+    for width in (80, 120):
+        lines = laid_out(found, width)
+        assert len(lines) <= LINES_MAX
+        assert max(map(len, lines)) <= width
+    text = "\n".join(laid_out(found)) + "\n"
+    if found.problems:
+        text += "\n".join(
+            ["", "--explain 1", *SummaryRenderer(80, False).render_problem(found.problems[0])]
+        )
+        text += "\n"
+    golden = GOLDEN / f"{example}.txt"
+    if os.environ.get("UPDATE_GOLDEN"):
+        golden.parent.mkdir(exist_ok=True)
+        golden.write_text(text, "utf-8")
+    assert text == golden.read_text("utf-8")
+
+
+def test_a_cached_report_is_identical() -> None:
+    found = page("pricing-paper")
+    assert laid_out(summary_from_json(json.loads(json.dumps(found)))) == laid_out(found)
+
+
+def test_findings_about_data_are_numbered_with_their_calls() -> None:
+    place = Span(Source("app.cell", "a\nrule x\n"), 2, 8)
+    broken = Finding("fail", "`refund` breaks it", "refunds fit", place, calls=('refund("a", 1)',))
+    kept = Finding("pass", "holds", "one leader", extent="in all 9 states that two steps reach")
+    report = replace(report_on(machine("a -> b")), findings=(kept, broken))
+    assert laid_out(summary_from_report(summarize_report(report))) == [
+        "m: 2 states, from 'a' on; judged as drawn, since no handler moves it",
+        "",
+        "You demanded",
+        "  ✗ refunds fit (see 1)",
+        "  ✓ one leader, in all 9 states that two steps reach",
+        "",
+        "What can go wrong",
+        "  1 ✗ `refund` breaks it",
+        "      app.cell:2  rule x",
+        '      refund("a", 1)',
+        "  2 ⚠ no handler takes an entity along a → b",
+        "      app.cell:2  a -> b",
+        "",
+        "All else is well: nothing gets stuck.",
+        "✗ 1 of 2 demands hold, 1 doubt, 1 failure (more: --explain 1, --full)",
+    ]
+
+
+def test_calls_leave_the_page_on_a_screen() -> None:
+    calls = tuple(f"soma run app.cell buy {number}" for number in range(6))
+    doubt = Finding("warning", "`buy(1)` can fail with an error", calls=calls)
+    same = Finding("warning", "`sell(1)` can fail with an error", calls=calls)
+    broken = Finding("fail", "it happens", "no order ships unpaid", calls=calls[:3])
+    report = replace(report_on(machine("a -> b")), findings=(broken, doubt, same))
+    lines = laid_out(summary_from_report(summarize_report(report)))
+    assert len([line for line in lines if line.endswith(("buy 0", "buy 2"))]) == 4
+    assert not any("sell" in line for line in lines)  # for the same reason
+    many = [replace(doubt, sentence=f"`buy` can fail: {number}") for number in range(9)]
+    lines = laid_out(
+        summary_from_report(summarize_report(replace(report, findings=(broken, *many))))
+    )
+    assert len(lines) <= LINES_MAX
+    assert [line for line in lines if "soma run" in line] == [f"      {c}" for c in calls[:3]]
+    assert any("more: --explain" in line for line in lines)
+
+
+def test_no_word_is_broken_and_no_escape_survives() -> None:
+    report = report_on("cell A { }")
+    report = replace(report, findings=(Finding("fail", "x\x1b[2J" + " long-word" * 30),))
+    lines = laid_out(summary_from_report(summarize_report(report)), 60)
+    assert all("\x1b" not in line and len(line) <= 60 for line in lines)
+    words = {word for line in lines if "long" in line for word in line.split()}
+    assert words <= {"1", "✗", "x�[2J", "long-word"}
+
+
+def test_a_machine_without_a_final_state_gets_a_hint_and_passes() -> None:
+    handlers = """on hold(id: String) { transition(id, "held") }
+        on leave(id: String) { transition(id, "free") }"""
+    report = report_on(machine("initial: free free -> held -> free", handlers))
+    assert report.passed
+    assert not any(check.doubted for check in report.checks)
+    assert 'final = ["free"]' in " ".join(summarize_report(report).hints)
+
+
+def test_an_entity_is_called_what_its_machine_is_named_after() -> None:
+    names = ("job_lifecycle", "order", "parcel_state", "m", "lifecycle", "big_deal_status")
+    assert [*map(entity_noun, names)] == ["job", "order", "parcel", "entity", "entity", "big deal"]
+
+
+def test_without_machines_there_is_one_line() -> None:
+    assert (
+        len(laid_out(summary_from_report(summarize_report(report_on("cell A { on f() { 1 } }")))))
+        == 1
+    )
+
+
+def test_stuck_entities_are_explained() -> None:
+    handler = 'on pay(id: String) { transition(id, "paid") }'
+    shown = "\n".join(
+        laid_out(
+            summary_from_report(
+                summarize_report(report_on(machine("new -> paid -> sent", handler)))
+            )
+        )
+    )
+    assert "an entity can get stuck: no handler leads on from [paid]" in shown
