@@ -1,7 +1,8 @@
 """Measures what the project promises and prints one table; run it with `make bench`.
 
 Each pair is measured in alternating rounds on the same machine, and medians are compared: ratios
-travel between machines, absolute numbers do not. docs/benchmarks.md says what each figure means.
+travel between machines, absolute numbers do not. docs/reference/benchmarks.md says what each figure
+means.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ from ..frontend.codes import CODES as FRONTEND_CODES
 from ..frontend.codes import CodeInfo
 from .codes import CODES as CHECK_CODES
 
-PAGE = Path("docs") / "diagnostics.md"
+PAGE = Path("docs") / "reference" / "diagnostics.md"
 EXAMPLE_CHARACTERS_MAX = 500  # a longer example shows a limit; its text shows nothing
 
 HEAD = """\
@@ -26,7 +26,7 @@ written by `python -m somac.check.diagnostics_doc`; a test keeps it current.
 
 
 def page() -> str:
-    """The text of docs/diagnostics.md."""
+    """The text of docs/reference/diagnostics.md."""
     infos = sorted({**FRONTEND_CODES, **CHECK_CODES}.values(), key=lambda info: info.code[1:])
     return "\n".join([HEAD, *(_entry(info) for info in infos)])
 

@@ -124,6 +124,8 @@ def _target(link: str, names: set[str]) -> str:
     """A link to a page of the site; others stay as they are."""
     path, hash_, anchor = link.partition("#")
     name = Path(path).stem
+    if name == "README":
+        name = Path(path).parent.name
     if path.endswith(".md") and name in names:
         return f"{name}.html{hash_}{anchor}"
     return link
@@ -156,25 +158,38 @@ def _contents(body: str) -> str:
 
 def _markdown_files(paths: Iterable[Path]) -> Iterator[Path]:
     for path in paths:
-        yield from sorted(path.glob("*.md")) if path.is_dir() else [path]
+        yield from sorted(path.rglob("*.md")) if path.is_dir() else [path]
 
 
 def read_pages(paths: Iterable[Path]) -> list[SitePage]:
-    """Pages of Markdown files, and of those in folders. A README becomes the first page, and the
-    others follow in the order, and in the groups, of its table of pages."""
-    pages = []
+    """Read Markdown files, and folders of them recursively.
+
+    The first README becomes the front page; a later one is named after its folder. The tables of
+    the last README give the order and groups. Pages that it omits are grouped by folder.
+    """
+    pages: list[SitePage] = []
+    contents = ""
     for file in _markdown_files(paths):
         text = file.read_text("utf-8")
         heading = re.search(r"^# (.+)$", text, re.MULTILINE)
-        name = "index" if file.stem == "README" else file.stem
+        name = file.stem
+        if name == "README":
+            name, contents = file.resolve().parent.name if contents else "index", text
         pages.append(SitePage(name, heading[1] if heading else name, text, folder=file.parent))
-    places = _page_positions(next((p.markdown for p in pages if p.name == "index"), ""))
-    last = (len(places) + 1, "")
-    found = {p.name: (0, "") if p.name == "index" else places.get(p.name, last) for p in pages}
+    listed = _page_positions(contents)
+    found = {page.name: _position(page, contents, listed) for page in pages}
     return [
         replace(page, group=found[page.name][1])
         for page in sorted(pages, key=lambda page: found[page.name][0])
     ]
+
+
+def _position(page: SitePage, contents: str, listed: dict[str, tuple[int, str]]) -> tuple[int, str]:
+    """Return the rank of a page in the navigation, and its group."""
+    if page.name == "index" or page.markdown == contents:
+        return 0, ""
+    folder = page.folder.name.capitalize() if page.folder else ""
+    return listed.get(page.name, (len(listed) + 1, folder))
 
 
 def _page_positions(readme: str) -> dict[str, tuple[int, str]]:

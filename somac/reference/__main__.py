@@ -1,4 +1,4 @@
-"""Writes docs/builtins.md below the current directory: `python -m somac.reference`."""
+"""Writes docs/reference/builtins.md below the current directory: `python -m somac.reference`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 
 from .page import page
 
-PAGE = Path("docs") / "builtins.md"
+PAGE = Path("docs") / "reference" / "builtins.md"
 
 if __name__ == "__main__":
     PAGE.write_text(page(), "utf-8")

@@ -1,4 +1,4 @@
-"""docs/builtins.md, in the order of the catalogue."""
+"""docs/reference/builtins.md, in the order of the catalogue."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ _TITLES = {
 
 
 def page() -> str:
-    """The text of docs/builtins.md."""
+    """The text of docs/reference/builtins.md."""
     families: dict[str, list[Builtin]] = {}
     for builtin in documented():
         families.setdefault(builtin.family, []).append(builtin)

@@ -1,4 +1,4 @@
-"""docs/diagnostics.md says what the catalogues say."""
+"""docs/reference/diagnostics.md says what the catalogues say."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from somac.check.codes import TABLES
 from somac.check.diagnostics_doc import page
 from somac.frontend.codes import CODES as FRONTEND_CODES
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "diagnostics.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "reference" / "diagnostics.md"
 
 
 def test_no_code_stands_for_two_things() -> None:

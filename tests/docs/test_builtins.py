@@ -1,4 +1,4 @@
-"""docs/builtins.md has an entry for each builtin, and its examples give what it says."""
+"""docs/reference/builtins.md has an entry for each builtin, and its examples give what it says."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from somac.frontend.builtins import BUILTINS, NATIVE
 from somac.reference.entries import BuiltinDoc, documented, entries
 from somac.reference.page import ROWS, SETTING, page
 
-PAGE = Path(__file__).parents[2] / "docs" / "builtins.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "builtins.md"
 MARK = "--- "
 SERVED = """
 cell Doubles {

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from test_docs import ROOT, Fence, fences
 
-PAGE = ROOT / "docs" / "getting-started.md"
+PAGE = ROOT / "docs" / "tutorial" / "getting-started.md"
 PIP_SECONDS = 400
 CLONED = ("somac", "somart", "templates", "pyproject.toml", "README.md", "LICENSE")
 

@@ -10,7 +10,12 @@ from pathlib import Path
 import pytest
 
 DOCS = Path(__file__).parents[2] / "docs"
-PAGES = ("language.md", "cells.md", "http.md", "differences.md")
+PAGES = (
+    "reference/language.md",
+    "reference/cells.md",
+    "guides/http.md",
+    "tutorial/coming-from-other-languages.md",
+)
 EXAMPLE = re.compile(r"```soma\n(.*?)```\n```output\n(.*?)```", re.S)
 
 

@@ -60,7 +60,7 @@ def test_the_manual_is_a_site(tmp_path: Path) -> None:
         for address in re.findall(r'(?:href|src)="([^":#]+)["#]', text):
             assert (tmp_path / address).is_file(), f"{name} → {address}"
     listed = re.findall(r'<a href="([\w-]+)\.html"', pages["index.html"].partition("</nav>")[0])
-    assert listed[:2] == ["index", "getting-started"]  # as the README has them
+    assert listed[:3] == ["index", "docs", "getting-started"]  # the order of docs/README.md
 
 
 @NEEDED

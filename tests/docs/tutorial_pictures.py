@@ -2,7 +2,8 @@
 
     python tests/docs/tutorial_pictures.py [OUT]
 
-In `docs/getting-started.md` a picture is a link to the page that it shows, and shows it as it is at
+In `docs/tutorial/getting-started.md` a picture is a link to the page that it shows, and shows it as
+it is at
 that point of the tutorial, once the words that its description quotes are there.
 `OUT` is the folder for the pictures, else the one in which they lie.
 """
@@ -21,7 +22,7 @@ from browsers import opened_browser  # noqa: E402
 from playwright.sync_api import Browser  # noqa: E402
 from test_docs import ROOT, SHELLS, Shell, fences, pattern, steps  # noqa: E402
 
-PAGE = ROOT / "docs" / "getting-started.md"
+PAGE = ROOT / "docs" / "tutorial" / "getting-started.md"
 PICTURE = re.compile(r"^\[!\[([^\]]*)\]\((pictures/[\w.-]+)\)\]\((http[^)]+)\)$", re.MULTILINE)
 SIZE = {"width": 900, "height": 520}
 LARGEST = 60_000  # bytes
@@ -71,4 +72,4 @@ def main(out: Path) -> None:
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]) if len(sys.argv) > 1 else ROOT / "docs" / "pictures")
+    main(Path(sys.argv[1]) if len(sys.argv) > 1 else PAGE.parent / "pictures")

@@ -16,7 +16,7 @@ PROGRAMS = sorted(
     for path in (ROOT / folder).rglob("*.cell")
 )
 GENERATED = ("diagnostics.md", "builtins.md")
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 
 
 @pytest.mark.parametrize("path", PROGRAMS, ids=lambda path: str(path.relative_to(ROOT)))

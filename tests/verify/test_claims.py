@@ -1,4 +1,5 @@
-"""docs/claims.md has every line that passes and all promises of the manual, and names tests that
+"""docs/contributing/claims.md has every line that passes and all promises of the manual, and names
+tests that
 exist."""
 
 from __future__ import annotations
@@ -14,22 +15,22 @@ from somac.manifest import Manifest, load_manifest
 from somac.verify import verify
 
 ROOT = Path(__file__).resolve().parents[2]
-CLAIMS = (ROOT / "docs" / "claims.md").read_text("utf-8")
+CLAIMS = (ROOT / "docs" / "contributing" / "claims.md").read_text("utf-8")
 ROWS = re.findall(r"^\| `(.+?)` \| (.+?) \| `(.+?)` \|$", CLAIMS, re.M)
 NAMED = re.compile(r"`(tests/[\w/]+\.py)(?:::(\w+))?`")
 PROMISED = (
-    "operations.md",
-    "clusters.md",
-    "bus.md",
-    "http.md",
-    "access.md",
-    "replication.md",
-    "commands.md",
+    "guides/operations.md",
+    "guides/clusters.md",
+    "guides/cluster-security.md",
+    "guides/http.md",
+    "guides/authentication.md",
+    "reference/replication.md",
+    "reference/command-line.md",
 )
 """Pages whose sections have a table of promises each."""
 SECTION = re.compile(r"^#{2,3} (.+)\n\n(?!#)", re.M)
 TABLE = re.compile(
-    r"^### \[(.+)\]\((\w+\.md)#(.+)\)\n\n\| Promise \| Test \|\n\|---\|---\|\n", re.M
+    r"^### \[(.+)\]\(\.\./([\w/-]+\.md)#(.+)\)\n\n\| Promise \| Test \|\n\|---\|---\|\n", re.M
 )
 PROMISE = re.compile(r"\| (?P<promise>[^|]+) \| (?P<tests>`tests/[^|]+`) \|")
 SOURCE = re.compile(r"passed\(\s*(?:f?\"([^\"]*)\"|text)")
@@ -41,7 +42,7 @@ def patterns() -> list[re.Pattern[str]]:
     ]
 
 
-@pytest.mark.parametrize("page", ["claims.md", "verification.md"])
+@pytest.mark.parametrize("page", ["contributing/claims.md", "guides/verification.md"])
 def test_the_pages_name_tests_that_exist(page: str) -> None:
     named = NAMED.findall((ROOT / "docs" / page).read_text("utf-8"))
     assert len(named) >= 10
