@@ -91,8 +91,9 @@ class TestClock:
             async with app_lifespan(spec, engine, timers=False) as app:
                 self._schedule = schedule_of(app)
                 await begin(app, self._schedule, self._seconds, LOG.error)
-                self._calls = JobDispatcher(app, self._complaints.append)
-                self._calls.watch()
+                if app.outboxes:
+                    self._calls = JobDispatcher(app, self._complaints.append)
+                    self._calls.watch()
                 yield app
 
     def _wall(self) -> int:
@@ -105,21 +106,22 @@ class TestClock:
         """Runs what is due up to `end`. The schedule counts in seconds, whose fractions are not
         exact: the nearest millisecond is meant."""
         schedule, app, calls = self._schedule, self._app.portal.value, self._calls
-        assert calls is not None
-        while (due := self._next_due(calls)) is not None and due <= end:
+        while (due := self._next_due()) is not None and due <= end:
             self._milliseconds = max(self._milliseconds, due)
             for timer in schedule.take_due((self._milliseconds + 0.5) / 1000):
                 then = await apply_decision(
                     app, timer, decide_timer(app, None, timer), errors.append
                 )
                 schedule.finished(timer, self._seconds(), then)
-            await calls.run_due_jobs()
+            if calls is not None:
+                await calls.run_due_jobs()
         self._milliseconds = end
         errors += self._complaints
         self._complaints.clear()
 
-    def _next_due(self, calls: JobDispatcher) -> int | None:
-        timer, call = self._schedule.next_due(), calls.next_due()
+    def _next_due(self) -> int | None:
+        timer = self._schedule.next_due()
+        call = None if self._calls is None else self._calls.next_due()
         found = [round(timer * 1000)] if timer is not None else []
         return min(found if call is None else [*found, call], default=None)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 
 from ..frontend import nodes as n
 
@@ -58,6 +59,23 @@ def docstring(text: str) -> str:
 def tuple_of(items: list[str]) -> str:
     """A Python tuple display of these expressions."""
     return f"({items[0]},)" if len(items) == 1 else f"({', '.join(items)})"
+
+
+def literal(value: object) -> str:
+    """Return a Python expression for plain data: scalars, and tuples and dicts of such."""
+    if isinstance(value, str):
+        return string(value)
+    if isinstance(value, tuple | list):
+        return tuple_of([literal(item) for item in value])
+    if isinstance(value, Mapping):
+        return f"{{{', '.join(f'{literal(k)}: {literal(v)}' for k, v in value.items())}}}"
+    if value is None or isinstance(value, bool):
+        return str(value)
+    if isinstance(value, int):
+        return integer(value)
+    if isinstance(value, float):
+        return float_literal(value)
+    raise TypeError(f"no Python literal for {type(value).__name__}")
 
 
 def data(node: n.Node) -> str:

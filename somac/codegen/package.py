@@ -20,7 +20,7 @@ from somart.base.build_certificate import CERTIFICATE, seal_certificate
 from somart.model.program_spec import PYTHON_FOLDER
 
 from .. import __version__
-from .runtime_vendoring import RUNTIME_DEPENDENCIES, VENDORED_NAME, runtime_files
+from .runtime_vendoring import VENDORED_NAME, vendor_runtime
 from .templates import render
 
 LINE_LENGTH = 100
@@ -78,10 +78,13 @@ def package_files(modules: Mapping[str, str], options: PackageOptions) -> dict[s
         **options.data,
     }
     inner[CERTIFICATE] = _certificate(options, inner)
+    requirements: tuple[str, ...] = (f"soma-lang>={__version__}",)
     if not options.shared_runtime:
-        inner.update(runtime_files())
+        vendored = vendor_runtime(modules.values())
+        inner.update(vendored.files)
+        requirements = vendored.requirements
     files = {f"{options.name}/{path}": content for path, content in inner.items()}
-    files["pyproject.toml"] = _pyproject(options, files)
+    files["pyproject.toml"] = _pyproject(options, files, requirements)
     files["README.md"] = _template("README.md", options, runtime)
     return files
 
@@ -111,9 +114,10 @@ def _template(name: str, options: PackageOptions, runtime: str) -> str:
     )
 
 
-def _pyproject(options: PackageOptions, files: Mapping[str, str | bytes]) -> str:
+def _pyproject(
+    options: PackageOptions, files: Mapping[str, str | bytes], requirements: tuple[str, ...]
+) -> str:
     folders = {PurePosixPath(path).parent.as_posix() for path in files if path.endswith(".py")}
-    runtime = (f"soma-lang>={__version__}",) if options.shared_runtime else RUNTIME_DEPENDENCIES
     return render(
         "pyproject.toml.j2",
         compiler=__version__,
@@ -123,7 +127,8 @@ def _pyproject(options: PackageOptions, files: Mapping[str, str | bytes]) -> str
         version=options.version,
         description=options.description or f"{options.project}, a Soma program",
         source=options.source,
-        dependencies=(*runtime, *options.requires),
+        dependencies=(*requirements, *options.requires),
+        shared=options.shared_runtime,
         own_python=any(path.startswith(f"{options.name}/{PYTHON_FOLDER}/") for path in files),
         packages=sorted(folder.replace("/", ".") for folder in folders),
     )

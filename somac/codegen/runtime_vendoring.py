@@ -1,55 +1,302 @@
-"""Copies the runtime into a package, so that the package needs neither somac nor somart.
+"""Copies the part of the runtime that a program can use into its package.
 
-somart imports itself only relatively, so a copy works under any package name, and two copies in
-one process have nothing in common.
+somart imports itself only relatively, so a copy works under any package name. The copy holds what
+the package's entry points import, transitively, except that the walk stops at the boundary of each
+`Feature` that the program does not use. A module on that boundary is replaced by a placeholder, so
+that every import still resolves, for Python and for mypy (decision 052).
 """
 
 from __future__ import annotations
 
-from importlib.util import find_spec
+import ast
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from importlib.util import find_spec, resolve_name
 from pathlib import Path
+
+from .templates import render
 
 VENDORED_NAME = "_somart"
 
-# What the runtime imports: the dependencies of every generated package.
-RUNTIME_DEPENDENCIES = (
-    "trio>=0.26",
-    "apsw>=3.45",
-    "msgspec>=0.18",
-    "httptools>=0.6.3",
-    "wsproto>=1.2",
-    "cryptography>=42",
-    "starlette>=0.49",
-    "python-multipart>=0.0.20",
-    "anyio>=4",
-    "httpx>=0.27",
-    "tzdata>=2024.1",
+ENTRY_POINTS = ("api", "asgi", "client", "embedded", "node", "testing")
+"""The runtime modules that the files of a generated package import."""
+
+REQUIREMENTS = {
+    "trio": "trio>=0.26",
+    "apsw": "apsw>=3.45",
+    "msgspec": "msgspec>=0.18",
+    "httptools": "httptools>=0.6.3",
+    "wsproto": "wsproto>=1.2",
+    "cryptography": "cryptography>=42",
+    "starlette": "starlette>=0.49",
+    "python_multipart": "python-multipart>=0.0.20",
+    "anyio": "anyio>=4",
+    "httpx": "httpx>=0.27",
+    "zoneinfo": "tzdata>=2024.1",
+}
+"""What a package must depend on if its runtime imports the module on the left."""
+
+
+@dataclass(frozen=True)
+class Feature:
+    """An optional part of the runtime.
+
+    A program uses the feature if its generated code contains one of the identifiers in `markers`.
+    `boundary` lists the modules through which the rest of the runtime enters the feature, each with
+    the functions and classes that only programs with the feature call. If a vendored module imports
+    anything else from them, other than a literal constant, the module is vendored after all.
+    """
+
+    markers: tuple[str, ...]
+    boundary: Mapping[str, tuple[str, ...]]
+    error: str
+    """What a placeholder raises if it is called."""
+
+
+FEATURES = (
+    Feature(
+        markers=("ScaleSpec", "EtcdSpec"),
+        boundary={
+            "backends.cluster_engine": ("ClusterEngine",),
+            "backends.eventual.remote_reads": ("await_response",),
+            "backends.eventual.replicated_memory": ("ReplicatedStore",),
+            "backends.eventual.standalone_import": (
+                "quarantine_database",
+                "row_checksum",
+                "version_row",
+            ),
+            "cluster.bootstrap": ("ClusterNode",),
+            "cluster.data_preflight": ("DataPreflight",),
+            "cluster.membership.cluster_id": ("ClusterIdentity",),
+            "cluster.membership.member_table": (),
+            "protocols.replica.id_allocator": ("IdAllocator",),
+            "protocols.replica.replica_state": ("SystemRows", "entry_of_write", "from_wire"),
+            "protocols.replica.version_table": ("VersionInfo", "VersionSnapshot"),
+        },
+        error=(
+            "the data directory belongs to a cluster node, but this package has no cluster support "
+            "because no cell has a `scale` section: build it with `--runtime shared`, or restore a "
+            "backup of the cluster into an empty directory"
+        ),
+    ),
+    Feature(
+        markers=("EtcdSpec",),
+        boundary={"backends.etcd.engine": ("EtcdBackend",)},
+        error='this package has no etcd support: set `[cluster] engine = "etcd"` and rebuild it',
+    ),
+    Feature(
+        markers=("call_python",),
+        boundary={"executor.python": ("call_python",)},
+        error="this package cannot run Python handlers because its program declares none",
+    ),
+    Feature(
+        markers=("native",),
+        boundary={"std.native": ()},
+        error="this package cannot run `[native]` handlers because its program declares none",
+    ),
+    Feature(
+        markers=("soma_stores",),
+        boundary={"jobs.dispatcher": ("JobDispatcher", "JobRef", "transact")},
+        error="this package cannot run jobs because its program enqueues none",
+    ),
+    Feature(
+        markers=("indexes",),
+        boundary={
+            "storage.indexes": ("TableIndexes",),
+            "txn.index_scan": ("IndexRead", "IndexScanner"),
+        },
+        error="this package has no indexes because no query of its program uses one",
+    ),
+    Feature(
+        markers=("MachineDecl",),
+        boundary={
+            "jobs.state_timeouts": ("StateTimeout",),
+            "storage.history.disk_state_counts": ("DiskStateCounts",),
+            "storage.history.write_buffer": ("HistoryBuffer",),
+        },
+        error="this package cannot run state machines because its program declares none",
+    ),
 )
+"""Each module of the standard library is a feature too: see `_library_features`."""
 
-_NOT_SERVED = "sim"
-"""A folder of the runtime that only `soma simulate` needs."""
+_ASSET_SUFFIXES = (".html", ".css", ".js", ".sql")
 
-_SUFFIXES = {".py", ".html", ".css", ".js", ".sql"}
+# Parsing the whole runtime with `ast` would double the time of a build.
+_IMPORT = re.compile(r"^ *(?:from ([\w.]+) import (\([^)]*\)|.+)|import ([\w.]+))", re.MULTILINE)
+_IMPORTED_NAME = re.compile(r"(?:^|[(,])\s*(\w+)")
+_COMMENT = re.compile(r"#.*")
+
+_ANY_ALLOWED = """
+
+# This copy imports placeholders, whose type is Any.
+# mypy: warn-return-any=False
+"""
+
+
+@dataclass(frozen=True)
+class VendoredRuntime:
+    """The runtime of one package: its files by path inside the package, and what they require."""
+
+    files: dict[str, str]
+    requirements: tuple[str, ...]
 
 
 def runtime_folder() -> Path:
-    """The folder of the installed runtime. Raises `RuntimeError` when somart is not installed."""
+    """Return the folder of the installed runtime; raise `RuntimeError` if there is none."""
     spec = find_spec("somart")
     if spec is None or spec.origin is None:
         raise RuntimeError("the runtime somart is not installed beside somac")
     return Path(spec.origin).parent
 
 
-def runtime_files() -> dict[str, str]:
-    """The runtime's files by their path inside the package, in order of path."""
+def vendor_runtime(modules: Iterable[str]) -> VendoredRuntime:
+    """Return the runtime for the program whose generated modules have these sources."""
     root = runtime_folder()
-    left_out = root / _NOT_SERVED
-    paths = sorted(
-        path
-        for path in root.rglob("*")
-        if path.suffix in _SUFFIXES and path.is_file() and left_out not in path.parents
-    )
-    return {
-        f"{VENDORED_NAME}/{path.relative_to(root).as_posix()}": path.read_text("utf-8")
-        for path in paths
-    }
+    identifiers = {name for source in modules for name in _identifiers(source)}
+    features = (*FEATURES, *_library_features(root))
+    walk = _ImportWalk(root, [one for one in features if identifiers.isdisjoint(one.markers)])
+    for module in ENTRY_POINTS:
+        walk.include(module)
+    files = {f"{VENDORED_NAME}/{path}": text for path, text in sorted(walk.files())}
+    needed = tuple(line for module, line in REQUIREMENTS.items() if module in walk.libraries)
+    return VendoredRuntime(files, needed)
+
+
+def _identifiers(source: str) -> Iterator[str]:
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Name(id=name) | ast.Attribute(attr=name) | ast.keyword(arg=str(name)):
+                yield name
+
+
+def _library_features(root: Path) -> Iterator[Feature]:
+    """Yield a feature for each module of `std`, marked by the builtins that it implements."""
+    imported: defaultdict[str, list[str]] = defaultdict(list)
+    origins: dict[str, str] = {}
+    for statement in ast.parse((root / "std" / "__init__.py").read_text("utf-8")).body:
+        match statement:
+            case ast.ImportFrom(module=str(module), names=names, level=1):
+                imported[module] += [name.name for name in names]
+                origins |= {name.asname or name.name: module for name in names}
+            case ast.Assign(targets=aliases, value=ast.Name(id=name)) if name in origins:
+                origins |= {ast.unparse(alias): origins[name] for alias in aliases}
+    for module, functions in imported.items():
+        yield Feature(
+            markers=tuple(builtin for builtin, origin in origins.items() if origin == module),
+            boundary={f"std.{module}": tuple(functions)},
+            error=f"this package omits `std.{module}` because its program does not call it",
+        )
+
+
+class _ImportWalk:
+    """Follows the runtime's imports, including type-only and function-level ones.
+
+    Modules are named relative to the runtime's root, which is "".
+    """
+
+    def __init__(self, root: Path, unused: Iterable[Feature]) -> None:
+        self._root = root
+        self._paths = {
+            ".".join(path.with_suffix("").parts).removesuffix("__init__").rstrip("."): path
+            for path in (file.relative_to(root) for file in root.rglob("*.py"))
+        }
+        self._boundary = {module: feature for feature in unused for module in feature.boundary}
+        self._sources: dict[str, str] = {}
+        self._imports: dict[str, set[str]] = {}
+        self._placeholders: dict[str, set[str]] = {}
+        self._constants: dict[str, dict[str, object]] = {}
+        self.libraries: set[str] = set()
+
+    def include(self, module: str) -> None:
+        """Vendor a module, the packages above it and whatever it imports."""
+        if module in self._sources:
+            return
+        self._sources[module] = self._read(module)
+        self._imports[module] = set()
+        self.include(module.rpartition(".")[0])
+        for target, name in self._imports_of(module):
+            self._imports[module].add(target)
+            if self._can_omit(target, name):
+                self._placeholders.setdefault(target, set()).update([name] if name else [])
+                self.include(target.rpartition(".")[0])
+            else:
+                self.include(target)
+
+    def files(self) -> Iterator[tuple[str, str]]:
+        """Yield the path and text of each module, placeholder and asset."""
+        omitted = self._placeholders.keys() - self._sources.keys()
+        for module, source in self._sources.items():
+            directive = _ANY_ALLOWED if self._imports[module] & omitted else ""
+            yield self._paths[module].as_posix(), source + directive
+        for module in omitted:
+            yield self._paths[module].as_posix(), self._placeholder(module)
+        for file in self._root.rglob("*"):
+            path = file.relative_to(self._root)
+            if path.suffix in _ASSET_SUFFIXES and self._package_of(path) in self._sources:
+                yield path.as_posix(), file.read_text("utf-8")
+
+    def _read(self, module: str) -> str:
+        return (self._root / self._paths[module]).read_text("utf-8")
+
+    def _package_of(self, asset: Path) -> str:
+        folders = (".".join(folder.parts) for folder in asset.parents)
+        return next(folder for folder in folders if folder in self._paths)
+
+    def _imports_of(self, module: str) -> Iterator[tuple[str, str]]:
+        """Yield `(module, name)` for each import from the runtime; a whole module has no name."""
+        package = ".".join(("somart", *self._paths[module].parent.parts))
+        for origin, names, library in _IMPORT.findall(self._sources[module]):
+            if not origin.startswith("."):
+                self.libraries.add((origin or library).partition(".")[0])
+                continue
+            target = resolve_name(origin, package).partition(".")[2]
+            if target not in self._paths:  # an example in a docstring
+                continue
+            for name in _IMPORTED_NAME.findall(_COMMENT.sub("", names)):
+                submodule = f"{target}.{name}".lstrip(".")
+                yield (submodule, "") if submodule in self._paths else (target, name)
+
+    def _can_omit(self, module: str, name: str) -> bool:
+        feature = self._boundary.get(module)
+        if feature is None:
+            return False
+        if not name:
+            return not feature.boundary[module]
+        return name in feature.boundary[module] or name in self._constants_of(module)
+
+    def _constants_of(self, module: str) -> dict[str, object]:
+        if module not in self._constants:
+            self._constants[module] = dict(_literal_constants(self._read(module)))
+        return self._constants[module]
+
+    def _placeholder(self, module: str) -> str:
+        feature, names = self._boundary[module], self._placeholders[module]
+        callables = names & set(feature.boundary[module])
+        return render(
+            "omitted_module.py.j2",
+            module=module,
+            root="." * len(self._paths[module].parts),
+            error=feature.error,
+            callables=sorted(callables),
+            constants={
+                name: self._constants_of(module)[name] for name in sorted(names - callables)
+            },
+        )
+
+
+def _literal_constants(source: str) -> Iterator[tuple[str, object]]:
+    """Yield the module-level names that are assigned a literal, with their values."""
+    for statement in ast.parse(source).body:
+        if not isinstance(statement, ast.Assign):
+            continue
+        try:
+            value = ast.literal_eval(statement.value)
+        except ValueError:
+            continue
+        for target in statement.targets:
+            if isinstance(target, ast.Name) and isinstance(value, str | int | float):
+                yield target.id, value
+            elif isinstance(target, ast.Tuple):
+                yield from zip(map(ast.unparse, target.elts), value, strict=True)

@@ -9,6 +9,8 @@ from typing import Any
 
 import jinja2
 
+from .literals import literal, string
+
 
 def template_folder() -> Path:
     """Where the templates lie: beside somac in a checkout, inside it when installed."""
@@ -33,6 +35,7 @@ def _environment() -> jinja2.Environment:
     )
     environment.filters.update(toml=toml_string, docstring=docstring_text, line=one_line)
     environment.filters.update(suffixed=lambda text, ending: f"{text}{ending}")
+    environment.filters.update(string=string, literal=literal)
     return environment
 
 

@@ -109,8 +109,8 @@ def test_an_executed_trade_is_never_cancelled() -> None:
 def test_its_package_is_clean(
     name: str, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    """mypy --strict, ruff and black have nothing to say, with the package's own settings. The
-    runtime is the same in all packages: two of them are looked at whole."""
+    """mypy --strict, ruff and black have nothing to say, with the package's own settings. Two
+    are checked with their runtime: one with cluster support and one without."""
     dist = tmp_path / "dist"
     assert run_command(["build", app(name), "-o", str(dist)]) == 0
     tools = [["ruff", "check", "."], ["black", "--check", "-q", "."]]

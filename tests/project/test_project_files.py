@@ -43,10 +43,10 @@ def test_both_commands_are_installed() -> None:
 
 
 def test_generated_packages_need_what_the_runtime_needs() -> None:
-    from somac.codegen.runtime_vendoring import RUNTIME_DEPENDENCIES
+    from somac.codegen.runtime_vendoring import REQUIREMENTS
 
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
-    assert set(RUNTIME_DEPENDENCIES) <= set(project["dependencies"])
+    assert set(REQUIREMENTS.values()) <= set(project["dependencies"])
 
 
 COVERED = re.compile(r"`(tests/[\w./*-]+)`")

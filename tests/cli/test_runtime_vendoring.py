@@ -1,0 +1,146 @@
+"""A package vendors only the runtime that its program can use, and that part is complete."""
+
+from __future__ import annotations
+
+import ast
+import re
+import subprocess
+import sys
+import tomllib
+import urllib.request
+from importlib.util import resolve_name
+from pathlib import PurePosixPath
+
+import pytest
+from servers import Server, python_module
+
+from somac.codegen.runtime_vendoring import FEATURES, REQUIREMENTS, vendor_runtime
+from somart import std
+
+pytestmark = pytest.mark.slow
+
+COUNTER = """cell Counter {
+    memory { counts: Map<String, Int> [persistent] }
+    on bump(key: String) {
+        let n = (counts.get(key) ?? 0) + 1
+        counts.set(key, n)
+        return n
+    }
+}
+"""
+ALL_BUILTINS = "\n".join(f"std.{name}" for name in std.__all__)
+ALL_MARKERS = "\n".join(marker for feature in FEATURES for marker in feature.markers)
+VARIANTS = {
+    "nothing": "",
+    **{marker: marker for marker in ALL_MARKERS.split()},
+    "builtins": ALL_BUILTINS,
+    "everything": f"{ALL_MARKERS}\n{ALL_BUILTINS}",
+}
+
+
+def module_name(path):
+    return ".".join(PurePosixPath(path).with_suffix("").parts).removesuffix(".__init__")
+
+
+def placeholders(files):
+    return {module_name(path) for path, text in files.items() if text.startswith('"""Placeholder')}
+
+
+@pytest.mark.parametrize("variant", VARIANTS)
+def test_every_import_of_a_vendored_runtime_resolves(variant):
+    """Checked with `ast`, independently of the scanner that chose the files."""
+    runtime = vendor_runtime([VARIANTS[variant]])
+    trees = {path: ast.parse(text) for path, text in runtime.files.items() if path.endswith(".py")}
+    modules = {module_name(path): tree for path, tree in trees.items()}
+    omitted = placeholders(runtime.files)
+    libraries = set()
+    for path, tree in trees.items():
+        for node in ast.walk(tree):
+            if isinstance(node, ast.Import):
+                libraries |= {alias.name.partition(".")[0] for alias in node.names}
+            elif isinstance(node, ast.ImportFrom) and not node.level:
+                libraries.add(node.module.partition(".")[0])
+            elif isinstance(node, ast.ImportFrom):
+                package = ".".join(PurePosixPath(path).parent.parts)
+                target = resolve_name("." * node.level + (node.module or ""), package)
+                assert target in modules, f"{path} imports {target}"
+                if target in omitted:
+                    defined = {n.id for n in ast.walk(modules[target]) if isinstance(n, ast.Name)}
+                    assert {alias.name for alias in node.names} <= defined, path
+    external = libraries - (sys.stdlib_module_names - {"zoneinfo"}) - {"opentelemetry"}
+    assert {REQUIREMENTS[library] for library in external} == set(runtime.requirements)
+
+
+def test_every_declared_boundary_holds():
+    """A module falls back to being vendored when the runtime imports a new name from it."""
+    declared = {f"_somart.{module}" for feature in FEATURES for module in feature.boundary}
+    without_etcd = placeholders(vendor_runtime(["ScaleSpec"]).files)
+    assert declared <= placeholders(vendor_runtime([""]).files) | without_etcd
+
+
+def test_a_program_that_uses_everything_lacks_only_the_toolchain():
+    files = vendor_runtime([VARIANTS["everything"]]).files
+    assert not placeholders(files)
+    assert {"_somart/protocols/raft/core.py", "_somart/backends/etcd/client.py"} <= files.keys()
+    assert not [path for path in files if "/sim/" in path or "cell_test_runner" in path]
+
+
+def test_an_alias_of_a_builtin_brings_its_module():
+    assert "_somart.std.numeric" in placeholders(vendor_runtime([""]).files)
+    assert "_somart.std.numeric" not in placeholders(vendor_runtime(["std.ln(2)"]).files)
+
+
+@pytest.fixture
+def dist(soma, cell, tmp_path):
+    assert soma("build", cell(COUNTER), "-o", "dist").code == 0
+    return tmp_path / "dist"
+
+
+def run_package(dist, *args):
+    command = [*python_module("app"), "-p", "0", *args]
+    return subprocess.run(command, cwd=dist, capture_output=True, text=True, timeout=60)
+
+
+def test_a_small_cell_vendors_at_most_35_000_lines(dist):
+    files = [path for path in (dist / "app" / "_somart").rglob("*") if path.is_file()]
+    assert sum(len(path.read_bytes().splitlines()) for path in files) <= 35_000
+
+
+def test_pip_installs_every_vendored_file(dist):
+    """Without its assets, an installed package cannot serve the dashboard."""
+    settings = tomllib.loads((dist / "pyproject.toml").read_text())["tool"]["setuptools"]
+    package = dist / "app"
+    listed = {path for glob in settings["package-data"]["app"] for path in package.glob(glob)}
+    for name in settings["packages"]:
+        listed |= set(dist.joinpath(*name.split(".")).glob("*.py"))
+    assert listed == {path for path in package.rglob("*") if path.is_file()}
+
+
+def test_the_smallest_runtime_serves_operators(dist, soma, tmp_path):
+    server = Server(python_module("app"), dist, tmp_path / "data")
+    try:
+        assert server.call("/bump", {"key": "a"}) == {"result": 1}
+        assert server.call("/__soma/cluster")["members"][0]["status"] == "alive"
+        for route in ("/__soma/", "/__soma/metrics", "/openapi.json", "/docs"):
+            with urllib.request.urlopen(server.url + route, timeout=30) as response:
+                assert response.status == 200
+        bus = "127.0.0.1:" + re.search(r"bus: listening on :(\d+)", "".join(server.log))[1]
+        assert soma("calls", "list", bus).code == 0
+        assert soma("backup", bus, "-o", "backup.json").code == 0
+    finally:
+        assert server.stop() == 0
+    assert soma("restore", "backup.json", "--data", "restored").code == 0
+    server = Server(python_module("app"), dist, tmp_path / "restored")
+    try:
+        assert server.call("/bump", {"key": "a"}) == {"result": 2}
+    finally:
+        server.stop()
+
+
+def test_the_smallest_runtime_explains_why_it_cannot_open_cluster_data(dist, tmp_path):
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data" / "node.id").write_text("a\n")
+    done = run_package(dist, "--data", str(tmp_path / "data"))
+    assert done.returncode == 1
+    assert "error: the data directory belongs to a cluster node" in done.stderr
+    assert [path.name for path in (tmp_path / "data").iterdir()] == ["node.id"]
