@@ -172,7 +172,7 @@ def _writable(path: Path) -> Path:
 
 
 def _write_history(outcome: SimulationResult, path: Path) -> None:
-    """Writes the calls of a run (docs/histories.md)."""
+    """Writes the calls of a run (docs/internals/history-format.md)."""
     from somart.sim.history_file import write_operations
 
     with path.open("w", encoding="utf-8") as file:

@@ -2,7 +2,8 @@
 
 `s.set(k, (s.get(k) ?? 0) + e)` reads and overwrites: of two nodes that do it at the same time one
 would be forgotten. It becomes `s.add(k, e, 0)`, which does the same on one node and keeps both
-additions in a cluster (docs/replication.md). So does the form in statements, `let v = s.get(k) ??
+additions in a cluster (docs/reference/replication.md). So does the form in statements, `let v =
+s.get(k) ??
 0` and later `s.set(k, v + e)`, as long as nothing can have written in between.
 """
 

@@ -1,6 +1,7 @@
 """What clients asked for and were told, as lines of JSON that any checker can read.
 
-The format is documented in `docs/histories.md`. The checkers of this package judge such histories:
+The format is documented in `docs/internals/history-format.md`. The checkers of this package judge
+such histories:
 `linearizability` for objects, `serializability` for transactions.
 """
 

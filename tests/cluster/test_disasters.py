@@ -1,4 +1,4 @@
-"""The page for the worst days (`docs/disasters.md`): its commands, on real nodes in that state."""
+"""The commands of docs/guides/disaster-recovery.md, run against real nodes."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from processes import Cluster, Node, until
 pytestmark = pytest.mark.slow
 
 MakeCluster = Callable[[str], Cluster]
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "disasters.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "guides" / "disaster-recovery.md"
 
 
 def commands(title: str) -> list[str]:

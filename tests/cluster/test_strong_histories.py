@@ -2,7 +2,8 @@
 
 Each test lets clients work, brings a fault about, heals it, and reads everything on every node. The
 histories of registers, transfers, lists and lifecycles are judged by the checkers that judge those
-of the simulator (docs/histories.md); when one has no explanation, they are left beside the nodes.
+of the simulator (docs/internals/history-format.md); when one has no explanation, they are left
+beside the nodes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Fifty nodes: they form at once, and what each sends does not grow with them (docs/scale.md)."""
+"""Fifty nodes form a cluster at once, and traffic per node does not grow with their number."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Clients of nodes on etcd: they write down what they ask for and are told (docs/histories.md)."""
+"""Clients of nodes on etcd that record their calls (docs/internals/history-format.md)."""
 
 from __future__ import annotations
 

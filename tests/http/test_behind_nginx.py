@@ -1,4 +1,4 @@
-"""A node behind nginx, with the configuration that docs/http.md shows."""
+"""A node behind nginx, with the configuration that docs/guides/http.md shows."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 from test_node import HANDSHAKE, RunningNode, node, read_until
 
-PAGE = Path(__file__).parents[2] / "docs" / "http.md"
+PAGE = Path(__file__).parents[2] / "docs" / "guides" / "http.md"
 NGINX = shutil.which("nginx", path="/usr/sbin:/usr/local/sbin:/usr/bin:/usr/local/bin")
 START_SECONDS = 60
 _PAUSE = threading.Event()  # never set

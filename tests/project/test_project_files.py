@@ -53,7 +53,7 @@ COVERED = re.compile(r"`(tests/[\w./*-]+)`")
 
 
 def test_the_map_of_the_specification_names_tests_that_exist() -> None:
-    text = (ROOT / "docs" / "spec-coverage.md").read_text("utf-8")
+    text = (ROOT / "docs" / "contributing" / "spec-coverage.md").read_text("utf-8")
     missing = [name for name in set(COVERED.findall(text)) if not list(ROOT.glob(name))]
     assert not missing
     rows = [line for line in text.splitlines() if re.match(r"\| \d", line)]

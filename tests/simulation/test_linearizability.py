@@ -25,7 +25,7 @@ from somart.sim.history_file import (
 from somart.sim.linearizability import SearchInconclusive, check, check_history
 from somart.sim.sequential_models import MODELS, SequentialModel, find_double_transitions
 
-DOCS = Path(__file__).parents[2] / "docs" / "histories.md"
+DOCS = Path(__file__).parents[2] / "docs" / "internals" / "history-format.md"
 REGISTERS = MODELS["registers"]
 
 

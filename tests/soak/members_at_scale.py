@@ -2,7 +2,8 @@
 
 Memberships of the given sizes (3 to 200) form over one seed, rest, lose a node, have one stopped,
 are cut in half and heal; then whole nodes with data rest and write. All in virtual time and from
-one seed. Prints the tables of docs/scale.md, and fails when a node sends more the more there are.
+one seed. Prints the tables of docs/reference/benchmarks.md, and fails when a node sends more the
+more there are.
 """
 
 from __future__ import annotations

@@ -91,7 +91,7 @@ def graph_of(
     steps: Steps, arrows: Arrows, states: Sequence[str], initial: str, final: Sequence[str]
 ) -> Kripke:
     """The steps as a graph. In a state that is left by nothing else, `* -> x` from x to x is rest
-    (docs/verification.md, assumptions)."""
+    (docs/guides/verification.md, assumptions)."""
 
     def onward(state: str) -> list[str]:
         targets = list(steps.get(state, ()))
