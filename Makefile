@@ -47,7 +47,6 @@ bench: $(READY) ## measure code, storage, serving, proofs and clusters against t
 	$(BIN)/python bench/crowd.py
 	$(BIN)/python bench/bus.py 3
 	$(BIN)/python bench/cluster.py
-	$(BIN)/python bench/moves.py
 
 soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, faults (SECONDS, KILLS, FACTOR, SEEDS, KEYS, MINUTES)
 	$(BIN)/python tests/soak/fuzz_frontend.py $(SECONDS)
