@@ -31,7 +31,6 @@ def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]
     that says what becomes of its data.
     """
     if options.cluster.join:
-        _validate_program(spec, options)
         _validate_data(spec, options, log)
         return
     brought = DataPreflight(spec, options.data, counted=False)
@@ -39,7 +38,7 @@ def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]
         brought.forget_cluster()
 
 
-def _validate_program(spec: ProgramSpec, options: ServeOptions) -> None:
+def validate_program(spec: ProgramSpec, options: ServeOptions) -> None:
     """Refuses programs whose nodes would share nothing: each would serve its own data."""
     replicas = replicas_of(spec)
     if not replicas:

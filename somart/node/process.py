@@ -212,11 +212,13 @@ class ServerNode:
             return None
         from ..cluster.backup import BackupError  # a node alone starts sooner without these
         from ..cluster.bootstrap import ClusterNode
-        from ..cluster.join_checks import BootError
+        from ..cluster.join_checks import BootError, validate_program
         from ..cluster.quorum_loss_recovery import restore_recovery_backup
 
         try:
             restore_recovery_backup(self._options.data, self._log.line)
+            if self._options.cluster.join:  # a package without `scale` has no ClusterNode
+                validate_program(self._spec, self._options)
             return ClusterNode(self._spec, self._options, self._on_cluster_event, stopper.request)
         except (BootError, BackupError, OSError) as error:
             raise StartupError(str(error)) from error

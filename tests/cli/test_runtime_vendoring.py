@@ -144,3 +144,9 @@ def test_the_smallest_runtime_explains_why_it_cannot_open_cluster_data(dist, tmp
     assert done.returncode == 1
     assert "error: the data directory belongs to a cluster node" in done.stderr
     assert [path.name for path in (tmp_path / "data").iterdir()] == ["node.id"]
+
+
+def test_the_smallest_runtime_explains_why_it_cannot_join(dist, tmp_path):
+    done = run_package(dist, "--data", str(tmp_path / "data"), "--join", "127.0.0.1:1")
+    assert done.returncode == 1
+    assert "this program cannot join others: no cell has a `scale` section" in done.stderr
