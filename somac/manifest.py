@@ -16,6 +16,8 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
 
+from somart.base.text_decoding import TextDecodingError, decode_text
+
 from .frontend.diagnostics import Diagnostic, Severity
 from .frontend.lazy_dataclass import Frozen
 from .frontend.source import Source, Span
@@ -209,10 +211,10 @@ def load_manifest(source_path: str | Path) -> tuple[Manifest, tuple[Diagnostic, 
             _unlocated_error("E270", f"'{path}' is larger than {SIZE_MAX} bytes"),
         )
     try:
-        text = raw.decode("utf-8")
-    except UnicodeDecodeError as error:
+        text = decode_text(raw)
+    except TextDecodingError as error:
         return Manifest(path), (
-            _unlocated_error("E270", f"'{path}' is not UTF-8 (byte {error.start})"),
+            _unlocated_error("E270", f"'{path}' is not UTF-8 ({error})"),
         )
     return parse_manifest(text, path, main.stem)
 

@@ -75,6 +75,13 @@ def type_error(message: str) -> SomaError:
     return SomaError(message)
 
 
+def invalid_value(message: str) -> SomaError:
+    """A builtin cannot read the data it was given. The response is 422, as for a parameter."""
+    error = SomaError(message)
+    error.status = 422
+    return error
+
+
 def undefined_variable(name: str) -> SomaError:
     return SomaError(f"undefined variable: {name}", UNDEFINED_VARIABLE)
 

@@ -6,16 +6,18 @@ import os
 import stat
 from pathlib import Path
 
+from somart.base.text_decoding import encode_like
+
 
 def write_in_place(path: Path, text: str) -> None:
     """Replaces a file's content at once, so that a crash leaves the old or the new text.
 
-    A link stays a link and the permissions stay. Raises OSError.
+    A link stays a link. Permissions, encoding, byte-order mark and line ends stay. Raises OSError.
     """
     target = path.resolve()
     part = target.with_name(f".{target.name}.{os.getpid()}.part")
     try:
-        part.write_bytes(text.encode("utf-8"))
+        part.write_bytes(encode_like(text, target.read_bytes()))
         part.chmod(stat.S_IMODE(target.stat().st_mode))
         part.replace(target)
     finally:

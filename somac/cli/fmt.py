@@ -7,8 +7,10 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
+from somart.base.text_decoding import encode_like
+
 from ..formatter import format_text
-from ..frontend.load import os_message, read_source
+from ..frontend.load import decode_source, os_message, read_source
 from .atomic_write import write_in_place
 from .process_setup import with_deep_stack
 from .terminal import print_error, print_stdout, report_diagnostics
@@ -71,7 +73,12 @@ def _format_file(path: Path, check: bool) -> bool:
 
 def _format_input(check: bool) -> bool:
     """Formats standard input to standard output."""
-    text = sys.stdin.buffer.read().decode("utf-8", "surrogateescape")
+    data = sys.stdin.buffer.read()
+    try:
+        text = decode_source(data)
+    except OSError as error:
+        print_error(f"cannot read '<stdin>': {os_message(error)}")
+        return False
     formatted = _formatted(text, "<stdin>")
     if formatted is None:
         return False
@@ -80,7 +87,7 @@ def _format_input(check: bool) -> bool:
             print_stdout("<stdin> is not formatted")
         return formatted == text
     sys.stdout.flush()
-    sys.stdout.buffer.write(formatted.encode("utf-8", "surrogateescape"))
+    sys.stdout.buffer.write(encode_like(formatted, data))
     sys.stdout.buffer.flush()
     return True
 

@@ -130,7 +130,7 @@ _MOST: dict[int, str] = {
     1: """
         to_string to_int to_float to_json from_json type_of abs round floor ceil sqrt log ln log10
         exp bnot bit_len sqrt_int len lowercase uppercase trim escape_html str_len reverse flatten
-        enumerate format_date sleep read_csv word_count par_word_count redirect get_status
+        enumerate format_date sleep word_count par_word_count redirect get_status
         valid_transitions link subscribe ws_connect ws_send hash_password markup base64_decode
         env first last""",
     2: """
@@ -139,7 +139,7 @@ _MOST: dict[int, str] = {
         zip distinct top take drop bottom merge group_by sum_by avg_by min_by max_by pluck
         random write_file write_csv read_files par_read_files html render_each transition
         publish http_get http_post filter find any all count sign_in check_password sha256
-        sha512 sha1 md5 base64_encode from_csv to_csv bytes read_file""",
+        sha512 sha1 md5 base64_encode from_csv to_csv bytes read_file read_csv""",
     3: """
         clamp pow_mod replace substring join sort_by count_by inner_join left_join reduce
         format_time parse_time http_request slice""",

@@ -7,6 +7,8 @@ from collections import deque
 from collections.abc import Mapping
 from pathlib import Path
 
+from somart.base.text_decoding import TextDecodingError, decode_text, normalize_line_ends
+
 from . import limits
 from . import nodes as n
 from .diagnostics import Diagnostic, Severity
@@ -52,15 +54,23 @@ def load_text(
 
 
 def read_source(path: Path) -> str:
-    """The text of a file. Raises OSError, also for a file that is too large or not UTF-8."""
+    """Return the text of a file. Raises OSError, also if it is too large or cannot be decoded."""
     if path.is_file() and path.stat().st_size > 4 * limits.FILE_CHARACTERS:
         raise OSError(None, f"file is longer than {4 * limits.FILE_CHARACTERS} bytes")
     try:
-        return path.read_bytes().decode("utf-8")
-    except UnicodeDecodeError as error:
-        raise OSError(None, "stream did not contain valid UTF-8") from error
+        return decode_source(path.read_bytes())
     except ValueError as error:  # a NUL in the path
         raise OSError(None, "file name contained an unexpected NUL byte") from error
+
+
+def decode_source(data: bytes) -> str:
+    """Return a source with LF line ends, so no checkout changes its strings. Raises OSError."""
+    try:
+        text = decode_text(data, keep_line_ends=True)
+    except TextDecodingError as error:
+        raise OSError(None, f"stream did not contain valid UTF-8 ({error})") from error
+    # Strings have no escape for CR, so a lone one stays unless the file ends its lines with it.
+    return text.replace("\r\n", "\n") if "\n" in text else normalize_line_ends(text)
 
 
 def os_message(error: OSError) -> str:

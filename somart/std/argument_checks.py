@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from types import FunctionType, MethodType
 
-from ..errors import type_error
+from ..errors import invalid_value, type_error
+from ..values.json_codec import looks_like_json
+from ..values.string_format import excerpt
 from ..values.value_types import Lambda, Value
 
 Args = tuple[Value, ...]
@@ -14,6 +16,26 @@ def require_args(args: Args, count: int, message: str) -> None:
     """Raise the builtin's own error when arguments are missing; surplus ones are ignored."""
     if len(args) < count:
         raise type_error(message)
+
+
+def list_argument(name: str, v: Value) -> list[Value]:
+    """Return a List argument. `()`, which a missing key yields, is an empty List, and a String of
+    JSON is its List. Raises SomaError for anything else, such as the error Map of `read_csv`."""
+    found = looks_like_json(v) if type(v) is str else v
+    if type(found) is list:
+        return found
+    if v is None:
+        return []
+    raise invalid_value(f"{name} expects a List, got {excerpt(v)}")
+
+
+def is_descending(name: str, rest: Args) -> bool:
+    """Read the optional order argument of a sort."""
+    order = rest[0] if rest else None
+    word = order.lower() if type(order) is str else order
+    if word not in (None, "", "asc", "ascending", "desc", "descending"):
+        raise invalid_value(f'{name}: the order is "asc" or "desc", got {excerpt(order)}')
+    return word in ("desc", "descending")
 
 
 def is_function(v: Value) -> bool:

@@ -8,7 +8,7 @@ from typing import Any
 
 from ..txn.replay_recording import Recording, observe
 from ..txn.transaction import waiting
-from ..values.numbers import as_int
+from ..values.number_coercion import as_int
 from ..values.value_types import Value
 
 SECONDS_A_DAY = 86_400
@@ -60,7 +60,7 @@ def format_date(*args: Value) -> str:
     """The UTC date of an instant in seconds, as `YYYY-MM-DD`; `""` without argument."""
     if not args:
         return ""
-    year, month, day = civil_date(as_int(args[0]) // SECONDS_A_DAY)
+    year, month, day = civil_date(as_int(args[0], "format_date") // SECONDS_A_DAY)
     return f"{year:04d}-{month:02d}-{day:02d}"
 
 
@@ -82,4 +82,4 @@ async def sleep(*args: Value) -> None:
 
     if args:
         async with waiting():
-            await trio.sleep(max(as_int(args[0]), 0) / 1000)
+            await trio.sleep(max(as_int(args[0], "sleep"), 0) / 1000)

@@ -14,7 +14,7 @@ from weakref import WeakKeyDictionary
 from ..errors import SomaError, type_error
 from ..txn.call_context import BUS
 from ..txn.transaction import check_final, current_app
-from ..values.json_codec import from_json
+from ..values.json_codec import parse_if_json
 from ..values.string_format import text
 from ..values.value_types import Value
 from .client_sockets import CONNECT_SECONDS, ConnectionFailed, WebSocket
@@ -109,7 +109,7 @@ async def subscribe(*args: Value) -> dict[str, Value]:
 async def _listen(app: App, socket: WebSocket) -> None:
     async with socket.stream:
         async for message in socket.messages():
-            value = from_json(message)
+            value = parse_if_json(message)
             if type(value) is dict and type(value.get("event")) is str:
                 await _dispatch(app, value["event"], value.get("data"))
             else:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import math
 import sys
 
-from ..errors import type_error
+from ..errors import invalid_value, type_error
 from ..values.json_codec import from_json as _from_json
 from ..values.json_codec import to_json as _to_json
-from ..values.numbers import as_int, int_to_float, parse_float, string_to_int
-from ..values.string_format import text
+from ..values.number_coercion import as_int, string_to_int
+from ..values.numbers import TOO_MANY_DIGITS, has_too_many_digits, int_to_float, parse_float
+from ..values.string_format import excerpt, text
 from ..values.value_types import Value, type_name
 
 
@@ -28,8 +30,10 @@ def to_int(v: Value, *_: Value) -> Value:
     if kind is int:
         return v
     if kind is str:
+        if has_too_many_digits(v):
+            raise invalid_value(f"to_int: {TOO_MANY_DIGITS}")
         return string_to_int(v)
-    return as_int(v) if kind is float or kind is bool else None
+    return as_int(v, "to_int") if kind is float or kind is bool else None
 
 
 def to_float(v: Value, *_: Value) -> Value:
@@ -39,7 +43,10 @@ def to_float(v: Value, *_: Value) -> Value:
         return v
     if kind is int:
         return int_to_float(v)
-    return parse_float(v) if kind is str else None
+    x = parse_float(v) if kind is str else None
+    if x is not None and math.isinf(x) and v[-1] not in "fFyY":  # not "inf" or "infinity"
+        raise invalid_value(f"to_float: {excerpt(v)} is out of Float range")
+    return x
 
 
 def to_json(v: Value, *_: Value) -> str:

@@ -1,156 +1,89 @@
-"""CSV as people bring it, and as their spreadsheets take it (RFC 4180, and what is common besides).
-
-Rows are Maps under the names of the first line. A cell is a number where that loses nothing of its
-text: `01234` and `nan` are no numbers.
-"""
+"""The builtins `from_csv` and `to_csv`, and the options of all CSV builtins."""
 
 from __future__ import annotations
 
-import csv
-import io
-import re
+import binascii
 from base64 import b64decode
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Sequence
 
-from ..errors import type_error
-from ..values.numbers import parse_float, parse_int
-from ..values.string_format import text
+from ..base.text_decoding import TextDecodingError, codec_name
+from ..errors import invalid_value, type_error
+from ..values.string_format import excerpt
 from ..values.value_types import Value
-from .strings import WHITE_SPACE
+from .csv_reader import CSVOptions, decode_csv, read_rows
+from .csv_records import SEPARATORS, CSVError
+from .csv_writer import write_rows
 
-Row = dict[str, Value]
-SEPARATORS = ",;\t|"
-"""In doubt the first one."""
+_SEPARATED_BY = 'cells are separated by ",", ";", "|" or a tab'
 
-_QUOTE = '"'
-_INTEGER = re.compile(r"-?(0|[1-9][0-9]*)")
-_DECIMAL = re.compile(r"-?(0|[1-9][0-9]*)(\.[0-9]+([eE][+-]?[0-9]+)?|[eE][+-][0-9]+)")
-"""Cells that are numbers: no postcodes or phone numbers, no part `12e4`, and nobody's name."""
 
-_FORMULA = re.compile(r"'*\s*[=+@＝＋－＠-]")
-"""How a text begins that a spreadsheet would calculate. One apostrophe before it says that it is a
-text; those that stand there already get another one, so that reading can take one away."""
-_HARMLESS = re.compile(r"[+-]?[0-9][0-9 ]*([.,][0-9]+)?|[+-]")
-_SPECIAL_IN_NAMES = re.compile(r'[,;\t|"\r\n]')
-"""By the first line others guess the separator."""
-_DECLARED = re.compile(r"sep=(.)\r?\n", re.IGNORECASE)
-"""The first line of files that tell Excel how their cells are separated."""
+def _is_encoding(v: Value) -> bool:
+    try:
+        return type(v) is str and bool(codec_name(v))
+    except TextDecodingError:
+        return False
+
+
+_OPTIONS: dict[str, tuple[Callable[[Value], bool], str]] = {
+    "separator": (lambda v: v in tuple(SEPARATORS), _SEPARATED_BY),
+    "encoding": (_is_encoding, 'encoding is a name such as "windows-1250" or "shift_jis"'),
+    "decimal": (lambda v: v in (".", ","), 'decimal is "." or ","'),
+    "skip": (lambda v: type(v) is int and v >= 0, "skip is a number of lines"),
+    "strings": (
+        lambda v: type(v) is bool or (type(v) is list and all(type(n) is str for n in v)),
+        "strings is true or a List of column names",
+    ),
+}
 
 
 def from_csv(*args: Value) -> list[Value]:
-    """`from_csv(text, separator)`: the rows of a text, or of a file that came with a form."""
-    source = args[0]
+    """`from_csv(source, options)`: the rows of a String, of Bytes, or of an uploaded file."""
+    options = csv_options("from_csv", args[1:])
+    try:
+        return read_rows(_content(args[0], options.encoding), options)
+    except (CSVError, TextDecodingError) as error:
+        raise invalid_value(f"from_csv: {error}") from None
+
+
+def _content(source: Value, encoding: str | None) -> str:
     if type(source) is dict and type(source.get("base64")) is str:
         try:
-            content = decode_csv_bytes(b64decode(source["base64"]))
-        except ValueError:
-            raise type_error("from_csv(text, separator): this file is no text") from None
+            source = b64decode(source["base64"].encode())
+        except binascii.Error:
+            raise invalid_value("from_csv: the file's `base64` is not valid base64") from None
     elif type(source) is dict and type(source.get("text")) is str:
-        content = source["text"]
-    elif type(source) is str:
-        content = source
-    else:
-        raise type_error("from_csv(text, separator) takes a String, or a file of a form")
-    return rows_of(content, _separator(args[1:], "from_csv(text, separator)"))
+        source = source["text"].encode()  # UTF-16 without a byte-order mark can be valid UTF-8
+    if type(source) is bytes:
+        return decode_csv(source, encoding)
+    if type(source) is not str:
+        wanted = "takes a String, Bytes, or a file of a form"
+        raise invalid_value(f"from_csv(text, options) {wanted}, got {excerpt(source)}")
+    return source
 
 
 def to_csv(*args: Value) -> str:
-    """`to_csv(rows, separator)`: the text of some rows, with all their columns."""
+    """`to_csv(rows, separator)`: the text of the rows, with all their columns."""
     if type(args[0]) is not list:
         raise type_error("to_csv(rows, separator) takes a List of Maps")
-    return csv_of(args[0], _separator(args[1:], "to_csv(rows, separator)") or ",")
+    separator = args[1] if len(args) > 1 and args[1] is not None else ","
+    if separator not in tuple(SEPARATORS):
+        raise type_error(f"to_csv(rows, separator): {_SEPARATED_BY}")
+    return write_rows("to_csv", args[0], separator)
 
 
-def _separator(rest: Sequence[Value], call: str) -> str | None:
-    wanted = rest[0] if rest else None
-    if wanted is not None and (type(wanted) is not str or wanted not in tuple(SEPARATORS)):
-        raise type_error(f'{call}: cells are separated by ",", ";", "|" or a tab')
-    return wanted
-
-
-def decode_csv_bytes(data: bytes) -> str:
-    """The text of a file that says nothing of its encoding, or begins with a mark. Raises
-    ValueError for what is no text."""
-    if data.startswith((b"\xff\xfe", b"\xfe\xff")):
-        return data.decode("utf-16")
-    if b"\0" in data:
-        raise UnicodeDecodeError("utf-8", data[:1], 0, 1, "this is no text")
-    try:
-        return data.decode("utf-8-sig")
-    except UnicodeDecodeError:
-        return data.decode("cp1252", "replace")  # as Excel writes it where Latin letters are
-
-
-# --- reading -------------------------------------------------------------------------------------
-
-
-def rows_of(content: str, separator: str | None = None) -> list[Value]:
-    """The rows of a text; without a separator it is the one that the first line has most of."""
-    content = content.removeprefix("\ufeff")
-    declared = _DECLARED.match(content)
-    if declared is not None:
-        content = content[declared.end() :]
-        separator = separator or declared[1]
-    csv.field_size_limit(max(csv.field_size_limit(), len(content)))
-    lines = csv.reader(
-        io.StringIO(content, newline=""),
-        skipinitialspace=True,
-        delimiter=separator or _detect_separator(content),
-    )
-    cells = [[cell.strip(WHITE_SPACE) for cell in line] for line in lines]
-    filled = [line for line in cells if line and (line != [""] or len(cells[0]) == 1)]
-    return [_row(filled[0], line) for line in filled[1:]]
-
-
-def _detect_separator(content: str) -> str:
-    """The separator by the first line, as far as it does not stand in quotes."""
-    first = content.lstrip("\r\n").partition("\n")[0]
-    bare = re.sub(r'"[^"]*"?', "", first)
-    return max(SEPARATORS, key=bare.count)
-
-
-def _row(names: list[str], cells: list[str]) -> Row:
-    padded = [*cells, *[""] * (len(names) - len(cells))]
-    return {
-        _unescape_formula(name): _typed(piece) for name, piece in zip(names, padded, strict=False)
-    }
-
-
-def _typed(piece: str) -> Value:
-    number: Value = None
-    if _INTEGER.fullmatch(piece):
-        number = parse_int(piece)  # none beyond 64 bits
-    elif _DECIMAL.fullmatch(piece):
-        number = parse_float(piece)
-    return _unescape_formula(piece) if number is None else number
-
-
-def _unescape_formula(piece: str) -> str:
-    return piece[1:] if piece[:1] == "'" and _FORMULA.match(piece) else piece
-
-
-# --- writing -------------------------------------------------------------------------------------
-
-
-def csv_of(rows: Sequence[Value], separator: str = ",") -> str:
-    """The text of rows under the names of all columns, in the order of their first row."""
-    return "".join(f"{line}\n" for line in _lines(rows, separator))
-
-
-def _lines(rows: Sequence[Value], separator: str) -> Iterator[str]:
-    maps = [row for row in rows if type(row) is dict]
-    names = dict.fromkeys(name for row in maps for name in row)
-    if not names:
-        return
-    special = re.compile(f'[{re.escape(separator)}"\\r\\n]')
-    yield separator.join(_cell(name, _SPECIAL_IN_NAMES) for name in names)
-    for row in maps:
-        yield separator.join(_cell(row[n], special) if n in row else "" for n in names)
-
-
-def _cell(v: Value, special: re.Pattern[str]) -> str:
-    """Written here since `csv` leaves a lone carriage return bare, which it reads as a line end."""
-    cell = text(v)
-    if type(v) is str and _FORMULA.match(cell) and not _HARMLESS.fullmatch(cell):
-        cell = f"'{cell}"
-    return f'"{cell.replace(_QUOTE, _QUOTE * 2)}"' if special.search(cell) else cell
+def csv_options(name: str, rest: Sequence[Value]) -> CSVOptions:
+    """Read the optional last argument of a builtin: a Map of options, or a separator."""
+    given = rest[0] if rest else None
+    options = given if type(given) is dict else {"separator": given}
+    checked = {}
+    for key, value in options.items():
+        if key not in _OPTIONS:
+            raise type_error(f"{name}: unknown option {excerpt(key)}; use {', '.join(_OPTIONS)}")
+        if value is not None:
+            is_valid, rule = _OPTIONS[key]
+            if not is_valid(value):
+                raise invalid_value(f"{name}: {rule}, got {excerpt(value)}")
+            checked[key] = value
+    if type(checked.get("strings")) is list:
+        checked["strings"] = frozenset(checked["strings"])
+    return CSVOptions(**checked)

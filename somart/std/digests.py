@@ -8,7 +8,7 @@ from base64 import b64encode, urlsafe_b64encode
 from binascii import Error, a2b_base64
 from collections.abc import Callable
 
-from ..errors import type_error
+from ..errors import invalid_value, type_error
 from ..values.byte_strings import bytes_of
 from ..values.value_types import Value
 
@@ -64,9 +64,9 @@ def base64_decode(encoded: Value, *_: Value) -> str:
     try:
         return a2b_base64(text + b"=" * (-len(text) % 4), strict_mode=True).decode("utf-8")
     except UnicodeDecodeError:
-        raise type_error("base64_decode(text): what it encodes is no text in UTF-8") from None
+        raise invalid_value("base64_decode(text): what it encodes is no text in UTF-8") from None
     except Error:
-        raise type_error("base64_decode(text): this is not base64") from None
+        raise invalid_value("base64_decode(text): this is not base64") from None
 
 
 def _hash(algorithm: str, args: tuple[Value, ...]) -> str:
@@ -88,7 +88,7 @@ def bytes_(*args: Value) -> Value:
         raise type_error(f"bytes(text, encoding): the encoding is one of {', '.join(_ENCODINGS)}")
     found = _from_hex(value) if encoding == "hex" else bytes_of(value)
     if found is None:
-        raise type_error(f"bytes(text, encoding): the text is not {encoding}")
+        raise invalid_value(f"bytes(text, encoding): the text is not {encoding}")
     return found
 
 

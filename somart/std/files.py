@@ -7,18 +7,22 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from ..base.text_decoding import TextDecodingError, codec_name, decode_text
 from ..errors import type_error
 from ..txn.transaction import check_final
-from ..values.string_format import text
+from ..values.string_format import excerpt, text
 from ..values.value_types import Value
-from .csv_format import csv_of, decode_csv_bytes, rows_of
+from .csv_format import csv_options
+from .csv_reader import BinaryData, decode_csv, read_rows
+from .csv_records import CSVError
+from .csv_writer import write_rows
 
 Row = dict[str, Value]
 
 
 def os_message(error: OSError | ValueError) -> str:
     """The message of the operating system, with its number."""
-    if isinstance(error, UnicodeError):
+    if isinstance(error, UnicodeError | TextDecodingError):
         return "stream did not contain valid UTF-8"
     if isinstance(error, OSError) and error.errno is not None:
         return f"{error.strerror} (os error {error.errno})"
@@ -26,22 +30,33 @@ def os_message(error: OSError | ValueError) -> str:
 
 
 def _failure(error: OSError | ValueError) -> Row:
+    if isinstance(error, TextDecodingError):
+        return {"error": os_message(error), "line": error.line, "reason": error.reason}
     return {"error": os_message(error)}
 
 
-def read_text(path: str) -> str:
-    """The content of a UTF-8 file, line ends as they are. Raises OSError or ValueError."""
-    return Path(path).read_bytes().decode()
+def read_text(path: str, encoding: str | None = None) -> str:
+    """Return the text of a file with its line ends unchanged. Raises OSError or ValueError."""
+    return decode_text(Path(path).read_bytes(), encoding, keep_line_ends=True)
 
 
 def read_file(*args: Value) -> Value:
-    """`read_file(path)` is the text of a file, `read_file(path, "bytes")` what is in it."""
+    """`read_file(path, encoding)` is the text of a file, `read_file(path, "bytes")` its Bytes."""
     if not args or type(args[0]) is not str:
         raise type_error("read_file(path)")
+    path, form = args[0], args[1] if len(args) > 1 else None
+    encoding = None if form in (None, "text", "bytes") else _encoding(form)
     try:
-        return Path(args[0]).read_bytes() if args[1:2] == ("bytes",) else read_text(args[0])
+        return Path(path).read_bytes() if form == "bytes" else read_text(path, encoding)
     except (OSError, ValueError) as error:
         return _failure(error)
+
+
+def _encoding(name: Value) -> str:
+    try:
+        return codec_name(text(name))
+    except TextDecodingError:
+        raise type_error(f'read_file: {excerpt(name)} is neither "bytes" nor an encoding') from None
 
 
 def _write(path: str, content: str | bytes) -> bool | Row:
@@ -61,14 +76,20 @@ def write_file(*args: Value) -> Value:
 
 
 def read_csv(*args: Value) -> Value:
-    """The rows of a file: see `csvtext`."""
+    """`read_csv(path, options)`: the rows of a file. Malformed CSV raises SomaError."""
     if not args or type(args[0]) is not str:
         raise type_error("read_csv(path)")
+    options = csv_options("read_csv", args[1:])
     try:
-        content = decode_csv_bytes(Path(args[0]).read_bytes())
+        data = Path(args[0]).read_bytes()
     except (OSError, ValueError) as error:
         return _failure(error)
-    return rows_of(content)
+    try:
+        return read_rows(decode_csv(data, options.encoding), options)
+    except BinaryData as error:
+        return _failure(error)
+    except (CSVError, TextDecodingError) as error:
+        raise type_error(f"read_csv: {args[0]}, {error}") from None
 
 
 def write_csv(*args: Value) -> Value:
@@ -76,7 +97,7 @@ def write_csv(*args: Value) -> Value:
     check_final("write_csv")
     if len(args) < 2 or type(args[0]) is not str or type(args[1]) is not list:
         raise type_error("write_csv(path, list_of_maps)")
-    return _write(args[0], csv_of(args[1]))
+    return _write(args[0], write_rows("write_csv", args[1]))
 
 
 def read_files(*args: Value) -> list[Value]:
@@ -89,8 +110,11 @@ def read_files(*args: Value) -> list[Value]:
             break
         try:
             found.append({"path": str(path), "content": read_text(str(path))})
-        except (OSError, ValueError):
-            continue  # unreadable files are skipped
+        except TextDecodingError as error:
+            if b"\0" not in path.read_bytes():  # binary files are skipped, damaged text is not
+                raise type_error(f"read_files: {path}, {error}") from None
+        except OSError as error:
+            raise type_error(f"read_files: {path}: {os_message(error)}") from None
     return found
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..errors import type_error
 from ..txn.transaction import check_final, waiting
-from ..values.json_codec import from_json, json_or_text
+from ..values.json_codec import json_or_text, parse_if_json
 from ..values.value_types import Value
 from .http_exchange import ClientRequest, HTTPFailure, fetch
 
@@ -25,7 +25,7 @@ async def http_get(*args: Value) -> Value:
     request = ClientRequest("GET", args[0], max_bytes=_option(options, "max_bytes"))
     body = await _body(request, _option(options, "timeout") or TIMEOUT_MS)
     if type(body) is str and body.startswith(("{", "[")):
-        return from_json(body)
+        return parse_if_json(body)
     return body
 
 
@@ -35,7 +35,7 @@ async def http_post(*args: Value) -> Value:
     if len(args) < 2 or type(args[0]) is not str:
         raise type_error("http_post(url, body)")
     body = await _body(ClientRequest("POST", args[0], json_or_text(args[1]).encode()), TIMEOUT_MS)
-    return from_json(body) if type(body) is str else body
+    return parse_if_json(body) if type(body) is str else body
 
 
 async def _body(request: ClientRequest, timeout_ms: int) -> Value:

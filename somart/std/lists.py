@@ -6,12 +6,13 @@ from collections.abc import Callable
 from typing import Any
 
 from ..errors import type_error, undefined_function
-from ..values.numbers import as_int
+from ..model.row_fields import fields_of
+from ..values.number_coercion import as_int
 from ..values.string_format import text
 from ..values.value_types import Value, operand_type_name
-from .argument_checks import require_args
+from .argument_checks import is_descending, list_argument, require_args
 
-_SORTABLE = (int, float, str)
+_SORTABLE = (int, float, str, bool, bytes)
 
 
 def list_(*args: Value) -> list[Value]:
@@ -52,20 +53,9 @@ def range_(*args: Value) -> list[Value]:
     """The Ints from a to b-1."""
     require_args(args, 2, "range expects (start, end)")
     try:
-        return list(range(*range_bounds(args[0], args[1])))
+        return list(range(as_int(args[0], "range"), as_int(args[1], "range")))
     except OverflowError:
         raise type_error("range: more items than a List can hold") from None
-
-
-def range_bounds(start: Value, end: Value) -> tuple[int, int]:
-    """The bounds of a `range`: Floats truncated, what is no number is 0."""
-    return _bound(start), _bound(end)
-
-
-def _bound(v: Value) -> int:
-    if type(v) is int:
-        return v
-    return as_int(v) if type(v) is float else 0
 
 
 def reverse(xs: Value, *_: Value) -> list[Value]:
@@ -77,16 +67,18 @@ def reverse(xs: Value, *_: Value) -> list[Value]:
 def sort(*args: Value) -> list[Value]:
     """Stable order of numbers or of texts; `"desc"` turns it round.
 
-    Lists of one other kind keep their order. Raises for mixed kinds, which have no order.
+    Raises SomaError for mixed types and for types that have no order.
     """
     xs = args[0]
     if type(xs) is not list:
         raise type_error('sort(list) or sort(list, "desc")')
-    descending = len(args) > 1 and args[1] == "desc"
+    descending = is_descending("sort", args[1:])
     kinds = {type(x) for x in xs}
     if len(kinds) > 1 and kinds != {int, float}:
         raise _mixed_types_error(xs)
     if not kinds <= set(_SORTABLE):
+        if len(xs) > 1 and xs[0] is not None:
+            raise type_error(f"sort: a {operand_type_name(xs[0])} has no order; use sort_by")
         return list(xs)
     key: Callable[[Any], Any] | None = _nan_last if float in kinds else None
     return sorted(xs, key=key, reverse=descending)
@@ -111,10 +103,8 @@ def _mixed_types_error(xs: list[Value]) -> Exception:
 
 def flatten(xs: Value, *_: Value) -> list[Value]:
     """One level of nesting removed."""
-    if type(xs) is not list:
-        return []
     flat: list[Value] = []
-    for x in xs:
+    for x in list_argument("flatten", xs):
         if type(x) is list:
             flat.extend(x)
         else:
@@ -125,27 +115,21 @@ def flatten(xs: Value, *_: Value) -> list[Value]:
 def zip_(*args: Value) -> list[Value]:
     """Maps `left`, `right` of the items at equal places."""
     require_args(args, 2, "zip expects (list, list)")
-    xs, ys = args[:2]
-    if type(xs) is not list or type(ys) is not list:
-        return []
+    xs, ys = list_argument("zip", args[0]), list_argument("zip", args[1])
     return [{"left": x, "right": y} for x, y in zip(xs, ys, strict=False)]
 
 
 def enumerate_(xs: Value, *_: Value) -> list[Value]:
     """Maps `index`, `value`."""
-    if type(xs) is not list:
-        return []
-    return [{"index": i, "value": x} for i, x in enumerate(xs)]
+    return [{"index": i, "value": x} for i, x in enumerate(list_argument("enumerate", xs))]
 
 
 def distinct(*args: Value) -> list[Value]:
     """First occurrences, of items or of the values of a field; equal are those of equal text."""
-    xs = args[0]
-    if type(xs) is not list:
-        return []
+    xs = list_argument("distinct", args[0])
     if len(args) > 1:
         name = text(args[1])
-        xs = [x.get(name) if type(x) is dict else x for x in xs]
+        xs = [fields_of(x).get(name, None if type(x) is dict else x) for x in xs]
     return _first_of(xs)
 
 
@@ -159,24 +143,26 @@ def _first_of(xs: list[Value]) -> list[Value]:
 def top(*args: Value) -> Value:
     """The first n items; all when n is negative."""
     require_args(args, 2, "top expects (list, n)")
-    xs, n = args[0], as_int(args[1])
-    if type(xs) is not list:
-        return xs
-    return xs[:n] if n >= 0 else list(xs)
+    return _first_items("top", args[0], args[1])
+
+
+def _first_items(name: str, v: Value, count: Value) -> Value:
+    xs, n = list_argument(name, v), as_int(count, name)
+    return None if v is None else xs[: n if n >= 0 else None]
 
 
 def take(*args: Value) -> Value:
     """The same by the name that most people look for."""
     require_args(args, 2, "take expects (list, n)")
-    return top(*args)
+    return _first_items("take", args[0], args[1])
 
 
 def bottom(*args: Value) -> Value:
     """The last n items in their order; all when n is negative."""
     require_args(args, 2, "bottom expects (list, n)")
-    xs, n = args[0], as_int(args[1])
-    if type(xs) is not list:
-        return xs
+    xs, n = list_argument("bottom", args[0]), as_int(args[1], "bottom")
+    if args[0] is None:
+        return None
     return xs[max(len(xs) - n, 0) :] if n >= 0 else list(xs)
 
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from ..errors import type_error
-from ..values.string_format import text
+from ..errors import invalid_value, type_error
+from ..values.json_codec import looks_like_json
+from ..values.string_format import excerpt, text
 from ..values.value_types import Value
 from .argument_checks import require_args
 
@@ -41,5 +42,14 @@ def without(*args: Value) -> dict[str, Value]:
 def merge(*args: Value) -> Value:
     """Both maps in one; the second wins, keys of the first keep their place."""
     require_args(args, 2, "merge expects (map1, map2)")
-    a, b = args[:2]
-    return {**a, **b} if type(a) is dict and type(b) is dict else a
+    a, b = (_map_or_unit(v) for v in args[:2])
+    if a is None or b is None:
+        return b if a is None else a
+    return {**a, **b}
+
+
+def _map_or_unit(v: Value) -> dict[str, Value] | None:
+    found = looks_like_json(v) if type(v) is str else v
+    if found is None or type(found) is dict:
+        return found
+    raise invalid_value(f"merge expects a Map, got {excerpt(v)}")

@@ -5,9 +5,10 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 
-from ..errors import type_error
+from ..errors import invalid_value, type_error
 from ..values.arithmetic import truncated_quotient
-from ..values.numbers import I64_MAX, I64_MIN, as_int, as_number
+from ..values.number_coercion import as_float, as_int, read_number
+from ..values.numbers import I64_MAX, I64_MIN, int_to_float
 from ..values.string_format import number_text
 from ..values.value_types import Value
 from .argument_checks import require_args
@@ -24,15 +25,15 @@ def abs_(v: Value, *_: Value) -> Value:
 
 
 def _to_integer(name: str, v: Value, rounding: Callable[[float], float]) -> int:
+    if type(v) is not float:
+        v = read_number(v, name)
     if type(v) is int:
         return v
-    if type(v) is not float:
-        return 0
     if math.isfinite(v):
         n = int(rounding(v))
         if I64_MIN <= n <= I64_MAX + 1:  # the bound as a double is 2^63
-            return min(n, I64_MAX)
-    raise type_error(f"{name}: {number_text(v)} is out of integer range")
+            return n
+    raise invalid_value(f"{name}: {number_text(v)} is out of integer range")
 
 
 def _half_away(x: float) -> float:
@@ -55,7 +56,7 @@ def ceil(v: Value, *_: Value) -> int:
 
 
 def sqrt(v: Value, *_: Value) -> float:
-    x = as_number(v)
+    x = as_float(v, "sqrt")
     return math.sqrt(x) if x >= 0 else math.nan
 
 
@@ -67,23 +68,24 @@ def _logarithm(x: float, function: Callable[[float], float]) -> float:
 
 def log(v: Value, *_: Value) -> float:
     """The natural logarithm; -inf at 0, NaN below."""
-    return _logarithm(as_number(v), math.log)
+    return _logarithm(as_float(v, "log"), math.log)
 
 
 def log10(v: Value, *_: Value) -> float:
-    return _logarithm(as_number(v), math.log10)
+    return _logarithm(as_float(v, "log10"), math.log10)
 
 
 def exp(v: Value, *_: Value) -> float:
     try:
-        return math.exp(as_number(v))
+        return math.exp(as_float(v, "exp"))
     except OverflowError:
         return math.inf
 
 
 def pow_(*args: Value) -> float:
-    """Always a Float; with fewer than two arguments 0.0."""
-    return power(as_number(args[0]), as_number(args[1])) if len(args) >= 2 else 0.0
+    """Return the power, always as a Float."""
+    require_args(args, 2, "pow expects (base, exponent)")
+    return power(as_float(args[0], "pow"), as_float(args[1], "pow"))
 
 
 def power(x: float, y: float) -> float:
@@ -99,41 +101,40 @@ def power(x: float, y: float) -> float:
         return math.copysign(math.inf, x) if y.is_integer() and y % 2 == 1 else math.inf
 
 
-def _extreme(args: tuple[Value, ...], smaller: bool) -> Value:
+def _extreme(name: str, args: tuple[Value, ...]) -> Value:
     a = args[0]
     if len(args) == 1:
-        return a
+        return None if a is None else read_number(a, name)
     b = args[1]
-    if type(a) is float or type(b) is float:
-        x, y = as_number(a), as_number(b)
-        if x != x or y != y:
-            return y if x != x else x
-        a, b = x, y
-    elif type(a) is not int or type(b) is not int:
-        a, b = _whole(a), _whole(b)
-    return b if (b < a) == smaller and a != b else a
+    if type(a) is not int or type(b) is not int:
+        if a is None or b is None:  # skipped, as by SQL's LEAST and GREATEST
+            return _extreme(name, (b if a is None else a,))
+        a, b = _same_type(name, a, b)
+        if a != a or b != b:
+            return b if a != a else a
+    return b if (b < a) == (name == "min") and a != b else a
 
 
 def min_(*args: Value) -> Value:
-    """The smaller of two values; a third is ignored, a single one is returned unchanged."""
-    return _extreme(args, smaller=True)
+    """Return the smaller of two numbers. `()` and NaN lose; a third argument is ignored."""
+    return _extreme("min", args)
 
 
 def max_(*args: Value) -> Value:
-    return _extreme(args, smaller=False)
+    return _extreme("max", args)
 
 
 def clamp(*args: Value) -> Value:
     require_args(args, 3, "clamp expects (value, min, max)")
-    v, low, high = args[:3]
-    if float in (type(v), type(low), type(high)):
-        return _clamped(as_number(v), as_number(low), as_number(high))
-    return _clamped(_whole(v), _whole(low), _whole(high))
+    return _clamped(*_same_type("clamp", *args[:3]))
 
 
-def _whole(v: Value) -> int:
-    """An Int of any size as it is, *int* of anything else."""
-    return v if type(v) is int else as_int(v)
+def _same_type(name: str, *values: Value) -> list[int | float]:
+    """Read numbers, all as Floats if one of them is a Float."""
+    numbers = [read_number(v, name) for v in values]
+    if float not in map(type, numbers):
+        return numbers
+    return [int_to_float(x) if isinstance(x, int) else x for x in numbers]
 
 
 def _clamped(v: float, low: float, high: float) -> float:
@@ -152,4 +153,4 @@ def _bound(v: float) -> str:
 def idiv(*args: Value) -> int:
     """The quotient rounded toward zero."""
     require_args(args, 2, "idiv(a, b) requires 2 args")
-    return truncated_quotient(_whole(args[0]), _whole(args[1]))
+    return truncated_quotient(as_int(args[0], "idiv"), as_int(args[1], "idiv"))

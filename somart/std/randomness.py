@@ -5,7 +5,7 @@ from __future__ import annotations
 import random as _random
 
 from ..txn.replay_recording import observe
-from ..values.numbers import as_int
+from ..values.number_coercion import as_int
 from ..values.value_types import Value
 
 generator = _random.Random()
@@ -16,7 +16,8 @@ def random(*args: Value) -> Value:
     """A Float in [0, 1) of six decimals, an Int in 0…n-1, or an Int in a…b-1."""
     if not args:
         return unit()
-    low, high = (0, as_int(args[0])) if len(args) == 1 else (as_int(args[0]), as_int(args[1]))
+    bounds = [as_int(bound, "random") for bound in args[:2]]
+    low, high = bounds if len(bounds) == 2 else (0, bounds[0])
     if low >= high:
         return low
     return int(observe("random", lambda: generator.randrange(low, high)))

@@ -7,13 +7,21 @@ from collections.abc import Callable
 from typing import Any
 
 from ..errors import type_error
-from ..model.row_fields import cell, key_for, number, sort_rows, total
-from ..ops import div, trunc_div
+from ..model.row_fields import (
+    cell,
+    extreme_cell,
+    fields_of,
+    filled_cells,
+    location,
+    sort_rows,
+    total,
+)
+from ..ops import div
 from ..values.markup import escaped, is_markup, markup_of
-from ..values.numbers import as_float
-from ..values.string_format import text
+from ..values.number_coercion import as_float, is_formatted_number, not_a_number, number_or_none
+from ..values.string_format import excerpt, text
 from ..values.value_types import Value, Variant
-from .argument_checks import require_args
+from .argument_checks import is_descending, is_function, list_argument, require_args
 from .markup import in_text
 
 Row = Value
@@ -26,19 +34,29 @@ _ORDERS: dict[str, Callable[[Any, Any], bool]] = {
     "<": operator.lt,
     "<=": operator.le,
 }
+_AGGREGATES = ("sum", "avg", "min", "max", "count")
+
+
+class _NotANumber(Exception):
+    """A comparison had to read its argument as a number."""
 
 
 def filter_by(*args: Value) -> Value:
     """`filter_by(rows, field, op, value)`; without op it is `==`."""
-    if not args or type(args[0]) is not list:
+    if len(args) < 3 or type(args[0]) is not list:
         raise type_error("filter_by expects (list, field, op, value)")
-    rows = args[0]
-    if len(args) < 3:
-        return rows
     field = text(args[1])
     op, wanted = (text(args[2]), args[3]) if len(args) > 3 else ("==", args[2])
     holds = _comparison(op, wanted)
-    return [r for r in rows if type(r) is dict and field in r and holds(r[field])]
+    found = []
+    for position, row in enumerate(args[0], 1):
+        fields = fields_of(row)
+        try:
+            if field in fields and holds(fields[field]):
+                found.append(row)
+        except _NotANumber as error:
+            raise not_a_number(location("filter_by", position, field), error.args[0]) from None
+    return found
 
 
 def _comparison(op: str, wanted: Value) -> Callable[[Value], bool]:
@@ -47,193 +65,193 @@ def _comparison(op: str, wanted: Value) -> Callable[[Value], bool]:
     if op == "!=":
         return lambda v: not _same(v, wanted)
     if op in _ORDERS:
-        compare = _ORDERS[op]
-        return lambda v: _ordered(compare, v, wanted)
+        compare, bound = _ORDERS[op], number_or_none(wanted)
+        return lambda v: _ordered(compare, v, wanted, bound)
     known = "use >, >=, <, <=, ==, !="
     raise type_error(f"filter_by: unknown operator '{op}' ({known})")
 
 
 def _same(v: Value, wanted: Value) -> bool:
-    if type(v) is float or type(wanted) is float:
-        x, y = as_float(v), as_float(wanted)
-        return x == y or abs(x - y) < _EPSILON
-    return text(v) == text(wanted)
+    if type(v) is not float and type(wanted) is not float:
+        return text(v) == text(wanted)
+    for side in (v, wanted):
+        if type(side) is str and is_formatted_number(side):
+            raise _NotANumber(side)
+        if number_or_none(side) is None:
+            return False
+    x, y = as_float(v, "filter_by"), as_float(wanted, "filter_by")
+    return x == y or abs(x - y) < _EPSILON
 
 
-def _ordered(compare: Callable[[Any, Any], bool], v: Value, wanted: Value) -> bool:
-    x, y = number(v), number(wanted)
-    if type(v) is str and type(wanted) is str and (x is None or y is None):
+def _ordered(
+    compare: Callable[[Any, Any], bool], v: Value, wanted: Value, bound: float | None
+) -> bool:
+    x = number_or_none(v)
+    if x is not None and bound is not None:
+        return compare(x, bound)
+    if v is None or wanted is None or (v == "" and bound is not None):
+        return False  # as `() < 1` is
+    if all(type(side) is str and not is_formatted_number(side) for side in (v, wanted)):
         return compare(v, wanted)
-    return compare(x or 0, y or 0)
+    raise _NotANumber(v if x is None else wanted)
 
 
 def sort_by(*args: Value) -> Value:
-    """Rows in the order of a field; `"desc"` turns it round, rows that tie keep their order."""
-    if not args or type(args[0]) is not list:
+    """Return the rows in the order of a field, reversed for `"desc"`. The sort is stable."""
+    if len(args) < 2 or type(args[0]) is not list:
         raise type_error("sort_by expects (list, field)")
-    rows = args[0]
-    if len(args) < 2:
-        return rows
-    return sort_rows(rows, text(args[1]), descending=len(args) > 2 and args[2] == "desc")
+    return sort_rows(args[0], _field("sort_by", args[1]), is_descending("sort_by", args[2:]))
 
 
-def _groups(rows: list[Row], field: str) -> dict[str, list[Row]]:
-    groups: dict[str, list[Row]] = {}
-    for r in rows:
-        known = type(r) is dict and field in r
-        groups.setdefault(text(r[field]) if known else "unknown", []).append(r)
+def _field(name: str, v: Value) -> str:
+    """Read the name of a field. The text of a lambda would name a field that no row has."""
+    if is_function(v):
+        raise type_error(f"{name} takes the name of a field, not a lambda")
+    return text(v)
+
+
+def _groups(rows: list[Row], field: str) -> dict[str, list[tuple[int, Row]]]:
+    groups: dict[str, list[tuple[int, Row]]] = {}
+    for numbered in enumerate(rows, 1):
+        groups.setdefault(text(fields_of(numbered[1]).get(field, "unknown")), []).append(numbered)
     return groups
 
 
 def group_by(*args: Value) -> Value:
-    """A Map from the text of a field to its rows, in order of first appearance."""
+    """Return a Map from the text of a field to its rows, in order of first appearance."""
     require_args(args, 2, "group_by expects (list, field)")
-    return _groups(args[0], text(args[1])) if type(args[0]) is list else {}
+    groups = _groups(list_argument("group_by", args[0]), _field("group_by", args[1]))
+    return {name: [row for _, row in rows] for name, rows in groups.items()}
 
 
 def agg(*args: Value) -> list[Value]:
-    """One row a group, with the count and the aggregates asked for as `"column:function"`."""
+    """Return one row per group, with its count and the aggregates named `"column:function"`."""
     require_args(args, 3, 'agg expects (list, group_field, "col:func", ...)')
-    if type(args[0]) is not list:
-        return []
-    field = text(args[1])
-    specs = [spec.split(":", 1) for spec in map(text, args[2:]) if ":" in spec]
+    field = _field("agg", args[1])
+    specs = [_aggregate_spec(spec) for spec in map(text, args[2:]) if spec != "count"]
     results: list[Value] = []
-    for name, rows in _groups(args[0], field).items():
+    for name, rows in _groups(list_argument("agg", args[0]), field).items():
         result: dict[str, Value] = {field: name, "count": len(rows)}
         for column, function in specs:
-            values = [r[column] for r in rows if type(r) is dict and column in r]
-            result[f"{column}_{function}"] = _aggregate(function, values)
+            result[f"{column}_{function}"] = _aggregate(function, rows, column)
         results.append(result)
     return results
 
 
-def _aggregate(function: str, values: list[Value]) -> Value:
+def _aggregate_spec(spec: str) -> tuple[str, str]:
+    column, colon, function = spec.rpartition(":")
+    if not colon or function not in _AGGREGATES:
+        known = ", ".join(_AGGREGATES)
+        raise type_error(f'agg: {excerpt(spec)} is not "column:function" with one of {known}')
+    return column, function
+
+
+def _aggregate(function: str, rows: list[tuple[int, Row]], column: str) -> Value:
     if function == "count":
-        return len(values)
-    if function not in ("sum", "avg", "min", "max"):
-        return None
-    if not values:
-        return 0
+        return sum(column in fields_of(row) for _, row in rows)
+    cells = filled_cells("agg", rows, column)
     if function == "sum":
-        return total(values)
+        return total("agg", cells, column)
     if function == "avg":
-        return _mean(values)
-    chosen = (min if function == "min" else max)(values, key=key_for(values))
-    return chosen if type(chosen) is str and number(chosen) is None else number(chosen) or 0
+        return div(total("agg", cells, column), len(cells)) if cells else None
+    chosen = extreme_cell("agg", cells, column, min if function == "min" else max)
+    if chosen is None:
+        return None
+    number = number_or_none(chosen[1])
+    return chosen[1] if number is None else number
 
 
-def _mean(values: list[Value]) -> int | float:
-    """The average; of Ints it is an Int, truncated, as programs expect of `agg`."""
-    sum_ = total(values)
-    return trunc_div(sum_, len(values)) if type(sum_) is int else sum_ / len(values)
+def _column(name: str, args: tuple[Value, ...]) -> tuple[list[Row], list[tuple[int, Value]], str]:
+    """Return the rows, the cells that are not blank, and the field of `name(rows, field)`."""
+    rows, field = list_argument(name, args[0]), _field(name, args[1])
+    return rows, filled_cells(name, enumerate(rows, 1), field), field
 
 
 def sum_by(*args: Value) -> Value:
     require_args(args, 2, "sum_by expects (list, field)")
-    if type(args[0]) is not list:
-        return 0
-    field = text(args[1])
-    return total([cell(r, field) for r in args[0]])
+    _, cells, field = _column("sum_by", args)
+    return total("sum_by", cells, field)
 
 
 def avg_by(*args: Value) -> Value:
-    """The mean over all rows, missing fields as 0; an integral one is an Int."""
+    """Return the mean of the values that are not blank, as an Int if it is whole."""
     require_args(args, 2, "avg_by expects (list, field)")
-    rows, field = args[0], text(args[1])
-    if type(rows) is not list or not rows:
+    _, cells, field = _column("avg_by", args)
+    if not cells:
         return None
-    mean = div(total([cell(r, field) for r in rows]), len(rows))
+    mean = div(total("avg_by", cells, field), len(cells))
     return int(mean) if type(mean) is float and mean.is_integer() else mean
 
 
 def min_by(*args: Value) -> Value:
-    """The row with the smallest value; the first one on ties."""
-    return _extreme_row(args, min)
+    """Return the first row with the smallest value."""
+    return _extreme_row("min_by", args, min)
 
 
 def max_by(*args: Value) -> Value:
-    """The row with the largest value; the first one on ties."""
-    return _extreme_row(args, max)
+    """Return the first row with the largest value."""
+    return _extreme_row("max_by", args, max)
 
 
-def _extreme_row(args: tuple[Value, ...], choose: Callable[..., Row]) -> Row:
+def _extreme_row(name: str, args: tuple[Value, ...], choose: Callable[..., Any]) -> Row:
     require_args(args, 2, "min_by/max_by expects (list, field)")
-    rows, field = args[0], text(args[1])
-    if type(rows) is not list or not rows:
-        return None
-    key = key_for([cell(r, field) for r in rows])
-    return choose(rows, key=lambda r: key(cell(r, field)))
+    rows, cells, field = _column(name, args)
+    chosen = extreme_cell(name, cells, field, choose)
+    return None if chosen is None else rows[chosen[0] - 1]
 
 
 def count_by(*args: Value) -> int:
-    """How many rows have this text in a field."""
+    """Count the rows that have this text in a field."""
     require_args(args, 3, "count_by expects (list, field, value)")
-    if type(args[0]) is not list:
-        return 0
-    field, wanted = text(args[1]), text(args[2])
-    rows = [r for r in args[0] if type(r) is dict and field in r]
-    return sum(1 for r in rows if text(r[field]) == wanted)
+    field, wanted = _field("count_by", args[1]), text(args[2])
+    rows = map(fields_of, list_argument("count_by", args[0]))
+    return sum(1 for row in rows if field in row and text(row[field]) == wanted)
 
 
 def pluck(*args: Value) -> list[Value]:
-    """The values of one field, `()` where it is missing."""
+    """Return the values of one field, with `()` where it is missing."""
     require_args(args, 2, "map_by expects (list, field)")  # the reference has this name
-    field = text(args[1])
-    return [cell(r, field) for r in args[0]] if type(args[0]) is list else []
+    field = _field("pluck", args[1])
+    return [cell(row, field) for row in list_argument("pluck", args[0])]
 
 
 def select(*args: Value) -> list[Value]:
-    """Rows with only these fields, in this order."""
+    """Return the rows with only these fields, in this order."""
     require_args(args, 2, "select expects (list, field1, field2, ...)")
-    if type(args[0]) is not list:
-        return []
-    fields = [text(name) for name in args[1:]]
-    return [_only(r, fields) for r in args[0]]
+    names = [_field("select", name) for name in args[1:]]
+    return [_only(row, names) for row in list_argument("select", args[0])]
 
 
-def _only(row: Row, fields: list[str]) -> Row:
-    return {f: row[f] for f in fields if f in row} if type(row) is dict else row
+def _only(row: Row, names: list[str]) -> Row:
+    fields = fields_of(row)
+    return {name: fields[name] for name in names if name in fields} if fields else row
 
 
 def inner_join(*args: Value) -> list[Value]:
-    """Rows of a, each with the fields it lacks from the first row of b with an equal key."""
-    a, partners, key = _join_operands(args, "join expects (list, list, key)")
-    pairs = [(r, _join_match(r, partners, key)) for r in a]
-    return [_merge_rows(r, partner) for r, partner in pairs if partner]
+    """Return one row for each pair of a left and a right row with equal keys."""
+    return _join(args, "join", keep_unmatched=False)
 
 
 def left_join(*args: Value) -> list[Value]:
-    """As `inner_join`; rows without a partner stay as they are."""
-    a, partners, key = _join_operands(args, "left_join expects (list, list, key)")
-    return [_merge_rows(r, _join_match(r, partners, key) or {}) for r in a]
+    """Return the rows of `inner_join`, and the left rows that have no partner."""
+    return _join(args, "left_join", keep_unmatched=True)
 
 
-def _join_operands(
-    args: tuple[Value, ...], message: str
-) -> tuple[list[Row], dict[str, dict[str, Value]], str]:
-    require_args(args, 3, message)
-    a, b, key = args[0], args[1], text(args[2])
-    if type(a) is not list or type(b) is not list:
-        raise type_error(message)
-    partners: dict[str, dict[str, Value]] = {}
-    for row in b:
-        if type(row) is dict and key in row:
-            partners.setdefault(text(row[key]), row)
-    return a, partners, key
-
-
-def _join_match(
-    row: Row, partners: dict[str, dict[str, Value]], key: str
-) -> dict[str, Value] | None:
-    if type(row) is not dict or key not in row:
-        return None
-    return partners.get(text(row[key]))
-
-
-def _merge_rows(row: Row, partner: dict[str, Value]) -> dict[str, Value]:
-    own = row if type(row) is dict else {}
-    return own | {k: v for k, v in partner.items() if k not in own}
+def _join(args: tuple[Value, ...], name: str, keep_unmatched: bool) -> list[Value]:
+    if len(args) < 3 or type(args[0]) is not list or type(args[1]) is not list:
+        raise type_error(f"{name} expects (list, list, key)")
+    key = _field(name, args[2])
+    partners: dict[str, list[dict[str, Value]]] = {}
+    for right in map(fields_of, args[1]):
+        if right.get(key) is not None:  # as in SQL, a missing key matches nothing
+            partners.setdefault(text(right[key]), []).append(right)
+    joined: list[Value] = []
+    for left in map(fields_of, args[0]):
+        found = () if left.get(key) is None else partners.get(text(left[key]), ())
+        joined += [left | {k: v for k, v in right.items() if k not in left} for right in found]
+        if keep_unmatched and not found:
+            joined.append(dict(left))
+    return joined
 
 
 def join(*args: Value) -> Value:

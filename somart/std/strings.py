@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-from ..errors import type_error
+from ..errors import invalid_value, type_error
 from ..values.compare import equal
 from ..values.field_access import split as split_text
 from ..values.markup import escaped, plain
-from ..values.string_format import text
+from ..values.number_coercion import as_int
+from ..values.string_format import excerpt, text
 from ..values.value_types import Value
 from .argument_checks import require_args
 
@@ -52,11 +53,13 @@ def replace(*args: Value) -> str:
 
 
 def contains(*args: Value) -> bool:
-    """Whether a String, or markup, has a substring, or a List an item."""
+    """Whether a String or markup has a substring, a List an item, or a Map a key."""
     require_args(args, 2, "contains(string, substring)")
     whole, part = plain(args[0]), plain(args[1])
     if type(whole) is list:
         return any(equal(item, part) for item in whole)
+    if type(whole) is dict:
+        return text(part) in whole
     return _all_strings(whole, part) and part in whole
 
 
@@ -101,8 +104,11 @@ def substring(*args: Value) -> Value:
     """Code points, or Bytes, from start up to end; a negative end is the end of them all."""
     require_args(args, 3, "substring(string, start, end)")
     s, start, end = args[:3]
-    if type(s) not in (str, bytes) or type(start) is not int or type(end) is not int:
+    if s is None:
         return None
+    if type(s) not in (str, bytes):
+        raise invalid_value(f"substring expects a String, got {excerpt(s)}")
+    start, end = as_int(start, "substring"), as_int(end, "substring")
     return s[max(start, 0) : end if end >= 0 else len(s)]
 
 

@@ -2,29 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 
-from ..errors import type_error
-from ..values.string_format import text
+from ..base.text_decoding import TextDecodingError
+from ..errors import invalid_value, type_error
+from ..model.row_fields import fields_of
+from ..values.string_format import excerpt, text
 from ..values.value_types import Value
 from .argument_checks import require_args
 from .files import os_message, read_text
 
+_PLACEHOLDER = re.compile(r"\{([^{}]*+)\}")
+
 
 def fill(template: str, values: Mapping[str, str]) -> str:
-    """Each `{key}` of a known key replaced, in one pass; all else stays."""
-    pieces: list[str] = []
-    position = 0
-    while (start := template.find("{", position)) >= 0:
-        end = template.find("}", start)
-        if end < 0:
-            break
-        value = values.get(template[start + 1 : end])
-        pieces.append(template[position:start])
-        pieces.append("{" if value is None else value)
-        position = start + 1 if value is None else end + 1
-    pieces.append(template[position:])
-    return "".join(pieces)
+    """Replace each `{key}` of a known key, in one pass."""
+    return _PLACEHOLDER.sub(lambda found: values.get(found[1], found[0]), template)
 
 
 def _pairs(args: tuple[Value, ...]) -> dict[str, str]:
@@ -43,7 +37,13 @@ def render_each(*args: Value) -> str:
     rows, template = args[:2]
     if type(rows) is not list or type(template) is not str:
         raise type_error("render_each expects (list, template)")
-    filled = [fill(template, {k: text(v) for k, v in r.items()}) for r in rows if type(r) is dict]
+    filled = []
+    for position, row in enumerate(rows, 1):
+        fields = fields_of(row)
+        if fields or type(row) is dict:
+            filled.append(fill(template, {k: text(v) for k, v in fields.items()}))
+        elif row is not None:
+            raise invalid_value(f"render_each: row {position} is not a Map: {excerpt(row)}")
     return "".join(filled)
 
 
@@ -53,6 +53,8 @@ def load_template(*args: Value) -> str:
         raise type_error("load_template expects a file path string")
     try:
         content = read_text(args[0])
+    except TextDecodingError as error:
+        raise type_error(f"cannot load '{args[0]}': {os_message(error)} ({error})") from error
     except (OSError, ValueError) as error:
         raise type_error(f"cannot load '{args[0]}': {os_message(error)}") from error
     for i in range(1, len(args) - 1, 2):

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, tzinfo
-from typing import NoReturn
+from datetime import UTC, tzinfo
 
-from ..errors import type_error
+from ..errors import invalid_value, type_error
 from ..model.time_zones import UnknownZone, instant_of, local_datetime, milliseconds, zone_of
+from ..values.string_format import excerpt
 from ..values.value_types import Value
+from .time_parser import AmbiguousTime, read_time, read_time_with_format
 
 
 def format_time(*args: Value) -> str:
@@ -19,7 +20,7 @@ def format_time(*args: Value) -> str:
     try:
         shown = local_datetime(ms, zone)
     except OverflowError:
-        raise type_error(f"format_time: {ms} lies beyond the years 1 to 9999") from None
+        raise invalid_value(f"format_time: {excerpt(ms)} lies beyond the years 1 to 9999") from None
     if pattern:
         return shown.strftime(pattern)
     precision = "milliseconds" if ms % 1000 else "seconds"
@@ -31,31 +32,16 @@ def parse_time(*args: Value) -> int:
     one that fits the codes of strptime. What it says of its zone wins."""
     text, zone, pattern = _arguments(args, "parse_time(text, zone, format)")
     if type(text) is not str:
-        raise type_error("parse_time(text, zone, format) takes a String")
+        raise invalid_value(f"parse_time(text, zone, format) takes a String, got {excerpt(text)}")
     try:
-        local = datetime.strptime(text.strip(), pattern) if pattern else _read(text.strip())
-    except ValueError:
-        _raise_parse_error(text, pattern)
-    if local.tzinfo is not None:
-        return milliseconds(local)
-    try:
-        return milliseconds(instant_of(local, zone))
-    except OverflowError:
-        _raise_parse_error(text, pattern)
-
-
-def _read(text: str) -> datetime:
-    try:
-        return datetime.fromisoformat(text)
-    except ValueError:
-        from email.utils import parsedate_to_datetime  # few programs need it, and all of `email`
-
-        return parsedate_to_datetime(text)
-
-
-def _raise_parse_error(text: str, pattern: str) -> NoReturn:
-    wanted = f'does not fit "{pattern}"' if pattern else 'is no time like "2030-05-01T14:30:00Z"'
-    raise type_error(f'parse_time: "{text[:100]}" {wanted}') from None
+        local = read_time_with_format(text.strip(), pattern) if pattern else read_time(text.strip())
+        return milliseconds(local if local.tzinfo is not None else instant_of(local, zone))
+    except AmbiguousTime as error:
+        problem = str(error)
+    except (ValueError, OverflowError):
+        example = 'is no time like "2030-05-01T14:30:00Z"'
+        problem = f'does not fit "{pattern}"' if pattern else example
+    raise invalid_value(f'parse_time: "{text[:100]}" {problem}')
 
 
 def _arguments(args: tuple[Value, ...], call: str) -> tuple[Value, tzinfo, str]:
@@ -66,4 +52,4 @@ def _arguments(args: tuple[Value, ...], call: str) -> tuple[Value, tzinfo, str]:
     try:
         return first, UTC if zone is None else zone_of(zone), pattern or ""
     except UnknownZone as unknown:
-        raise type_error(str(unknown)) from None
+        raise invalid_value(str(unknown)) from None

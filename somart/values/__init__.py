@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from .compare import equal, equals_strictly, order
-from .numbers import I64_MAX, I64_MIN, as_float, as_int, as_number, is_big, parse_float, parse_int
+from .numbers import I64_MAX, I64_MIN, is_big, parse_float, parse_int
 from .string_format import debug, quote, text
 from .value_types import Lambda, Value, Variant, operand_type_name, type_name
 
@@ -13,9 +13,6 @@ __all__ = [
     "Lambda",
     "Value",
     "Variant",
-    "as_float",
-    "as_int",
-    "as_number",
     "debug",
     "equal",
     "equals_strictly",

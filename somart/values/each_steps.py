@@ -13,7 +13,7 @@ from inspect import isawaitable, iscoroutinefunction
 from typing import TYPE_CHECKING, Any
 
 from ..base.timer_ticks import TICK
-from ..errors import UNKNOWN, SomaError
+from ..errors import TYPE, UNKNOWN, SomaError
 from . import Value
 
 if TYPE_CHECKING:
@@ -52,6 +52,8 @@ class Steps:
         if self.items and cause.stored is None:  # else an `each` in the rest has told where it is
             failure = SomaError(self._outcome(cause, stored), cause.kind)
             failure.stored = stored
+            if cause.kind == TYPE:
+                failure.status = cause.status
         failure.partial = cause.partial or begun or stored > 0
         return failure.with_traceback(cause.__traceback__)
 

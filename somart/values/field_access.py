@@ -83,7 +83,9 @@ def method(v: Value, name: str, args: Sequence[Value] = (), target: str | None =
     if kind in (str, bytes) and name in ("len", "length"):
         return len(v)
     if kind is str and name == "split" and args:
-        return split(v, args[0]) if type(args[0]) is str else None
+        if type(args[0]) is not str:
+            raise type_error("split expects (string, delimiter)")
+        return split(v, args[0])
     if target is not None:
         raise type_error(f"'{target}' is not a memory slot (no storage backend)")
     raise type_error(f"no method '{name}' on {debug(v)}")

@@ -1,16 +1,20 @@
-"""JSON: `to_json`, always valid, and `from_json`, which gives the text back when it is not."""
+"""JSON: `to_json`, which is always valid, and a parser with bounded work."""
 
 from __future__ import annotations
 
+import gc
 import json
 import math
 import re
+import sys
 from collections.abc import Callable
-from functools import cache
+from functools import cache, partial
+from itertools import accumulate
 from typing import NoReturn
 
+from ..errors import invalid_value
 from .markup import plain
-from .numbers import I64_MAX, I64_MIN
+from .numbers import MAX_DIGITS, TOO_MANY_DIGITS
 from .string_format import float_text, int_text, quote, text
 from .value_types import Value
 
@@ -20,9 +24,27 @@ TOO_DEEP = "nested too deeply"
 _EXPONENT = re.compile(rb"e[-+]?[0-9]+(?![^,\]}])")
 """How a number ends that has an exponent. Few Strings have the like in them."""
 
+MAX_REQUEST_VALUES = 750_000
+"""Values in the JSON of one request; an object member counts as two. Its size alone does not bound
+the work: 8 MiB can hold four million values."""
+MAX_REQUEST_MEMBERS = 100_000
+"""Members of one object in a request: sorting them is the one step that is not linear."""
+
+_SHORT = 2 * MAX_DEPTH
+"""A text up to this length cannot exceed any limit of the parser."""
+_NUMBERS_ALIKE = bytes.maketrans(b"123456789E+", b"000000000e0")
+_DEPTH_STEPS = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
+_NOT_BRACKETS = bytes(set(range(256)) - set(b"[]{}"))
+_SURROGATE_ESCAPE = re.compile(r"\\u[dD][89a-fA-F]")
+_NEGATIVE_ZERO = re.compile(rb"-0(?![.eE0-9])")
+
 
 class InvalidJSON(ValueError):
     """The text is not JSON as the language understands it."""
+
+
+class JSONLimitExceeded(InvalidJSON):
+    """The text may be valid JSON, but parsing it would take too long."""
 
 
 def to_json(v: Value) -> str:
@@ -73,24 +95,62 @@ def json_or_text(v: Value) -> str:
     return v if type(v) is str else to_json(v)
 
 
-def parse_json(s: str, exact: bool = False) -> Value:
-    """The value of a JSON text, object keys in ascending order (builtins §11).
+def parse_json(s: str, exact: bool = False, request: bool = False) -> Value:
+    """Return the value of a JSON text, with object keys in ascending order.
 
-    Integers beyond 64 bits become Floats, unless `exact`. Raises InvalidJSON, also for nesting
-    beyond 127, lone surrogates and numbers that overflow.
+    Integers keep all their digits. `-0` is a Float, or the Int 0 if `exact`. Raises InvalidJSON,
+    also for nesting beyond MAX_DEPTH, lone surrogates, numbers that overflow or have more than
+    MAX_DIGITS digits. The limits on values and members apply to a `request` only.
     """
-    decoder = _EXACT_DECODER if exact else _DECODER
     try:
-        value = decoder.decode(s.strip(" \t\r\n"))
+        if len(s) <= _SHORT:
+            value = _decoder(True, not exact, request).decode(s)
+        else:
+            value = _parse_long(s, exact, request)
+    except InvalidJSON:
+        raise
     except ValueError as error:
         raise InvalidJSON(str(error)) from error
     except RecursionError as error:
         raise InvalidJSON(TOO_DEEP) from error
-    if s.count("[") + s.count("{") > MAX_DEPTH and _depth(value) > MAX_DEPTH:
-        raise InvalidJSON(TOO_DEEP)
-    if "\\u" in s:
-        _reject_surrogates(value)
+    if "\\u" in s and _SURROGATE_ESCAPE.search(s):
+        _reject_lone_surrogates(value)
     return value
+
+
+def _parse_long(s: str, exact: bool, request: bool) -> Value:
+    """Check the limits with whole-text operations first: a callback per value is too slow."""
+    syntax = _without_strings(s)
+    alike = syntax.translate(_NUMBERS_ALIKE)
+    if b"0" * (MAX_DIGITS + 1) in alike:
+        raise JSONLimitExceeded(TOO_MANY_DIGITS)
+    containers = syntax.count(b"[") + syntax.count(b"{")
+    if request and containers + syntax.count(b",") + syntax.count(b":") > MAX_REQUEST_VALUES:
+        raise JSONLimitExceeded(f"it has more than {MAX_REQUEST_VALUES:,} values")
+    if containers > MAX_DEPTH and _depth(syntax) > MAX_DEPTH:
+        raise InvalidJSON(TOO_DEEP)
+    may_overflow = b"e000" in alike or b"0" * 200 in alike
+    negative_zero = not exact and _NEGATIVE_ZERO.search(syntax) is not None
+    decoder = _decoder(may_overflow, negative_zero, request)
+    collecting = gc.isenabled()
+    gc.disable()  # JSON has no cycles, and searching new containers for them doubles the time
+    try:
+        return decoder.decode(s)
+    finally:
+        if collecting:
+            gc.enable()
+
+
+def _without_strings(s: str) -> bytes:
+    data = s.encode("utf-8", "surrogatepass")
+    if b"\\" in data:
+        data = data.replace(b"\\\\", b"").replace(b'\\"', b"")
+    return b"".join(data.replace(b'""', b"").split(b'"')[::2])
+
+
+def _depth(syntax: bytes) -> int:
+    steps = memoryview(syntax.translate(_DEPTH_STEPS, _NOT_BRACKETS)).cast("b")
+    return max(accumulate(steps), default=0)
 
 
 def looks_like_json(value: str) -> Value:
@@ -107,26 +167,52 @@ def looks_like_json(value: str) -> Value:
         return value
 
 
+def parse_if_json(s: str) -> Value:
+    """Return the value of a JSON text from a peer, or the String itself if it is not accepted."""
+    try:
+        return parse_json(s)
+    except InvalidJSON:
+        return s
+
+
 def from_json(v: Value) -> Value:
-    """The builtin: invalid text is itself, Maps, Lists and `()` too; other kinds their text."""
+    """The builtin. Programs test for invalid JSON by getting their String back, so only a text
+    beyond the parser's limits is an error. Maps, Lists and `()` are returned as they are."""
     if type(v) is not str:
         return v if v is None or type(v) in (list, dict) else text(v)
     try:
-        return parse_json(v)
+        return parse_json(v.removeprefix("\ufeff"))
+    except JSONLimitExceeded as error:
+        if v.lstrip()[:1] not in "[{-0123456789":
+            return v
+        raise invalid_value(f"from_json: {error}") from None
     except InvalidJSON:
         return v
 
 
-def _sorted_object(pairs: list[tuple[str, Value]]) -> dict[str, Value]:
-    entries = dict(pairs)
-    return {key: entries[key] for key in sorted(entries)}
+@cache
+def _decoder(check_overflow: bool, negative_zero: bool, request: bool) -> json.JSONDecoder:
+    return json.JSONDecoder(
+        object_hook=partial(_sorted_object, MAX_REQUEST_MEMBERS if request else sys.maxsize),
+        parse_int=_int_or_negative_zero if negative_zero else None,
+        parse_float=_real if check_overflow else None,
+        parse_constant=_no_constant,
+    )
 
 
-def _integer(digits: str) -> int | float:
-    if len(digits) > 20 or digits == "-0":
-        return _real(digits)
-    n = int(digits)
-    return n if I64_MIN <= n <= I64_MAX else _real(digits)
+def _sorted_object(max_members: int, entries: dict[str, Value]) -> dict[str, Value]:
+    if len(entries) < 2:
+        return entries
+    if len(entries) > max_members:
+        raise JSONLimitExceeded(f"an object has more than {max_members:,} members")
+    ordered = {}
+    for key in sorted(entries):  # a comprehension costs a call per object before Python 3.12
+        ordered[key] = entries[key]
+    return ordered
+
+
+def _int_or_negative_zero(digits: str) -> int | float:
+    return -0.0 if digits == "-0" else int(digits)
 
 
 def _real(digits: str) -> float:
@@ -140,30 +226,8 @@ def _no_constant(name: str) -> NoReturn:
     raise InvalidJSON(f"{name} is not JSON")
 
 
-_DECODER = json.JSONDecoder(
-    object_pairs_hook=_sorted_object,
-    parse_int=_integer,
-    parse_float=_real,
-    parse_constant=_no_constant,
-)
-
-
-_EXACT_DECODER = json.JSONDecoder(
-    object_pairs_hook=_sorted_object, parse_float=_real, parse_constant=_no_constant
-)
-
-
-def _depth(value: Value) -> int:
-    """How deep lists and maps nest, level by level, without recursion."""
-    level, depth = [value], 0
-    while level := [v for v in level if isinstance(v, (list, dict))]:
-        depth += 1
-        level = [x for v in level for x in (v.values() if isinstance(v, dict) else v)]
-    return depth
-
-
-def _reject_surrogates(value: Value) -> None:
+def _reject_lone_surrogates(value: Value) -> None:
     try:
-        text(value).encode()
+        _fast_encoder()[0](value)
     except UnicodeEncodeError as error:
         raise InvalidJSON("lone surrogate") from error

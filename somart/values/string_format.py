@@ -9,6 +9,8 @@ from .byte_strings import base64_of
 from .markup import is_markup, plain
 from .value_types import Lambda, Value, Variant
 
+_EXCERPT_CHARS = 80
+
 _SPECIAL_CHARACTERS = re.compile(r'[\x00-\x1f"\\]')
 
 _ESCAPES = {chr(c): f"\\u{c:04x}" for c in range(0x20)} | {
@@ -72,6 +74,14 @@ def quote(s: str) -> str:
     if _SPECIAL_CHARACTERS.search(s) is None:
         return f'"{s}"'
     return f'"{_SPECIAL_CHARACTERS.sub(lambda m: _ESCAPES[m.group()], s)}"'
+
+
+def excerpt(v: Value) -> str:
+    """Return a value as an error message shows it: as in source code, and shortened."""
+    if v is None:
+        return "()"
+    shown = quote(v[: _EXCERPT_CHARS + 1]) if type(v) is str else text(v)
+    return shown if len(shown) <= _EXCERPT_CHARS else f"{shown[:_EXCERPT_CHARS]}…"
 
 
 def int_text(n: int) -> str:

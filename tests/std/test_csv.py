@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError, std
-from somart.std.csv_format import decode_csv_bytes
+from somart.std.csv_reader import decode_csv
 
 ROWS = [{"name": "Müller, A.", "zip": "01234", "n": 5}, {"name": "two\nlines", "zip": "", "n": 1.5}]
 
@@ -42,9 +42,10 @@ def test_separators_in_quotes_do_not_count() -> None:
 def test_what_is_not_text_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "book.xlsx").write_bytes(b"PK\x03\x04\x00\x00")
     assert std.read_csv(str(tmp_path / "book.xlsx")) == {
-        "error": "stream did not contain valid UTF-8"
+        "error": "stream did not contain valid UTF-8", "line": 1,
+        "reason": "the file is not text; export a spreadsheet as CSV first",
     }
-    with pytest.raises(SomaError, match="no text"):
+    with pytest.raises(SomaError, match="not text"):
         std.from_csv({"base64": b64encode(b"PK\0").decode()})
     with pytest.raises(SomaError, match="takes a String"):
         std.from_csv(5)
@@ -62,7 +63,7 @@ def test_all_columns_are_written() -> None:
     [
         ("=1+1", "'=1+1"),
         ("@SUM(A1)", "'@SUM(A1)"),
-        ("+cmd|' /C calc'!A0", "'+cmd|' /C calc'!A0"),
+        ("+cmd|' /C calc'!A0", '''"'+cmd|' /C calc'!A0"'''),
         ("-2+3", "'-2+3"),
         ("+41-44-123", "'+41-44-123"),
         ("'=x", "''=x"),
@@ -86,11 +87,103 @@ words = st.text("ab=+-@'; ,|\"1\n", max_size=6).map(lambda text: f"{text}x")
 @given(st.lists(st.tuples(words, words), min_size=1, max_size=5), st.sampled_from(",;\t|"))
 @settings(deadline=None)
 def test_csv_round_trips(cells: list[tuple[str, str]], separator: str) -> None:
-    rows = [{"a": one.strip(), "=b;": other.strip()} for one, other in cells]
+    rows = [{"a": one, "=b;": other} for one, other in cells]
     written = std.to_csv(rows, separator)
     assert std.from_csv(written, separator) == rows
     assert std.from_csv(written) == rows
 
 
 def test_a_byte_order_mark_is_stripped() -> None:
-    assert decode_csv_bytes("\ufeffa".encode()) == "a"
+    assert decode_csv("\ufeffa".encode()) == "a"
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [
+        ("item,price\ntea,1,50", 'line 2: 3 fields, but line 1 names 2, so "50" would be lost'),
+        ('a,b\r\n"x\r\ny",1\r\n2,3,4', "line 4: 3 fields"),
+        ('id,name\n1,Ann\n2,"Big Joe\n3,Bob\n4,Eve', "line 3: the quote that opens field 2"),
+        ('id,name\n2,"Big Joe\n3,"Bob"\n', "line 2: the quote that opens field 2"),
+        ("name,phone,phone\nAnn,1,2", 'line 1: 2 columns have the name "phone"'),
+        ("a,b,,\n1,2,3,4", "column 4 has data but no name"),
+        ("Statement\ndate;amount\n2030;5", "title rows"),
+        ("Statement;\ndate;amount\n2030;5", "title rows"),
+        ("Statement, May\ndate;amount\n2030;1,50", "title rows"),
+        ("," * 10_000 + "a\n" + "1\n" * 600, "fields are missing"),
+        ("n\nZoë\n".encode() + b"Zo\xeb", "line 3: byte 0xEB is not valid UTF-8"),
+        ("n\nМосква".encode("cp1251"), "name the encoding"),
+        ("n\nWałęsa Michał Białystok".encode("cp1250"), "name the encoding"),
+        ("n\nとうきょう".encode("shift_jis"), "name the encoding"),
+    ],
+    ids=lambda v: ascii(v[:20]),
+)
+def test_data_that_would_be_lost_is_an_error(content, message):
+    with pytest.raises(SomaError, match=message) as raised:
+        std.from_csv(content)
+    assert raised.value.status == 422
+
+
+@pytest.mark.parametrize(
+    ("content", "rows"),
+    [
+        ("Artikel;Preis, netto\nTee;1,50", [{"Artikel": "Tee", "Preis, netto": "1,50"}]),
+        ('"Preis\n(EUR)";Artikel\n2;Tee', [{"Preis\n(EUR)": 2, "Artikel": "Tee"}]),
+        ("a;b\r1,5;2,5\r", [{"a": "1,5", "b": "2,5"}]),
+        ("a,b\nx|y,1\nx|z,2", [{"a": "x|y", "b": 1}, {"a": "x|z", "b": 2}]),
+        ("note\na;b\nc", [{"note": "a;b"}, {"note": "c"}]),
+        ('a, b\n " x " , 5" disk ,', [{"a": " x ", "b": '5" disk'}]),
+        (",a,b\n0,1,2", [{"": 0, "a": 1, "b": 2}]),
+        ('a\tb\n\t"x"', [{"a": "", "b": "x"}]),
+    ],
+)
+def test_fields_are_split_as_they_were_meant(content, rows):
+    assert std.from_csv(content) == rows
+
+
+@pytest.mark.parametrize(
+    ("cells", "options", "values"),
+    [
+        ("1.1|1.10|2.0", {}, [1.1, "1.10", 2.0]),
+        ("1.50|19.95|100", {}, [1.5, 19.95, 100]),
+        ("12.345678901234567891|1e+999|-0", {}, ["12.345678901234567891", "1e+999", "-0"]),
+        ("1.1|1.10|1,250.00", {"decimal": "."}, [1.1, 1.1, 1250.0]),
+        ("12,50|1.250,5|-7|1.25|0123", {"decimal": ","}, [12.5, 1250.5, -7, "1.25", "0123"]),
+        ("1|2.5", {"strings": ["n"]}, ["1", "2.5"]),
+    ],
+)
+def test_which_cells_are_numbers(cells, options, values):
+    content = "n\n" + cells.replace("|", "\n")
+    assert repr(std.pluck(std.from_csv(content, {"separator": ";", **options}), "n")) == repr(values)
+
+
+def test_encoding_and_title_rows_can_be_named(tmp_path):
+    data = "Выписка\n\nгород;n\nМосква;1,5\n".encode("cp1251")
+    (tmp_path / "a.csv").write_bytes(data)
+    options = {"encoding": "windows-1251", "skip": 1, "decimal": ","}
+    assert std.from_csv(data, options) == [{"город": "Москва", "n": 1.5}]
+    assert std.read_csv(str(tmp_path / "a.csv"), options) == [{"город": "Москва", "n": 1.5}]
+    assert std.read_file(str(tmp_path / "a.csv"), "cp1251").startswith("Выписка")
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"seperator": ";"}, "unknown option"),
+        ({"encoding": "klingon"}, "encoding is a name"),
+        ({"decimal": ";"}, "decimal is"),
+        ({"skip": 5}, "ends within the 5 to skip"),
+    ],
+)
+def test_bad_options_are_errors(options, message):
+    with pytest.raises(SomaError, match=message):
+        std.from_csv("a\n1", options)
+
+
+def test_rows_without_content_survive_a_round_trip():
+    for rows in ([{"a": ""}, {"a": "x;y"}, {"a": "x;z"}], [{"a": "", "b": ""}]):
+        assert std.from_csv(std.to_csv(rows)) == rows
+
+
+def test_only_maps_are_written():
+    with pytest.raises(SomaError, match=r"to_csv: row 2 is not a Map: \[1\]"):
+        std.to_csv([{"a": 1}, [1]])

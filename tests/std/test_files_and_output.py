@@ -39,15 +39,16 @@ def test_files_come_back_as_written(tmp_path: Path) -> None:
 def test_failures_of_files_are_values(tmp_path: Path) -> None:
     assert std.read_file(str(tmp_path)) == {"error": "Is a directory (os error 21)"}
     assert std.write_file("a\0b", 1) == {"error": "file name contained an unexpected NUL byte"}
-    (tmp_path / "binary").write_bytes(b"\xff\xfe")
+    (tmp_path / "binary").write_bytes(b"a\n\xff\xfe")
     assert std.read_file(str(tmp_path / "binary")) == {
-        "error": "stream did not contain valid UTF-8"
+        "error": "stream did not contain valid UTF-8",
+ "line": 2, "reason": "byte 0xFF is not valid UTF-8",
     }
 
 
 def test_csv_round_trip(tmp_path: Path) -> None:
     path = str(tmp_path / "rows.csv")
-    rows: list[Value] = [{"a": 1, "b": "x"}, 5, {"b": 2.5, "c": 9}, {"a": 'p"q,', "b": None}]
+    rows: list[Value] = [{"a": 1, "b": "x"}, None, {"b": 2.5, "c": 9}, {"a": 'p"q,', "b": None}]
     assert std.write_csv(path, rows) is True
     assert Path(path).read_text() == 'a,b,c\n1,x,\n,2.5,9\n"p""q,",null,\n'
     std.write_csv(path, [])
@@ -83,7 +84,7 @@ def test_strings_come_back_from_csv(cells: list[tuple[str, str]], name: str) -> 
 
 
 def test_read_files_skips_what_is_not_text(tmp_path: Path) -> None:
-    for name, content in (("b", b"2"), ("a", b"1"), ("bad", b"\xff"), ("c", b"3")):
+    for name, content in (("b", b"2"), ("a", b"1"), ("bad", b"\xff\0"), ("c", b"3")):
         (tmp_path / name).write_bytes(content)
     (tmp_path / "folder").mkdir()
     found = std.read_files(str(tmp_path), 3)

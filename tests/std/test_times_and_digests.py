@@ -110,3 +110,56 @@ def test_names_and_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
     assert std.env("PAY_URL") == "https://pay.example"
     monkeypatch.delenv("PAY_URL")
     assert std.env("PAY_URL") is None
+
+
+@pytest.mark.parametrize(
+    ("text", "utc"),
+    [
+        ("May 1, 2030 2:30 PM", "05-01T12:30"),
+        ("May 1st, 2030 at 12:05 a.m.", "04-30T22:05"),
+        ("1 May 2030 12pm UTC", "05-01T12:00"),
+        ("2030-05-01 2:30pm", "05-01T12:30"),
+        ("Wed May 01 2030 14:30:00 GMT+0900 (Japan Standard Time)", "05-01T05:30"),
+        ("Wed, 01 May 2030 14:30:00 -0000", "05-01T14:30"),
+        ("Wed, 01 May 2030 14:30:00 EST", "05-01T19:30"),
+        ("Wednesday, 01-May-30 14:30:00 GMT", "05-01T14:30"),
+        ("Wed May  1 14:30:00 2030", "05-01T12:30"),
+        ("Wed May 01 14:30:00 +0100 2030", "05-01T13:30"),
+        ("2030-05-01 12:30:00 UTC", "05-01T12:30"),
+        ("2030-05-01 12:30:00 +0900 JST", "05-01T03:30"),
+        ("2030-05-01T12:30:00z", "05-01T12:30"),
+        ("20300501T1230+01", "05-01T11:30"),
+        ("1 May 2030", "04-30T22:00"),
+    ],
+)
+def test_every_part_of_a_time_is_read(text, utc):
+    assert std.format_time(std.parse_time(text, "Europe/Berlin")) == f"2030-{utc}:00Z"
+
+
+@pytest.mark.parametrize(
+    "args",
+    [
+        ("1701011200000",),
+        ("1701011200",),
+        ("20300501123000",),
+        ("Wed, 01 May 2030 14:30:00 JST",),
+        ("Wed, 01 May 2030 14:30:00 (JST)",),
+        ("Wed, 01 May 2030 14:30:00 Europe/Paris",),
+        ("Wed, 01 May 2030 14:30:00 GMT or later",),
+        ("May 1, 2030 14:30 AM",),
+        ("2030-05-01+02:00",),
+        ("2030-05-01T14.5",),
+        ("01/05/2030",),
+        ("2030-05-01 2:30 PM", "UTC", "%Y-%m-%d %H:%M %p"),
+        ("1 2", "UTC", "%d %d"),
+    ],
+)
+def test_a_time_that_is_not_fully_understood_is_rejected(args):
+    with pytest.raises(SomaError, match=r"^parse_time: ") as raised:
+        std.parse_time(*args)
+    assert args[0] in str(raised.value)
+    assert raised.value.status == 422
+
+
+def test_a_zone_name_in_a_format_wins():
+    assert std.parse_time("1970-01-01 UTC", "Asia/Tokyo", "%Y-%m-%d %Z") == 0

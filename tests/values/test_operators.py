@@ -213,7 +213,6 @@ MEMBERS = [
     (lambda: ops.method([5], "len", ()), "1"),
     (lambda: ops.method("abc", "length", ()), "3"),
     (lambda: ops.method("a-b", "split", ("-",)), '["a", "b"]'),
-    (lambda: ops.method("a-b", "split", (1,)), "null"),
     (lambda: ops.method(MAP, "len", (), "m"), err("'m' is not a memory slot (no storage backend)")),
     (
         lambda: ops.method([1], "map", (F,), "xs"),

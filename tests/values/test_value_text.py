@@ -16,7 +16,8 @@ from hypothesis import strategies as st
 from somart import ops, std
 from somart.values import Lambda, Variant, equal, parse_float, text
 from somart.values.json_codec import from_json, json_bytes, to_json
-from somart.values.numbers import as_int, float_to_int, int_to_float, saturate, wrap
+from somart.values.number_coercion import as_int
+from somart.values.numbers import int_to_float, wrap
 
 LAWS = settings(max_examples=60, deadline=None)
 
@@ -101,13 +102,13 @@ def test_big_integers_become_floats_toward_zero(n: int) -> None:
 def test_sixty_four_bits(n: int) -> None:
     assert (wrap(n) - n) % 2**64 == 0
     assert wrap(wrap(n)) == wrap(n)
-    assert as_int(n) == (n if n == saturate(n) else 0)
+    assert as_int(n) == n
 
 
 @LAWS
-@given(st.floats())
+@given(st.floats(allow_nan=False, allow_infinity=False))
 def test_float_to_int_agrees_with_text(x: float) -> None:
-    assert std.to_int(text(x)) == float_to_int(x)
+    assert std.to_int(text(x)) == as_int(x)
 
 
 SCALARS = (

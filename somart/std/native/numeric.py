@@ -6,10 +6,11 @@ import math
 from typing import TypeVar
 
 from ...errors import type_error
+from ...values import number_coercion
 from ...values.arithmetic import divide_floats, modulo_floats
 from ...values.arithmetic import truncated_quotient as int_div
 from ...values.arithmetic import truncated_remainder as int_mod
-from ...values.numbers import I64_MAX, I64_MIN, int_to_float
+from ...values.numbers import int_to_float
 from ...values.value_types import Value
 from .. import lists
 from ..numeric import ceil, exp, floor, log, log10, power, round_, sqrt
@@ -66,21 +67,15 @@ def mod(a: float, b: float) -> float:
 
 
 def as_int(v: Value) -> int:
-    """A value stored in an Int variable: Floats are truncated (saturating at 64 bits)."""
-    if type(v) is int:
-        return v
-    if type(v) is not float:
-        return 1 if v is True else 0
-    if not math.isfinite(v):
-        return 0 if v != v else (I64_MAX if v > 0 else I64_MIN)
-    return min(max(int(v), I64_MIN), I64_MAX)
+    """Convert a value that is stored in an Int variable. Floats are truncated."""
+    return v if type(v) is int else number_coercion.as_int(v, "conversion to Int")
 
 
 def as_float(v: Value) -> float:
-    """A value stored in a Float variable: Ints are widened."""
+    """Convert a value that is stored in a Float variable."""
     if type(v) is float:
         return v
-    return int_to_float(v) if type(v) is int else float(v is True)
+    return int_to_float(v) if type(v) is int else number_coercion.as_float(v, "conversion to Float")
 
 
 def as_bool(v: Value) -> bool:

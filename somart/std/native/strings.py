@@ -6,8 +6,9 @@ import re
 import sys
 from functools import lru_cache
 
+from ...base.text_decoding import TextDecodingError
 from ...errors import type_error
-from ...values.numbers import as_float, as_int
+from ...values.number_coercion import as_float, as_int
 from ...values.string_format import text
 from ...values.value_types import Value
 from ..files import read_text
@@ -36,12 +37,12 @@ def to_string(v: Value) -> str:
 
 
 def to_int(v: Value) -> int:
-    """Int of any number or text; 0 for what is none."""
-    return v if type(v) is int else as_int(v)
+    """Return the Int of a number or numeric String. Native code has no `()`, so others fail."""
+    return v if type(v) is int else as_int(v, "to_int")
 
 
 def to_float(v: Value) -> float:
-    return as_float(v)
+    return as_float(v, "to_float")
 
 
 def len_(v: Value) -> int:
@@ -103,8 +104,10 @@ def write_str(s: str) -> None:
 
 
 def read_file(path: str) -> str:
-    """The content of a file, `""` when it cannot be read."""
+    """Return the text of a file, or `""` if it cannot be opened: native code tests for that."""
     try:
         return read_text(path)
+    except TextDecodingError as error:
+        raise type_error(f"read_file: {path}, {error}") from None
     except (OSError, ValueError):
         return ""

@@ -1,0 +1,196 @@
+"""Read CSV into rows: Maps keyed by the column names. Data that would be lost is an error."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections import Counter
+from dataclasses import dataclass
+from decimal import Decimal
+
+from ..base.text_decoding import TextDecodingError, decode_text, detect_encoding
+from ..values.numbers import parse_int
+from ..values.string_format import excerpt
+from ..values.value_types import Value
+from .csv_records import CSVError, Record, detect_separator, records
+from .csv_writer import MAX_EMPTY_CELLS, unescape_formula
+
+_DECLARED_SEPARATOR = re.compile(r'sep=([^"\r\n])(?:\r\n?|\n)', re.IGNORECASE)
+"""The first line of files that tell Excel their separator."""
+_LINE_END = re.compile(r"\r\n?|\n")
+_TITLE_HINT = 'if there are title rows above the column names, pass map("skip", NUMBER_OF_LINES)'
+
+_LONGEST_NUMBER = 64
+_INTEGER = re.compile(r"0|-?[1-9][0-9]*+")
+_DECIMAL = re.compile(
+    r"-?(?:0|[1-9][0-9]*+)(?:\.([0-9]++)|\.[0-9]++[eE][+-]?\d{1,3}|[eE][+-]\d{1,3})"
+)
+"""Postcodes, phone numbers, the part number `12e4` and the name `Nan` are not numbers."""
+_GROUPED = {
+    sign: re.compile(
+        rf"[+-]?(?:0|[1-9][0-9]*+|[1-9][0-9]{{0,2}}(?:[{group} '\xa0\u202f][0-9]{{3}})++)"
+        rf"(?:[{sign}][0-9]++)?"
+    )
+    for sign, group in (".,", ",.")
+}
+_PLAIN = {sign: str.maketrans(sign, ".", f"+{group} '\xa0\u202f") for sign, group in (".,", ",.")}
+
+_UTF8_SEQUENCE = re.compile(rb"[\xc2-\xd1][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|\xf0[\x80-\xbf]{3}")
+_NOT_WESTERN = re.compile(
+    rb"[\x81\x8d\x8f\x90\x9d]"  # undefined in Windows-1252
+    rb"|([\xc0-\xff])(?!\1)[\xc0-\xff]{3}"  # a word in another alphabet
+    rb"|[\x82\x83\x88-\x8c\x8e][\x80-\xff]{3}"  # Shift JIS
+    rb"|[a-z][\xb3\xb9\xbe\xbf][a-z]"  # a Windows-1250 letter where Windows-1252 has a symbol
+)
+
+
+class BinaryData(TextDecodingError):
+    """The file is not text in any encoding."""
+
+
+@dataclass(frozen=True, slots=True)
+class CSVOptions:
+    separator: str | None = None
+    encoding: str | None = None
+    decimal: str | None = None
+    """The decimal sign. Naming it makes numbers of all amounts, also with digit groups."""
+    skip: int = 0
+    """Lines above the column names."""
+    strings: bool | frozenset[str] = False
+    """The columns that are never converted to numbers; True for all."""
+
+
+def decode_csv(data: bytes, encoding: str | None = None) -> str:
+    """Return the text of a CSV file. Raises TextDecodingError.
+
+    A file that is not UTF-8 is read as Windows-1252, which Excel writes in Western locales, unless
+    its bytes contradict that.
+    """
+    guessed = encoding is None and detect_encoding(data) == ("utf-8", b"")
+    if guessed and b"\0" in data:
+        line = data.count(b"\n", 0, data.index(b"\0")) + 1
+        raise BinaryData("the file is not text; export a spreadsheet as CSV first", line)
+    try:
+        return decode_text(data, encoding, keep_line_ends=True)
+    except TextDecodingError as error:
+        if not guessed:
+            raise
+        if _UTF8_SEQUENCE.search(data) or _NOT_WESTERN.search(data):
+            hint = 'repair it, or name the encoding, as in map("encoding", "windows-1250")'
+            raise TextDecodingError(f"{error.reason}; {hint}", error.line) from None
+    return decode_text(data, "cp1252", keep_line_ends=True)
+
+
+def read_rows(content: str, options: CSVOptions) -> list[Value]:
+    """Return the rows of CSV text. Raises CSVError."""
+    content, line, separator = content.removeprefix("\ufeff"), 1, options.separator
+    if declared := _DECLARED_SEPARATOR.match(content):
+        content, line, separator = content[declared.end() :], 2, separator or declared[1]
+    if options.skip:
+        *skipped, content = _LINE_END.split(content, min(options.skip, len(content) + 1))
+        if len(skipped) < options.skip:
+            raise CSVError(line + len(skipped), f"the text ends within the {options.skip} to skip")
+        line += options.skip
+    found = records(content, separator or detect_separator(content), line)
+    header = next(found, None)
+    if header is None:
+        return []
+    names = [unescape_formula(name) for name in header.fields]
+    table, missing = [], 0
+    for record in found:
+        missing += _fit_to_header(record, header)
+        if missing > MAX_EMPTY_CELLS:
+            raise CSVError(record.line, f"more than {MAX_EMPTY_CELLS:,} fields are missing")
+        table.append(record.fields)
+    columns = _named_columns(names, table, header.line)
+    values = [_column_values(name, column, options) for name, column in columns.items()]
+    return [dict(zip(columns, row, strict=True)) for row in zip(*values, strict=True)]
+
+
+def _fit_to_header(record: Record, header: Record) -> int:
+    """Pad or trim a record with empty fields, and return how many were missing."""
+    fields, width = record.fields, len(header.fields)
+    missing = width - len(fields)
+    if missing > 0:
+        fields += [""] * missing
+    elif missing:
+        if any(fields[width:]):
+            lost = excerpt(next(filter(None, fields[width:])))
+            raise CSVError(
+                record.line,
+                f"{len(fields)} fields, but line {header.line} names {width}, so {lost} would be "
+                f"lost. Quote fields that contain the separator; {_TITLE_HINT}",
+            )
+        del fields[width:]
+    return max(missing, 0)
+
+
+def _named_columns(
+    names: list[str], table: list[list[str]], line: int
+) -> dict[str, tuple[str, ...]]:
+    """Return the columns by name. Of several without a name, only one may have data."""
+    for name, count in Counter(filter(None, names)).items():
+        if count > 1:
+            raise CSVError(line, f"{count} columns have the name {excerpt(name)}; rename them")
+    columns: dict[str, tuple[str, ...]] = {}
+    unnamed_has_data = bool(names[0]) and not any(names[1:])  # then any data there means a title
+    for number, (name, column) in enumerate(zip(names, zip(*table, strict=True), strict=False), 1):
+        if name or not any(column):
+            columns.setdefault(name, column)
+        elif unnamed_has_data:
+            raise CSVError(line, f"column {number} has data but no name; {_TITLE_HINT}")
+        else:
+            columns[name], unnamed_has_data = column, True
+    return columns
+
+
+def _column_values(name: str, column: tuple[str, ...], options: CSVOptions) -> list[Value]:
+    strings = options.strings
+    numbers: dict[str, int | float | None] = {}
+    if not (strings if isinstance(strings, bool) else name in strings):
+        short = {field for field in column if len(field) <= _LONGEST_NUMBER}
+        if options.decimal is None:
+            numbers = _reversible_numbers(short)
+        else:
+            numbers = {field: _amount(field, options.decimal) for field in short}
+    return [
+        unescape_formula(field) if (number := numbers.get(field)) is None else number
+        for field in column
+    ]
+
+
+def _reversible_numbers(fields: set[str]) -> dict[str, int | float | None]:
+    """Return the numbers from which their text can be had back.
+
+    Trailing zeros can, if the whole column has one number of decimals: the prices 1.50 and 19.95
+    are numbers, but the section 1.10 beside 1.9 is not.
+    """
+    numbers: dict[str, int | float | None] = {}
+    decimals = {}
+    for field in fields:
+        if _INTEGER.fullmatch(field):
+            numbers[field] = parse_int(field)
+        elif found := _DECIMAL.fullmatch(field):
+            decimals[field] = found[1] or ""
+    fixed = len({len(digits) for digits in decimals.values() if digits}) == 1
+    for field, digits in decimals.items():
+        if fixed or digits == "0" or not digits.endswith("0"):
+            numbers[field] = _exact_float(field)
+    return numbers
+
+
+def _amount(field: str, decimal_sign: str) -> int | float | None:
+    if _GROUPED[decimal_sign].fullmatch(field) is None:
+        return _exact_float(field) if "e" in field.lower() and _DECIMAL.fullmatch(field) else None
+    if field[0] == "+" and decimal_sign not in field:  # a phone number
+        return None
+    plain = field.translate(_PLAIN[decimal_sign])
+    return _exact_float(plain) if "." in plain else parse_int(plain)
+
+
+def _exact_float(digits: str) -> float | None:
+    """Return the Float, unless it would lose digits."""
+    x = float(digits)
+    shortest = repr(x)
+    exact = shortest == digits or (math.isfinite(x) and Decimal(shortest) == Decimal(digits))
+    return x if exact else None

@@ -1,0 +1,105 @@
+"""Split CSV text into records (RFC 4180) and detect its separator.
+
+Python's `csv` module does not report whether a field was quoted, which decides whether its
+surrounding spaces are data.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from functools import lru_cache
+from typing import NamedTuple
+
+from .strings import WHITE_SPACE
+
+SEPARATORS = ",;\t|"
+
+_SAMPLE_RECORDS = 50
+_SAMPLE_CHARS = 64 * 1024
+_QUOTED_FIELD = re.compile(rf'(?<![^{SEPARATORS}\r\n]) *+"[^"]*+(?:""[^"]*+)*+"')
+_UNQUOTED_LINE = re.compile(r'([^"\r\n]*+)(?:\r\n?|\n|\Z)')
+
+
+class CSVError(ValueError):
+    """The text is not well-formed CSV."""
+
+    def __init__(self, line: int, reason: str) -> None:
+        super().__init__(f"line {line}: {reason}")
+
+
+class Record(NamedTuple):
+    line: int
+    """The line on which the record begins, counted from 1."""
+    fields: list[str]
+
+
+def records(content: str, separator: str, line: int = 1) -> Iterator[Record]:
+    """Yield the records, without those that consist of spaces and separators only. Fields that are
+    not quoted are trimmed. `line` is the number of the first line. Raises CSVError."""
+    position = 0
+    while position < len(content):
+        plain = _UNQUOTED_LINE.match(content, position)
+        if plain is None:
+            fields, end = _quoted_record(content, position, separator, line)
+            yield Record(line, fields)
+            line += _line_ends(content, position, end)
+            position = end
+            continue
+        fields = [field.strip(WHITE_SPACE) for field in plain[1].split(separator)]
+        if any(fields):
+            yield Record(line, fields)
+        line += 1
+        position = plain.end()
+
+
+def _quoted_record(content: str, start: int, separator: str, line: int) -> tuple[list[str], int]:
+    """Return the fields of the record at `start`, and the position after its line end."""
+    pattern, fields, position = _field_pattern(separator), [], start
+    while found := pattern.match(content, position):
+        quoted, bare, more = found.groups()
+        fields.append(bare.strip(WHITE_SPACE) if quoted is None else quoted.replace('""', '"'))
+        position = found.end()
+        if more is None:
+            return fields, position
+    raise CSVError(
+        line + _line_ends(content, start, position),
+        f"the quote that opens field {len(fields) + 1} is not closed before a separator or a line "
+        'end; a quote inside a quoted field is written ""',
+    )
+
+
+@lru_cache(maxsize=8)
+def _field_pattern(separator: str) -> re.Pattern[str]:
+    escaped = re.escape(separator)
+    spaces = "[" + " \t".replace(separator, "") + "]*+"
+    field = rf'(?:"([^"]*+(?:""[^"]*+)*+)"{spaces}|(?!")([^{escaped}\r\n]*+))'
+    return re.compile(rf"{spaces}{field}(?:({escaped})|\r\n?|\n|\Z)")
+
+
+def _line_ends(content: str, start: int, end: int) -> int:
+    count = content.count
+    return count("\n", start, end) + count("\r", start, end) - count("\r\n", start, end)
+
+
+def detect_separator(content: str) -> str:
+    """Return the separator that splits the first records most evenly.
+
+    Commas also occur in amounts and names, so they lose against a separator that is in every line.
+    """
+    sample = _QUOTED_FIELD.sub("x", content.lstrip(WHITE_SPACE)[:_SAMPLE_CHARS])
+    lines = [line for line in re.split("[\r\n]+", sample) if line.strip(WHITE_SPACE + SEPARATORS)]
+    widths = {s: [line.count(s) + 1 for line in lines[:_SAMPLE_RECORDS]] for s in SEPARATORS}
+    everywhere = [s for s in SEPARATORS[1:] if len(lines) > 1 and min(widths[s]) > 1]
+    return max(everywhere or SEPARATORS, key=lambda s: _evenness(widths[s]))
+
+
+def _evenness(widths: list[int]) -> tuple[int, int]:
+    """Return how many records have the commonest width above 1, and the width of the first."""
+    if not widths:
+        return 0, 0
+    agreeing = max(Counter(width for width in widths if width > 1).values(), default=0)
+    if widths[0] == 1 and (agreeing < 2 or agreeing * 2 < len(widths)):
+        agreeing = 0  # one column with a few separators in its text, not a title above a table
+    return agreeing, widths[0]

@@ -1,0 +1,67 @@
+"""Write rows as CSV that spreadsheets open safely and that `csv_reader` reads back unchanged."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from ..errors import invalid_value
+from ..model.row_fields import fields_of
+from ..values.string_format import excerpt, text
+from ..values.value_types import Value
+from .csv_records import SEPARATORS
+from .strings import WHITE_SPACE
+
+MAX_EMPTY_CELLS = 5_000_000
+"""Cells that are filled in for rows that lack a column. Without a bound, a small input with many
+columns and many short rows would expand quadratically."""
+
+_QUOTE = '"'
+_FORMULA = re.compile(r"'*+\s*+[=+@＝＋－＠-]")
+"""The start of a String that a spreadsheet would calculate. A leading apostrophe marks it as text;
+one that already has apostrophes gets another, so that reading can remove one."""
+_HARMLESS = re.compile(r"[+-]?[0-9][0-9 ]*+([.,][0-9]++)?|[+-]")
+
+
+def unescape_formula(field: str) -> str:
+    """Remove the apostrophe that writing puts before a formula."""
+    return field[1:] if field[:1] == "'" and _FORMULA.match(field) else field
+
+
+def write_rows(name: str, rows: Sequence[Value], separator: str = ",") -> str:
+    """Return the CSV text of all columns, in order of first appearance. `name` is the builtin."""
+    maps = [_fields(name, n, row) for n, row in enumerate(rows, 1) if row is not None]
+    names = dict.fromkeys(column for row in maps for column in row)
+    if not names:
+        return ""
+    if len(names) * len(maps) - sum(map(len, maps)) > MAX_EMPTY_CELLS:
+        raise invalid_value(f"{name}: the rows lack more than {MAX_EMPTY_CELLS:,} fields")
+    # Readers guess the separator from the first line, or from all lines if that one has none.
+    in_names = _special(SEPARATORS)
+    in_cells = _special(separator) if len(names) > 1 else in_names
+    lines = [[_cell(column, in_names) for column in names]]
+    lines += [[_cell(row[n], in_cells) if n in row else "" for n in names] for row in maps]
+    for cells in lines:
+        if not any(cells):
+            cells[0] = '""'  # an empty line would be skipped
+    return "".join(f"{separator.join(cells)}\n" for cells in lines)
+
+
+def _fields(name: str, position: int, row: Value) -> dict[str, Value]:
+    fields = fields_of(row)
+    if not fields and type(row) is not dict:
+        raise invalid_value(f"{name}: row {position} is not a Map: {excerpt(row)}")
+    return fields
+
+
+def _special(separators: str) -> re.Pattern[str]:
+    return re.compile(f'[{re.escape(separators)}"\\r\\n]')
+
+
+def _cell(v: Value, special: re.Pattern[str]) -> str:
+    cell = text(v)
+    if type(v) is str and _FORMULA.match(cell) and not _HARMLESS.fullmatch(cell):
+        cell = f"'{cell}"
+    if special.search(cell) or cell != cell.strip(WHITE_SPACE):
+        return f'"{cell.replace(_QUOTE, _QUOTE * 2)}"'
+    return cell

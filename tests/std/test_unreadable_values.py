@@ -1,0 +1,173 @@
+"""A builtin returns the right value or fails; it never substitutes 0, `()` or its own input."""
+
+import time
+
+import pytest
+
+from somart import SomaError, std
+from somart.model.row_fields import sort_rows, top_rows
+from somart.values import Lambda
+from somart.values.json_codec import (
+    MAX_REQUEST_MEMBERS,
+    MAX_REQUEST_VALUES,
+    InvalidJSON,
+    parse_json,
+)
+
+
+def column(*values):
+    return [{"g": "x", "n": v} for v in values]
+
+
+AMOUNTS = column("12,50", 100, "7,25")
+BLANKS = [*column(5, "", 70, None), {"g": "x"}]
+
+
+@pytest.mark.parametrize(
+    ("name", "args", "message"),
+    [
+        ("sum_by", (AMOUNTS, "n"), 'sum_by: row 1, field "n": "12,50" is not a number; for CSV'),
+        ("sum_by", (column(1, "1,250.00"), "n"), 'row 2, field "n": "1,250.00" is not a number'),
+        ("sum_by", (column(1, "Infinity"), "n"), '"Infinity" is not a number'),
+        ("sum_by", ({"error": "No such file"}, "n"), "expects a List, got .*No such file"),
+        ("avg_by", (column(1, [2]), "n"), r'row 2, field "n": \[2\] is not a number'),
+        ("agg", ([{"g": "y"}, *AMOUNTS], "g", "n:sum"), 'agg: row 2, field "n"'),
+        ("agg", (AMOUNTS, "g", "n:max"), '"12,50" is not a number'),
+        ("max_by", (column(5, "n/a", 70), "n"), 'row 2, field "n": "n/a" is not a number'),
+        ("max_by", (column("12,50", "7,25"), "n"), '"12,50" is not a number'),
+        ("sort_by", (column("12,50", "7,25"), "n"), '"12,50" is not a number'),
+        ("sort_by", (column([2], [1]), "n"), "neither a number nor a String"),
+        ("filter_by", (AMOUNTS, "n", ">", 10), 'filter_by: row 1, field "n": "12,50"'),
+        ("filter_by", (AMOUNTS, "n", ">", "10"), '"12,50" is not a number'),
+        ("filter_by", (AMOUNTS, "n", 12.5), '"12,50" is not a number'),
+        ("filter_by", (column(5), "n", ">", "ten"), '"ten" is not a number'),
+        ("round", (None,), r"round: \(\) is not a number"),
+        ("floor", ("19,99",), 'floor: "19,99" is not a number'),
+        ("min", ("a", 1), 'min: "a" is not a number'),
+        ("clamp", ("x", 1, 5), 'clamp: "x" is not a number'),
+        ("idiv", ("x", 2), 'idiv: "x" is not a number'),
+        ("top", ([1], "many"), 'top: "many" is not a number'),
+        ("random", ("x",), 'random: "x" is not a number'),
+        ("format_date", ("2030-05-01",), "is not a number"),
+        ("shl", (2**70, 1), "does not fit in 64 bits"),
+        ("pow_mod", (2, -1, 4), "2 has no inverse modulo 4"),
+        ("to_int", ("9" * 4001,), "more than 4,000 digits"),
+        ("to_float", ("1e999",), "out of Float range"),
+        ("from_json", ("[" + "9" * 4001 + "]",), "more than 4,000 digits"),
+        ("base64_decode", ("?",), "not base64"),
+    ],
+)
+def test_an_unreadable_value_is_named_and_rejected_with_422(name, args, message):
+    with pytest.raises(SomaError, match=message) as raised:
+        getattr(std, name)(*args)
+    assert raised.value.status == 422
+
+
+@pytest.mark.parametrize(
+    ("name", "args", "expected"),
+    [
+        ("round", ("19.99",), 20),
+        ("to_int", ("nan",), None),
+        ("to_int", ("12345678901234567890.5",), 12345678901234567890),
+        ("to_int", ("9" * 4000,), 10**4000 - 1),
+        ("min", ("2.5", 3), 2.5),
+        ("min", (None, 5), 5),
+        ("max", (-3, None), -3),
+        ("gcd", (2**70, 2**65), 2**65),
+        ("merge", (None, {"a": 1}), {"a": 1}),
+        ("contains", ({"a": None}, "a"), True),
+        ("sort", ([1, 2], "DESC"), [2, 1]),
+        ("sum_by", (None, "n"), 0),
+        ("sum_by", (BLANKS, "n"), 75),
+        ("sum_by", (column("12345678901234567890", 1), "n"), 12345678901234567891),
+        ("sum_by", (['{"n": 2}', '{"n": 3}'], "n"), 5),
+        ("avg_by", (BLANKS, "n"), 37.5),
+        ("max_by", (BLANKS, "n"), {"g": "x", "n": 70}),
+        ("min_by", (BLANKS, "n"), {"g": "x", "n": 5}),
+        ("min_by", (column(None), "n"), None),
+        ("filter_by", (BLANKS, "n", "<", 10), column(5)),
+        ("filter_by", (column("abc", 0), "n", 0.0), column(0)),
+        ("sort_by", (column("10", "", "9"), "n"), column("", "9", "10")),
+        ("from_json", ('{"id": 12345678901234567890}',), {"id": 12345678901234567890}),
+    ],
+    ids=lambda v: v if type(v) is str else "",
+)
+def test_the_right_value(name, args, expected):
+    found = getattr(std, name)(*args)
+    assert (found, type(found)) == (expected, type(expected))
+
+
+def test_a_lambda_is_not_a_field_name():
+    with pytest.raises(SomaError, match="not a lambda"):
+        std.sort_by(column(2, 1), Lambda("r", lambda r: r["n"]))
+
+
+def test_split_as_a_method_needs_a_string():
+    from somart import ops
+
+    with pytest.raises(SomaError, match="split expects"):
+        ops.method("a-b", "split", (1,))
+
+
+def test_joins_keep_every_partner_and_match_no_missing_key():
+    orders = [{"id": 7}, {"id": 8}, {"id": None}]
+    lines = [{"id": 7, "n": 100}, {"id": None, "n": 1}, {"id": 7, "n": 20}]
+    matched = [{"id": 7, "n": 100}, {"id": 7, "n": 20}]
+    assert std.inner_join(orders, lines, "id") == matched
+    assert std.left_join(orders, lines, "id") == [*matched, {"id": 8}, {"id": None}]
+
+
+@pytest.mark.parametrize("last", [5, "", None, "word"])
+def test_rows_on_disk_are_sorted_like_rows_in_memory(last):
+    rows = column(*map(str, range(1500)), last)
+    assert top_rows(iter(rows), "n", True, 3) == sort_rows(rows, "n", True)[:3]
+
+
+def test_rows_on_disk_fail_like_rows_in_memory():
+    with pytest.raises(SomaError, match='row 1501, field "n": "1,5"'):
+        top_rows(iter(column(*range(1500), "1,5")), "n", True, 3)
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("[" + "0," * MAX_REQUEST_VALUES + "0]", "more than 750,000 values"),
+        ("[" * 200 + '"]]"' + "]" * 200, "nested too deeply"),
+        ('["\\\\",' + "9" * 4001 + "]", "more than 4,000 digits"),
+        ("[" + "1," * 200 + "1E+999]", "out of range"),
+        ("[" + "9" * 400 + ".0]", "out of range"),
+        ('["' + "a" * 300 + '\\ud800"]', "lone surrogate"),
+    ],
+    ids=lambda v: v[:20],
+)
+def test_limits_of_request_json(text, message):
+    with pytest.raises(InvalidJSON, match=message):
+        parse_json(text, request=True)
+
+
+@pytest.mark.slow
+def test_only_requests_have_a_limit_on_members():
+    text = "{" + ",".join(f'"{n}":0' for n in range(MAX_REQUEST_MEMBERS + 1)) + "}"
+    assert len(parse_json(text)) == MAX_REQUEST_MEMBERS + 1
+    with pytest.raises(InvalidJSON, match="more than 100,000 members"):
+        parse_json(text, request=True)
+
+
+def test_strings_do_not_count_towards_json_limits():
+    content = '\\"' + "[" * 200 + "9" * 5000
+    assert parse_json(f'["", "{content}"]', request=True) == ["", content[1:]]
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda: std.to_float("9" * 200_000 + "x"),
+        lambda: std.to_int("9" * 200_000 + ".x"),
+        lambda: std.render("{" * 200_000 + "}"),
+        lambda: std.from_csv("a\n" + "9" * 200_000, {"decimal": ","}),
+    ],
+)
+def test_long_strings_take_linear_time(call):
+    start = time.process_time()
+    call()
+    assert time.process_time() - start < 2
