@@ -16,6 +16,7 @@ from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
 
+from somart.base.limits import HISTORY_KEEP
 from somart.base.text_decoding import TextDecodingError, decode_text
 
 from .frontend.diagnostics import Diagnostic, Severity
@@ -213,9 +214,7 @@ def load_manifest(source_path: str | Path) -> tuple[Manifest, tuple[Diagnostic, 
     try:
         text = decode_text(raw)
     except TextDecodingError as error:
-        return Manifest(path), (
-            _unlocated_error("E270", f"'{path}' is not UTF-8 ({error})"),
-        )
+        return Manifest(path), (_unlocated_error("E270", f"'{path}' is not UTF-8 ({error})"),)
     return parse_manifest(text, path, main.stem)
 
 
@@ -267,7 +266,7 @@ class _ManifestReader:
             if self._check_type(table, dict, "models", name, "a table")
         }
         peers, history = self._table("peers"), self._table("history")
-        keep = self._getter("history", history)("keep", int, "an integer", None)
+        keep = self._history_keep(history)
         manifest = Manifest(
             path=path,
             package=self._package(stem),
@@ -360,6 +359,18 @@ class _ManifestReader:
         if not 0 < value < math.inf:
             self._mismatch(section, key, "a number above 0")
         return float(value)
+
+    def _history_keep(self, table: dict[str, Any]) -> int | None:
+        keep: int | None = self._getter("history", table)("keep", int, "an integer", None)
+        if keep is not None and keep > HISTORY_KEEP:
+            limit = f"at most {HISTORY_KEEP:,} transitions are kept for each entity"
+            self._warn(
+                "W273",
+                f"soma.toml: `keep` in [history] is {keep:,}, but {limit}",
+                span_of_key(self.source, "history", "keep"),
+                f"write `keep = {HISTORY_KEEP}`, and store a longer audit trail in a slot",
+            )
+        return keep
 
     def _proxies(self, table: dict[str, Any]) -> tuple[str, ...]:
         found = self._strings("serve", table, "trusted_proxies")

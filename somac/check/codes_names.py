@@ -160,6 +160,13 @@ CODES: tuple[CodeInfo, ...] = (
         "",
     ),
     CodeInfo(
+        "W273",
+        "A value in the manifest exceeds its limit",
+        "The limit applies instead: `keep` in [history] is at most 1,000.",
+        "",
+        "",
+    ),
+    CodeInfo(
         "E280",
         "A property that cannot be read",
         "A formula under `ctl`, or an arrow under `fair`, in [verify] of soma.toml has a mistake."

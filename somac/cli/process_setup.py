@@ -9,6 +9,8 @@ import threading
 from collections.abc import Callable
 from typing import NoReturn
 
+from somart.base.standard_streams import replace_closed_streams
+
 INTERRUPTED = 130
 BROKEN_PIPE = 141
 
@@ -19,6 +21,7 @@ class CliUsageError(Exception):
 
 def prepare_streams() -> None:
     """Text goes out as UTF-8 whatever the locale says; what cannot be encoded is escaped."""
+    replace_closed_streams()
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(encoding="utf-8", errors="backslashreplace")

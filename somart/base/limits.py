@@ -38,6 +38,10 @@ HTTP_CONNECTIONS = 100
 HTTP_KEPT_SECONDS = 15
 """How long a connection is kept that nobody uses; servers close theirs soon after."""
 
+HISTORY_KEEP = 1_000
+"""Transitions that are kept for one entity. All are shown at once, and are sent to a new node in
+one message."""
+
 TIMER_RETRY_MS = 500
 """How soon a timer that another node may yet have to run is looked at again."""
 

@@ -95,11 +95,12 @@ def detect_separator(content: str) -> str:
     return max(everywhere or SEPARATORS, key=lambda s: _evenness(widths[s]))
 
 
-def _evenness(widths: list[int]) -> tuple[int, int]:
-    """Return how many records have the commonest width above 1, and the width of the first."""
+def _evenness(widths: list[int]) -> tuple[int, bool, int]:
+    """Rank a separator: by how many lines have the commonest width above 1, then by whether all
+    lines after the first do, then by the width of the first."""
     if not widths:
-        return 0, 0
+        return 0, False, 0
     agreeing = max(Counter(width for width in widths if width > 1).values(), default=0)
     if widths[0] == 1 and (agreeing < 2 or agreeing * 2 < len(widths)):
         agreeing = 0  # one column with a few separators in its text, not a title above a table
-    return agreeing, widths[0]
+    return agreeing, agreeing > 0 and len(set(widths[1:])) == 1 and widths[1] > 1, widths[0]

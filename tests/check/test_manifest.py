@@ -126,3 +126,10 @@ def test_unknown_names_do_not_count() -> None:
     _, (found,) = parse_manifest('[package]\nname = "a"\n[agnet]\n', PATH, "app")
     assert found.hint == "did you mean 'agent'?"
     assert not found.counted
+
+
+def test_a_history_beyond_the_limit_is_a_warning():
+    assert codes('[package]\nname = "a"\n[history]\nkeep = 1000\n') == []
+    _, (found,) = parse_manifest('[package]\nname = "a"\n[history]\nkeep = 1001\n', PATH, "app")
+    assert (found.code, found.span.line) == ("W273", 4)
+    assert "at most 1,000" in found.message

@@ -42,7 +42,8 @@ def test_separators_in_quotes_do_not_count() -> None:
 def test_what_is_not_text_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "book.xlsx").write_bytes(b"PK\x03\x04\x00\x00")
     assert std.read_csv(str(tmp_path / "book.xlsx")) == {
-        "error": "stream did not contain valid UTF-8", "line": 1,
+        "error": "stream did not contain valid UTF-8",
+        "line": 1,
         "reason": "the file is not text; export a spreadsheet as CSV first",
     }
     with pytest.raises(SomaError, match="not text"):
@@ -153,7 +154,9 @@ def test_fields_are_split_as_they_were_meant(content, rows):
 )
 def test_which_cells_are_numbers(cells, options, values):
     content = "n\n" + cells.replace("|", "\n")
-    assert repr(std.pluck(std.from_csv(content, {"separator": ";", **options}), "n")) == repr(values)
+    assert repr(std.pluck(std.from_csv(content, {"separator": ";", **options}), "n")) == repr(
+        values
+    )
 
 
 def test_encoding_and_title_rows_can_be_named(tmp_path):

@@ -42,7 +42,8 @@ def test_failures_of_files_are_values(tmp_path: Path) -> None:
     (tmp_path / "binary").write_bytes(b"a\n\xff\xfe")
     assert std.read_file(str(tmp_path / "binary")) == {
         "error": "stream did not contain valid UTF-8",
- "line": 2, "reason": "byte 0xFF is not valid UTF-8",
+        "line": 2,
+        "reason": "byte 0xFF is not valid UTF-8",
     }
 
 
