@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from ..frontend.load import load
 from ..frontend.program import Program
 from .check import with_suggestions
+from .result_cache import TemplateCache
 from .terminal import progress, report_diagnostics
 
 if TYPE_CHECKING:
@@ -84,6 +85,8 @@ def compile_in_memory(unit: CompilationUnit) -> ProgramSpec:
 def compile_modules(unit: CompilationUnit) -> CompiledModules:
     """Generates them."""
     from ..codegen import generate, modules_of
+    from ..codegen.templates import cache_templates_in
 
+    cache_templates_in(TemplateCache())
     with progress("compiling"):
         return modules_of(generate(unit.program, unit.manifest, runtime="somart"))

@@ -13,8 +13,9 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import sys
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -58,11 +59,7 @@ def load_cached(path: str, form: str, whole: bool = False) -> Any:
     """The JSON that was kept about a program in some form; None when something it depends on has
     changed. `whole` is for what depends on all of the compiler and of the runtime."""
     try:
-        with _entry_file(path, form, whole).open(encoding="utf-8") as file:
-            status = os.fstat(file.fileno())
-            if status.st_uid != os.geteuid() or status.st_mode & _OTHERS_WRITE:
-                return None
-            entry = json.loads(file.read(ENTRY_BYTES_MAX))
+        entry = _read_private(_entry_file(path, form, whole))
         same = all(_digest(Path(name)) == digest for name, digest in entry["files"].items())
         if same and entry["tree"] in (None, _tree(path)):
             return entry["outcome"]
@@ -159,6 +156,25 @@ def _models_file() -> Path:
     return cache_folder() / f"check-models-{key}.json"
 
 
+class TemplateCache:
+    """Stores the bytecode of Jinja templates: compiling them takes longer than rendering them."""
+
+    def get(self, key: str) -> bytes:
+        """Return what was stored under `key`; nothing if it is missing, damaged or not private."""
+        try:
+            return bytes.fromhex(_read_private(self._file(key)))
+        except (OSError, ValueError, TypeError):
+            return b""
+
+    def set(self, key: str, value: bytes, timeout: int | None = None) -> None:
+        with suppress(OSError):  # the cache is optional
+            _write(self._file(key), json.dumps(value.hex()))
+
+    def _file(self, key: str) -> Path:
+        digest = hashlib.sha256(f"{sys.version} {_full_fingerprint()} {key}".encode()).hexdigest()
+        return cache_folder() / f"check-template-{digest[:40]}.json"
+
+
 def cache_folder() -> Path:
     """$SOMA_CACHE_DIR, or `soma` in the user's cache folder. Raises OSError without a home."""
     named = os.environ.get("SOMA_CACHE_DIR")
@@ -188,7 +204,9 @@ def _compiler_fingerprint() -> str:
 def _full_fingerprint() -> str:
     """A fingerprint of the compiler and of the runtime."""
     package = Path(__file__).resolve().parent.parent
-    roots = (package, package.parent / "somart")
+    roots = [package, package.parent / "somart"]
+    if not (package / "templates").is_dir():  # in a checkout they are beside the package
+        roots.append(package.parent / "templates")
     return _fingerprint(roots, below=True)
 
 
@@ -200,7 +218,7 @@ def _fingerprint(folders: Iterable[Path], below: bool = False) -> str:
         name = os.path.basename(folder)
         with os.scandir(folder) as entries:
             for entry in entries:
-                if entry.name.endswith((".py", ".peg")):
+                if entry.name.endswith((".py", ".peg", ".j2")):
                     stat = entry.stat()
                     stats.append(f"{name}/{entry.name}:{stat.st_size}:{stat.st_mtime_ns}")
                 elif below and entry.name != "__pycache__" and entry.is_dir():
@@ -230,6 +248,15 @@ def _tree(path: str) -> str:
         if len(names) > TREE_FILES_MAX or visited > TREE_ENTRIES_MAX:
             raise ValueError("too many files to watch")
     return hashlib.sha256("\0".join(names).encode("utf-8", "surrogateescape")).hexdigest()
+
+
+def _read_private(entry: Path) -> Any:
+    """Return the JSON in a file; raise PermissionError if another user can have written it."""
+    with entry.open(encoding="utf-8") as file:
+        status = os.fstat(file.fileno())
+        if status.st_uid != os.geteuid() or status.st_mode & _OTHERS_WRITE:
+            raise PermissionError(f"'{entry}' is not private")
+        return json.loads(file.read(ENTRY_BYTES_MAX))
 
 
 def _write(target: Path, text: str) -> None:

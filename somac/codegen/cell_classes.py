@@ -1,10 +1,11 @@
-"""The class of a cell: declarations as data, a method per handler (docs/architecture.md)."""
+"""Collects what `templates/cell.py.j2` renders for a cell: declarations and lowered methods."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import count
+from typing import NamedTuple
 
 from somart.values.string_format import float_text
 
@@ -12,387 +13,424 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.printer import expr_text, params_text, type_text
 from ..frontend.program import handlers_of, sections
+from ..frontend.source import Span
 from ..resolve.access_control import access_of
 from ..resolve.index_queries import analyze_queries
 from ..resolve.jobs import is_outside
 from ..resolve.scale_settings import scale_of
 from .calls import specialized_method
-from .code_writer import CodeWriter
-from .literals import data, docstring, string, tuple_of
-from .lowering import RETURN, ModuleContext, into
-from .name_mangling import NameAllocator
+from .code_writer import CodeLine, CodeWriter, Method
+from .literals import value_of
+from .lowering import RETURN, ModuleContext
+from .native_handlers import NativeHandler, NativeLowering
 from .parameters import declared_text
 from .routines import Routine
 from .statements import RoutineLowering
-from .type_inference import PYTHON_TYPES, SpecializedTypes, TypeInference, specialized_types
+from .type_inference import PYTHON_TYPES, TypeInference, specialized_types
 from .unused_variables import mark_unused
 
+Property = tuple[object, ...]
+"""The name of a slot's or a state machine's property, followed by its arguments."""
 
-class CellWriter:
-    """Writes one class; interior cells are classes before it."""
+_COMPARISONS = ("==", "!=", "<", ">", "<=", ">=")
 
-    def __init__(self, module: ModuleContext, writer: CodeWriter, cell: n.Cell) -> None:
-        self.module = module
-        self.out = writer
-        self.cell = cell
-        self.names = module.routines.names.of(cell)
 
-    def write(self) -> None:
-        """The class statement with all that is in it."""
-        self._use("Cell")
-        self.out.span = self.cell.span
-        with self.out.suite(f"class {self.names.class_name}(Cell):"):
-            self.out.add(
-                docstring(f"cell {'.'.join(self.names.path)} — {format_location(self.cell)}")
-            )
-            self.out.blank()
-            self._metadata()
-            self._slots()
-            self._machines()
-            self._invariants()
-            for name, handler in handlers_of(self.cell).items():
-                self._handler(name, handler)
-            self._timers()
-            self._guards()
-            self._checks()
+class RuntimeEntry(NamedTuple):
+    class_name: str
+    args: tuple[object, ...]
 
-    def _use(self, name: str) -> str:
-        self.module.imports.add(name)
-        return name
+
+class Slot(NamedTuple):
+    span: Span
+    attribute: str
+    name: str
+    type: str
+    properties: list[Property]
+    shared: bool
+    indexes: Sequence[Sequence[str]]
+
+
+class Transition(NamedTuple):
+    source: str
+    target: str
+    guard: str | None  # the name of a method
+    effect: str | None
+
+
+class StateMachine(NamedTuple):
+    span: Span
+    attribute: str
+    name: str
+    initial: str
+    transitions: list[Transition]
+    properties: list[Property]
+    shared: bool
+
+
+class Invariant(NamedTuple):
+    span: Span
+    slots: list[str]
+    source: str
+    method: Method
+
+
+class Specialization(NamedTuple):
+    """A second method on Python's operators, for arguments that have exactly these types."""
+
+    method: Method
+    types: dict[str, str]
+
+
+class Handler(NamedTuple):
+    span: Span
+    name: str
+    title: str
+    declared_params: list[str]
+    options: dict[str, object]
+    read_only: bool
+    outside: bool
+    inner: bool
+    method: Method
+    native: NativeHandler | None
+    specialized: Specialization | None
+
+
+class Timer(NamedTuple):
+    span: Span
+    keyword: str  # "every" or "after"
+    milliseconds: int
+    calendar: n.Calendar | None
+    state: str | None
+    method: Method
+
+
+class TransitionHook(NamedTuple):
+    span: Span
+    keyword: str  # "guard" or "effect"
+    transition: n.Transition
+    method: Method
+
+
+class Assertion(NamedTuple):
+    span: Span
+    source: str
+    operator: str | None  # of a comparison, whose method returns both operands
+    method: Method
+    is_property: bool = False
+
+
+class PropertyTest(NamedTuple):
+    span: Span
+    name: str
+    variable: str
+    low: int
+    high: int
+    cases: int | None
+    type: str | None  # None for Int
+    method: Method
+    is_property: bool = True
+
+
+class CellClass(NamedTuple):
+    span: Span
+    class_name: str
+    name: str
+    path: str
+    kind: str
+    children: list[str]
+    awaits: list[str]
+    enqueues_jobs: bool
+    scale: dict[str, object] | None
+    runtime: list[RuntimeEntry] | None
+    slots: list[Slot]
+    machines: list[StateMachine]
+    invariants: list[Invariant]
+    handlers: list[Handler]
+    timers: list[Timer]
+    transition_hooks: list[TransitionHook]
+    tests: list[Assertion | PropertyTest]
+
+    def runtime_names(self) -> set[str]:
+        """Return the names that the template needs from the runtime, apart from method bodies."""
+        declarations: list[Slot | StateMachine] = [*self.slots, *self.machines]
+        methods = self.invariants, self.handlers, self.timers, self.transition_hooks, self.tests
+        needed = {
+            "Cell": True,
+            "ScaleSpec": self.scale is not None,
+            "SlotDecl": self.slots,
+            "MachineDecl": self.machines,
+            "Arrow": any(machine.transitions for machine in self.machines),
+            "Prop": any(declaration.properties for declaration in declarations),
+            "Calendar": any(timer.calendar for timer in self.timers),
+            "Value": any(methods),
+            "invariant": self.invariants,
+            "handler": self.handlers,
+        }
+        return {
+            *(name for name, used in needed.items() if used),
+            *(entry.class_name for entry in self.runtime or ()),
+            *(timer.keyword for timer in self.timers),
+            *("test_property" if test.is_property else "test_assert" for test in self.tests),
+        }
+
+
+class CellLowering:
+    """Lowers one cell to a `CellClass`. Its interior cells are classes of their own."""
+
+    def __init__(self, module: ModuleContext, cell: n.Cell) -> None:
+        self._module = module
+        self._routines = module.routines
+        self._cell = cell
+        self._names = module.routines.names.of(cell)
+
+    def lower(self) -> CellClass:
+        cell = self._cell
+        children = [child for section in sections(cell, n.Interior) for child in section.cells]
+        declarations = [one for face in sections(cell, n.Face) for one in face.declarations]
+        return CellClass(
+            span=cell.span,
+            class_name=self._names.class_name,
+            name=cell.name,
+            path=".".join(self._names.path),
+            kind=cell.kind,
+            children=[self._routines.names.of(child).class_name for child in children],
+            awaits=[
+                d.name for d in declarations if isinstance(d, n.Signature) and d.kind == "await"
+            ],
+            enqueues_jobs=any(isinstance(node, n.Later) for node in walk(cell, _in_cell)),
+            scale=self._scale(),
+            runtime=self._runtime_entries(),
+            slots=list(self._slots()),
+            machines=list(self._machines()),
+            invariants=list(self._invariants()),
+            handlers=[self._handler(name, one) for name, one in handlers_of(cell).items()],
+            timers=list(self._timers()),
+            transition_hooks=list(self._transition_hooks()),
+            tests=list(self._tests()) if cell.kind == "test" else [],
+        )
 
     # --- declarations ---
 
-    def _metadata(self) -> None:
-        cell = self.cell
-        self.out.add(f"soma_name = {string(cell.name)}")
-        if len(self.names.path) > 1:
-            self.out.add(f"soma_path = {string('.'.join(self.names.path))}")
-        if cell.kind != "cell":
-            self.out.add(f"soma_kind = {string(cell.kind)}")
-        children = [c for i in sections(cell, n.Interior) for c in i.cells]
-        if children:
-            listed = [self.module.routines.names.of(c).class_name for c in children]
-            self.out.add(f"soma_children = {tuple_of(listed)}")
-        awaits = [
-            string(d.name)
-            for face in sections(cell, n.Face)
-            for d in face.declarations
-            if isinstance(d, n.Signature) and d.kind == "await"
-        ]
-        if awaits:
-            self.out.add(f"soma_awaits = {tuple_of(awaits)}")
-        if any(isinstance(node, n.Later) for node in walk(cell, _in_cell)):
-            self.out.add("soma_stores = True")
-        self._scale()
-        self._runtime()
-        with self.out.suite("if TYPE_CHECKING:"):
-            self._use("App")
-            self.out.add("app: App")
-        self.out.blank()
-
-    def _scale(self) -> None:
-        scale = scale_of(self.cell)
+    def _scale(self) -> dict[str, object] | None:
+        scale = scale_of(self._cell)
         if scale is None:
-            return
-        texts = ("shard", "consistency", "memory", "disk")
-        listed = [f"{k}={string(str(v)) if k in texts else v}" for k, v in scale.items()]
-        self.out.add(f"soma_scale = {self._use('ScaleSpec')}({', '.join(listed)})")
+            return None
+        strings = ("shard", "consistency", "memory", "disk")
+        return {key: str(value) if key in strings else value for key, value in scale.items()}
 
-    def _runtime(self) -> None:
-        found = sections(self.cell, n.Runtime)
-        bare = any(not section.cells for section in sections(self.cell, n.Interior))
-        if not found and not bare:  # an interior without cells makes `run` show the state, too
-            return
-        entries = [text for s in found for e in s.entries if (text := self._runtime_entry(e))]
-        self.out.add(f"soma_runtime = {tuple_of(entries) if entries else '()'}")
+    def _runtime_entries(self) -> list[RuntimeEntry] | None:
+        found = sections(self._cell, n.Runtime)
+        bare = any(not section.cells for section in sections(self._cell, n.Interior))
+        if not found and not bare:  # an interior without cells also makes `run` print the state
+            return None
+        return [entry for s in found for node in s.entries if (entry := _runtime_entry(node))]
 
-    def _runtime_entry(self, entry: n.Node) -> str | None:
-        if isinstance(entry, n.Emit):
-            args = [data(a) for a in entry.args]
-            listed = f", {tuple_of(args)}" if args else ""
-            return f"{self._use('RuntimeEmit')}({string(entry.name)}{listed})"
-        if isinstance(entry, n.Connect):
-            listed = ", ".join(string(t) for t in (entry.cell, entry.signal, entry.target))
-            return f"{self._use('RuntimeConnect')}({listed})"
-        if isinstance(entry, n.Start):
-            return f"{self._use('RuntimeStart')}({string(entry.cell)})"
-        return None
+    def _slots(self) -> Iterator[Slot]:
+        declared = [slot for memory in sections(self._cell, n.Memory) for slot in memory.slots]
+        last = {slot.name: slot for slot in declared}  # the last declaration of a name counts
+        for slot in declared:
+            if last[slot.name] is slot:
+                implied = [(name,) for name in self._routines.implied(slot)]
+                yield Slot(
+                    slot.span,
+                    self._names.slots[slot.name],
+                    slot.name,
+                    type_text(slot.type),
+                    [*map(_property, slot.properties), *implied],
+                    self._routines.shares(self._cell, slot),
+                    analyze_queries(self._routines.program).indexes(slot),
+                )
 
-    def _slots(self) -> None:
-        for memory in sections(self.cell, n.Memory):
-            for slot in memory.slots:
-                self.out.span = slot.span
-                if self.cell_slot(slot):
-                    self._slot(slot)
-
-    def cell_slot(self, slot: n.Slot) -> bool:
-        """Of slots that share a name the last declaration counts."""
-        same = [s for m in sections(self.cell, n.Memory) for s in m.slots if s.name == slot.name]
-        return same[-1] is slot
-
-    def _slot(self, slot: n.Slot) -> None:
-        parts = [string(slot.name), string(type_text(slot.type))]
-        props = [self._prop(p) for p in slot.properties]
-        props += [f"{self._use('Prop')}({string(p)})" for p in self.module.routines.implied(slot)]
-        if props:
-            parts.append(tuple_of(props))
-        if self.module.routines.shares(self.cell, slot):
-            parts.append("shared=True")
-        if indexes := analyze_queries(self.module.routines.program).indexes(slot):
-            listed = [tuple_of([string(column) for column in columns]) for columns in indexes]
-            parts.append(f"indexes={tuple_of(listed)}")
-        name = self.names.slots[slot.name]
-        self.out.add(f"{name} = {self._use('SlotDecl')}({', '.join(parts)})")
-
-    def _prop(self, prop: n.Property) -> str:
-        listed = ", ".join([string(prop.name), *(data(a) for a in prop.args)])
-        return f"{self._use('Prop')}({listed})"
-
-    def _machines(self) -> None:
-        number = 0
-        written: set[str] = set()
-        for machine in sections(self.cell, n.Machine):
-            self.out.span = machine.span
-            arrows = []
-            for arrow in machine.transitions:
-                parts = [string(arrow.source), string(arrow.target)]
-                number += 1
-                if arrow.guard is not None:
-                    parts.append(f'guard="_guard_{number}"')
-                if arrow.effect is not None:
-                    parts.append(f'effect="_effect_{number}"')
-                arrows.append(f"{self._use('Arrow')}({', '.join(parts)})")
-            if machine.name in written:
-                continue
-            written.add(machine.name)
-            parts = [string(machine.name), string(machine.initial), tuple_of(arrows)]
-            if machine.properties:
-                parts.append(f"props={tuple_of([self._prop(p) for p in machine.properties])}")
-            if sections(self.cell, n.Scale):
-                parts.append("shared=True")
-            name = self.names.machines[machine.name]
-            self.out.add(f"{name} = {self._use('MachineDecl')}({', '.join(parts)})")
+    def _machines(self) -> Iterator[StateMachine]:
+        numbers = count(1)
+        seen: set[str] = set()
+        for machine in sections(self._cell, n.Machine):
+            transitions = [
+                Transition(
+                    edge.source,
+                    edge.target,
+                    None if edge.guard is None else f"_guard_{number}",
+                    None if edge.effect is None else f"_effect_{number}",
+                )
+                for edge, number in zip(machine.transitions, numbers, strict=False)
+            ]
+            if machine.name not in seen:
+                seen.add(machine.name)
+                yield StateMachine(
+                    machine.span,
+                    self._names.machines[machine.name],
+                    machine.name,
+                    machine.initial,
+                    transitions,
+                    [*map(_property, machine.properties)],
+                    shared=bool(sections(self._cell, n.Scale)),
+                )
 
     # --- methods ---
 
-    def _method(
-        self, name: str, params: Sequence[str], routine: Routine, note: str, result: str = "Value"
-    ) -> None:
-        """One method; `params` are annotated already."""
-        self._use("Value")
-        head = "async def" if routine.is_async else "def"
-        listed = ", ".join(["self", *params])
-        with self.out.suite(f"{head} {name}({listed}) -> {result}:"):
-            if note:
-                self.out.add(docstring(note))
-            self._body(routine)
+    def _method(self, name: str, params: Sequence[str], routine: Routine, span: Span) -> Method:
+        return Method(name, params, self._body(routine, span), routine.is_async)
 
-    def _body(self, routine: Routine, kinds: TypeInference | None = None) -> None:
-        module = self.module
-        if kinds is not None:
-            module = replace(module, kinds=kinds)
-        start = len(self.out.lines)
-        lowering = RoutineLowering(module, routine, self.out)
+    def _body(
+        self, routine: Routine, span: Span, types: TypeInference | None = None
+    ) -> list[CodeLine]:
+        module = self._module if types is None else replace(self._module, kinds=types)
+        out = CodeWriter(span)
+        lowering = RoutineLowering(module, routine, out)
         lowering.begin()
         if isinstance(routine.body, n.Block):
             lowering.block(routine.body.statements, RETURN)
         else:
-            self.out.span = routine.body.span
+            out.span = routine.body.span
             lowering.deliver_expr(routine.body, RETURN)
-        mark_unused(self.out.lines, start, routine)
+        mark_unused(out.lines, routine)
+        return out.lines
 
-    def _decorate(self, text: str, span: n.Node) -> None:
-        self.out.blank()
-        self.out.span = span.span
-        self.out.add(text)
-
-    def _handler(self, name: str, handler: n.Handler) -> None:
-        routine = self.module.routines.of(handler.body)
-        record = ["record=True"] if "record" in handler.annotations else []
-        memory = ["memory_only=True"] if routine.is_async and not routine.outside else []
-        steps = ["steps=True"] if routine.in_steps else []
-        changes = [] if record or routine.changes else ["changes=False"]
-        stored = ["outside=True"] if is_outside(routine.source) else []
-        stored += ["inner=True"] if id(handler.body) in self.module.routines.inner else []
-        params = (string(declared_text(param)) for param in handler.params)
-        told = [*self._response_options(routine), *self._access_options(handler)]
-        listed = ", ".join(
-            [string(name), *params, *told, *record, *memory, *steps, *changes, *stored]
-        )
-        self._decorate(f"@{self._use('handler')}({listed})", handler)
-        note = f"on {name}({params_text(handler.params)}) — {format_location(handler)}"
-        method = self.names.handlers[name]
+    def _handler(self, name: str, handler: n.Handler) -> Handler:
+        routine = self._routines.of(handler.body)
+        public = self._names.handlers[name]
+        params = self._module.parameters.of(routine)
+        native = specialized = None
         if routine.native:
-            from .native_handlers import NativeLowering  # few programs need its passes
-
-            NativeLowering(self.module, routine, self.out, method).write(note)
-            return
-        special = specialized_types(self.module.kinds, routine)
-        if special is None:
-            self._method(method, self.module.parameters.of(routine), routine, note)
+            native = NativeLowering(self._module, routine, CodeWriter(handler.span)).lower(public)
+            method = Method(public, params, [])
         else:
-            self._specialized_handler(method, routine, note, special)
+            method = self._method(public, params, routine, handler.span)
+            specialized = self._specialization(public, routine, handler.span)
+        return Handler(
+            span=handler.span,
+            name=name,
+            title=f"{name}({params_text(handler.params)})",
+            declared_params=[declared_text(param) for param in handler.params],
+            options=self._handler_options(handler, routine),
+            read_only=not ("record" in handler.annotations or routine.changes),
+            outside=is_outside(routine.source),
+            inner=id(handler.body) in self._routines.inner,
+            method=method,
+            native=native,
+            specialized=specialized,
+        )
 
-    def _response_options(self, routine: Routine) -> list[str]:
-        """What callers from outside are told of the answer."""
-        answers = self.module.answers
-        value, made = answers.value(routine), answers.of(routine)
-        found = [] if value is None else [f"returns={string(type_text(value))}"]
-        return [*found, f"answers={tuple_of(list(map(string, made)))}"] if made else found
-
-    def _access_options(self, handler: n.Handler) -> list[str]:
-        """What the outside has to know of a handler that asks who calls, or for the request."""
-        requests = self.module.routines.program.requests(handler)
+    def _handler_options(self, handler: n.Handler, routine: Routine) -> dict[str, object]:
+        """Return the keywords of `@handler`: its response, who may call it and how it runs."""
+        returns = self._module.answers.value(routine)
         access = access_of(handler)
-        if access is None and not requests:
-            return []
-        names = {"requests": requests}
-        found = []
-        if access is not None:
-            names |= {"roles": access.roles, "signed": access.signed}
-            found += ["user=True"] if access.user else []
-        found += [
-            f"{key}={tuple_of([string(one) for one in listed])}"
-            for key, listed in names.items()
-            if listed
-        ]
-        return found
+        return {
+            "returns": None if returns is None else type_text(returns),
+            "answers": self._module.answers.of(routine),
+            "user": access and access.user,
+            "requests": self._routines.program.requests(handler),
+            "roles": access and access.roles,
+            "signed": access and access.signed,
+            "record": "record" in handler.annotations,
+            "memory_only": routine.is_async and not routine.outside,
+            "steps": routine.in_steps,
+        }
 
-    def _specialized_handler(
-        self, method: str, routine: Routine, note: str, special: SpecializedTypes
-    ) -> None:
-        """A hot handler: arguments of the declared kinds go to a version on Python's operators."""
-        self._use("Value")
-        word = "async def" if routine.is_async else "def"
-        params = {routine.names.of(v): PYTHON_TYPES[kind] for v, kind in special.assumed.items()}
-        listed = ", ".join(["self", *self.module.parameters.of(routine)])
-        passed = ", ".join(params)
-        checks = [f"type({name}) is {kind}" for name, kind in params.items()]
-        fast = specialized_method(method)
-        wait = "await " if routine.is_async else ""
-        with self.out.suite(f"{word} {method}({listed}) -> Value:"):
-            self.out.add(docstring(note))
-            with self.out.suite(f"if {' and '.join(checks)}:"):
-                self.out.add(f"return {wait}self.{fast}({passed})")
-            self._body(routine)
-        self.out.blank()
-        typed = [f"{name}: {kind}" for name, kind in params.items()]
-        with self.out.suite(f"{word} {fast}({', '.join(['self', *typed])}) -> Value:"):
-            self._body(routine, special)
+    def _specialization(self, public: str, routine: Routine, span: Span) -> Specialization | None:
+        special = specialized_types(self._module.kinds, routine)
+        if special is None:
+            return None
+        types = {routine.names.of(v): PYTHON_TYPES[kind] for v, kind in special.assumed.items()}
+        params = [f"{name}: {annotation}" for name, annotation in types.items()]
+        body = self._body(routine, span, special)
+        method = Method(specialized_method(public), params, body, routine.is_async)
+        return Specialization(method, types)
 
-    def _invariants(self) -> None:
-        number = 0
-        for memory in sections(self.cell, n.Memory):
-            listed = ", ".join(string(slot.name) for slot in memory.slots)
-            for expr in memory.invariants if memory.slots else ():  # else nothing can break it
-                number += 1
-                source = string(expr_text(expr))
-                self._decorate(f"@{self._use('invariant')}({listed}, source={source})", expr)
-                params = ["_slot_len: int", "_slot_name: str", "_key: str"]
-                routine = self.module.routines.of(expr)
-                self._method(f"_invariant_{number}", params, routine, "")
+    def _invariants(self) -> Iterator[Invariant]:
+        numbers = count(1)
+        params = ("_slot_len: int", "_slot_name: str", "_key: str")
+        for memory in sections(self._cell, n.Memory):
+            slots = [slot.name for slot in memory.slots]
+            for expr in memory.invariants if slots else ():  # else no write can violate it
+                routine = self._routines.of(expr)
+                method = self._method(f"_invariant_{next(numbers)}", params, routine, expr.span)
+                yield Invariant(expr.span, slots, expr_text(expr), method)
 
-    def _timers(self) -> None:
-        """In source order: so they are announced, and run when they are due together (§3)."""
+    def _timers(self) -> Iterator[Timer]:
+        """Yield timers in source order, which is also the order of those due at the same time."""
         numbers = {"every": count(1), "after": count(1)}
-        for timer in self.cell.sections:
-            if isinstance(timer, n.Every | n.After):
-                word = "every" if isinstance(timer, n.Every) else "after"
-                self._decorate(f"@{self._use(word)}({self._schedule(timer)})", timer)
-                routine = self.module.routines.of(timer.body)
-                name = f"_{word}_{next(numbers[word])}"
-                params = ["_id: str"] if isinstance(timer, n.After) and timer.state else ()
-                self._method(name, params, routine, f"{word} — {format_location(timer)}")
+        for timer in self._cell.sections:
+            if isinstance(timer, n.Every):
+                keyword, calendar, state = "every", timer.calendar, None
+            elif isinstance(timer, n.After):
+                keyword, calendar, state = "after", None, timer.state
+            else:
+                continue
+            name, params = f"_{keyword}_{next(numbers[keyword])}", ["_id: str"] if state else []
+            method = self._method(name, params, self._routines.of(timer.body), timer.span)
+            yield Timer(timer.span, keyword, timer.milliseconds, calendar, state, method)
 
-    def _schedule(self, timer: n.Every | n.After) -> str:
-        """Milliseconds, or times of the calendar."""
-        if isinstance(timer, n.After):
-            state = f", state={string(timer.state)}" if timer.state else ""
-            return f"{timer.milliseconds:_}{state}"
-        if timer.calendar is None:
-            return f"{timer.milliseconds:_}"
-        calendar = timer.calendar
-        args = [tuple_of([string(t) for t in calendar.times])]
-        if calendar.weekdays:
-            args.append(f"weekdays={tuple_of([string(day) for day in calendar.weekdays])}")
-        if calendar.day:
-            args.append(f"day={calendar.day}")
-        return f"{self._use('Calendar')}({', '.join(args)}, zone={string(calendar.zone)})"
-
-    def _guards(self) -> None:
-        number = 0
-        params = ["_from: str", "_to: str", "_id: str"]
-        for machine in sections(self.cell, n.Machine):
-            for arrow in machine.transitions:
-                number += 1
-                title = f"{arrow.source} -> {arrow.target} — {format_location(arrow)}"
-                for word, body in (("guard", arrow.guard), ("effect", arrow.effect)):
-                    if body is not None:
-                        self.out.blank()
-                        self.out.span = body.span
-                        routine = self.module.routines.of(body)
-                        self._method(f"_{word}_{number}", params, routine, f"{word} of {title}")
+    def _transition_hooks(self) -> Iterator[TransitionHook]:
+        params = ("_from: str", "_to: str", "_id: str")
+        edges = (edge for one in sections(self._cell, n.Machine) for edge in one.transitions)
+        for number, edge in enumerate(edges, 1):
+            for keyword, body in (("guard", edge.guard), ("effect", edge.effect)):
+                if body is not None:
+                    routine = self._routines.of(body)
+                    method = self._method(f"_{keyword}_{number}", params, routine, body.span)
+                    yield TransitionHook(body.span, keyword, edge, method)
 
     # --- test cells ---
 
-    def _checks(self) -> None:
-        if self.cell.kind != "test":
-            return
-        rules = [r for s in sections(self.cell, n.Rules) for r in s.rules]
-        asserts, properties = count(1), count(1)
-        for rule in rules:  # in source order, in which they are reported
-            if isinstance(rule, n.Assert):
-                self._assert(next(asserts), rule)
-            elif isinstance(rule, n.PropertyTest):
-                self._property(next(properties), rule)
+    def _tests(self) -> Iterator[Assertion | PropertyTest]:
+        """Yield the tests in source order, in which they are reported."""
+        assertions, properties = count(1), count(1)
+        for section in sections(self._cell, n.Rules):
+            for rule in section.rules:
+                if isinstance(rule, n.Assert):
+                    yield self._assertion(f"_assert_{next(assertions)}", rule)
+                elif isinstance(rule, n.PropertyTest):
+                    yield self._property_test(f"_property_{next(properties)}", rule)
 
-    def _assert(self, number: int, rule: n.Assert) -> None:
-        routine = self.module.routines.of(rule.value)
-        value, source = rule.value, string(assert_text(rule.value))
-        comparison = isinstance(value, n.Binary) and value.op in ("==", "!=", "<", ">", "<=", ">=")
-        op = f", op={string(value.op)}" if comparison and isinstance(value, n.Binary) else ""
-        self._decorate(f"@{self._use('test_assert')}({source}{op})", rule)
-        if not (comparison and isinstance(value, n.Binary)):
-            self._method(f"_assert_{number}", (), routine, "")
-            return
-        self._use("Value")
-        head = "async def" if routine.is_async else "def"
-        with self.out.suite(f"{head} _assert_{number}(self) -> tuple[Value, Value]:"):
-            lowering = RoutineLowering(self.module, routine, self.out)
-            left, right = lowering.operands((value.left, value.right))
-            self.out.add(f"return {left.text}, {right.text}")
+    def _assertion(self, name: str, rule: n.Assert) -> Assertion:
+        value, routine = rule.value, self._routines.of(rule.value)
+        if not (isinstance(value, n.Binary) and value.op in _COMPARISONS):
+            method = self._method(name, (), routine, rule.span)
+            return Assertion(rule.span, _assertion_text(value), None, method)
+        out = CodeWriter(rule.span)
+        lowering = RoutineLowering(self._module, routine, out)
+        left, right = lowering.operands((value.left, value.right))
+        out.add(f"return {left.text}, {right.text}")
+        method = Method(name, (), out.lines, routine.is_async, "tuple[Value, Value]")
+        return Assertion(rule.span, _assertion_text(value), value.op, method)
 
-    def _property(self, number: int, rule: n.PropertyTest) -> None:
-        parts = [string(rule.name), string(rule.variable), str(rule.low), str(rule.high)]
-        if rule.count is not None:
-            parts.append(f"count={rule.count}")
-        if rule.type != "Int":
-            parts.append(f"type_name={string(rule.type)}")
-        routine = self.module.routines.of(rule.ensures)
-        name = routine.names.of(routine.scopes.function.variables[0])
-        self._decorate(f"@{self._use('test_property')}({', '.join(parts)})", rule)
-        self._method(f"_property_{number}", (f"{name}: Value",), routine, "")
+    def _property_test(self, name: str, rule: n.PropertyTest) -> PropertyTest:
+        routine = self._routines.of(rule.ensures)
+        param = routine.names.of(routine.scopes.function.variables[0])
+        method = self._method(name, [f"{param}: Value"], routine, rule.span)
+        type_name = None if rule.type == "Int" else rule.type
+        return PropertyTest(
+            rule.span, rule.name, rule.variable, rule.low, rule.high, rule.count, type_name, method
+        )
 
 
-# --- data ----------------------------------------------------------------------------------------
+def _property(node: n.Property) -> Property:
+    return (node.name, *map(value_of, node.args))
 
 
-def format_location(node: n.Node) -> str:
-    """Where a node stands, for documentation: `app.cell:9`."""
-    return f"{node.span.source.path.rsplit('/', 1)[-1]}:{node.span.line}"
+def _runtime_entry(node: n.Node) -> RuntimeEntry | None:
+    if isinstance(node, n.Emit):
+        args = [value_of(arg) for arg in node.args]
+        return RuntimeEntry("RuntimeEmit", (node.name, args) if args else (node.name,))
+    if isinstance(node, n.Connect):
+        return RuntimeEntry("RuntimeConnect", (node.cell, node.signal, node.target))
+    if isinstance(node, n.Start):
+        return RuntimeEntry("RuntimeStart", (node.cell,))
+    return None
 
 
 def _in_cell(node: n.Node) -> bool:
-    """Whether what is below a node belongs to the same cell."""
+    """Return whether the children of a node belong to the same cell."""
     return not isinstance(node, n.Interior)
 
 
-def assert_text(node: n.Node) -> str:
-    """An asserted expression as `soma test` re-prints it (core §4.3)."""
+def _assertion_text(node: n.Node) -> str:
+    """Return an asserted expression as `soma test` prints it."""
     if isinstance(node, n.Binary):
-        return f"{assert_text(node.left)} {node.op} {assert_text(node.right)}"
+        return f"{_assertion_text(node.left)} {node.op} {_assertion_text(node.right)}"
     if isinstance(node, n.Call):
-        return f"{node.name}({', '.join(assert_text(a) for a in node.args)})"
+        return f"{node.name}({', '.join(_assertion_text(a) for a in node.args)})"
     if isinstance(node, n.Name):
         return node.name
     if isinstance(node, n.Bool):
@@ -404,8 +442,5 @@ def assert_text(node: n.Node) -> str:
     if isinstance(node, n.Str):
         return f'"{node.value}"'
     if isinstance(node, n.Unary) and node.op == "-":
-        return f"0 - {assert_text(node.operand)}"
+        return f"0 - {_assertion_text(node.operand)}"
     return "?" if isinstance(node, n.Unit | n.Duration | n.Percent) else "..."
-
-
-__all__ = ["CellWriter", "NameAllocator", "into"]

@@ -50,15 +50,14 @@ def integer(value: int) -> str:
     return str(value) if abs(value) < 10**4000 else hex(value)
 
 
-def docstring(text: str) -> str:
-    """A one-line docstring; what could end or escape it becomes a blank."""
-    safe = "".join(c if c.isprintable() and c not in '"\\' else " " for c in text)
-    return f'"""{safe}"""'
-
-
 def tuple_of(items: list[str]) -> str:
     """A Python tuple display of these expressions."""
     return f"({items[0]},)" if len(items) == 1 else f"({', '.join(items)})"
+
+
+def dict_of(items: Mapping[str, str]) -> str:
+    """Return a Python dict display with string keys and these expressions as values."""
+    return f"{{{', '.join(f'{string(key)}: {value}' for key, value in items.items())}}}"
 
 
 def literal(value: object) -> str:
@@ -68,7 +67,7 @@ def literal(value: object) -> str:
     if isinstance(value, tuple | list):
         return tuple_of([literal(item) for item in value])
     if isinstance(value, Mapping):
-        return f"{{{', '.join(f'{literal(k)}: {literal(v)}' for k, v in value.items())}}}"
+        return dict_of({key: literal(item) for key, item in value.items()})
     if value is None or isinstance(value, bool):
         return str(value)
     if isinstance(value, int):
@@ -78,16 +77,10 @@ def literal(value: object) -> str:
     raise TypeError(f"no Python literal for {type(value).__name__}")
 
 
-def data(node: n.Node) -> str:
-    """A literal as data; names count as Strings (core §5.2)."""
+def value_of(node: n.Node) -> object:
+    """Return the value of a literal; a name counts as a string, a duration as milliseconds."""
     if isinstance(node, n.Duration):
-        return str(node.milliseconds)
-    if isinstance(node, n.Float | n.Percent):
-        return float_literal(node.value)
-    if isinstance(node, n.Bool):
-        return str(node.value)
-    if isinstance(node, n.Int):
-        return integer(node.value)
-    if isinstance(node, n.Str):
-        return string(node.value)
-    return string(node.name) if isinstance(node, n.Name) else "None"
+        return node.milliseconds
+    if isinstance(node, n.Float | n.Percent | n.Bool | n.Int | n.Str):
+        return node.value
+    return node.name if isinstance(node, n.Name) else None

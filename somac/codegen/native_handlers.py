@@ -7,6 +7,7 @@ private one does the work and is what other native handlers call.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
@@ -14,8 +15,8 @@ from ..resolve.call_syntax import calls
 from ..resolve.name_resolution import HandlerCall
 from ..resolve.scopes import Var
 from . import type_inference as k
-from .code_writer import CodeWriter
-from .literals import docstring, string
+from .code_writer import CodeWriter, Method
+from .literals import string
 from .lowering import DROP, NOT, PRODUCT, RETURN, SIGN, SUM, Dest, ModuleContext, PyExpr
 from .native_builtins import NativeBuiltins
 from .native_sign_analysis import NATURAL, POSITIVE, SignAnalysis
@@ -31,39 +32,44 @@ _ZERO = {k.INT: "0", k.FLOAT: "0.0", k.BOOL: "False", k.STRING: '""'}
 KNOWN_MOST = 1 << 19  # results that a recursive handler keeps; of more the older half is forgotten
 
 
+class MemoTable(NamedTuple):
+    """The class attribute that caches a recursive handler's results; `key` is a Python type."""
+
+    name: str
+    key: str
+
+
+class NativeHandler(NamedTuple):
+    """The typed method of a native handler, and the arguments that the public one passes to it."""
+
+    method: Method
+    arguments: list[str]
+    memo: MemoTable | None
+
+
 class NativeLowering(NativeBuiltins):
     """Lowers one native handler."""
 
-    def __init__(
-        self, module: ModuleContext, routine: Routine, writer: CodeWriter, method: str
-    ) -> None:
+    def __init__(self, module: ModuleContext, routine: Routine, writer: CodeWriter) -> None:
         super().__init__(module, routine, writer)
-        self.public = method
         self.native = infer_native_types(module.routines, routine)
         self.signs = SignAnalysis(self.native)
         self.remember = ""  # what takes a result to keep it, as the text of a call without its end
 
-    def write(self, note: str) -> None:
-        """Both methods; the decorator of the public one has been written."""
-        variables = [v for v in self.function.variables if v.origin == "param"]
-        inner = native_method(self.routines, self.routine)
-        listed = ", ".join(["self", *self.module.parameters.of(self.routine)])
-        self.use("Value")
-        with self.out.suite(f"def {self.public}({listed}) -> Value:"):
-            self.out.add(docstring(note))
-            passed = ", ".join(self._argument_of(v) for v in variables)
-            self.out.add(f"return self.{inner}({passed})")
-        self.out.blank()
-        known = self._declare_memo_table(variables) if self._memoised() else ""
-        typed = [f"{self.py(v)}: {self._parameter_type(v)}" for v in variables]
-        result = self._native_type(self.native.result)
-        with self.out.suite(f"def {inner}({', '.join(['self', *typed])}) -> {result}:"):
-            start, body = len(self.out.lines), self.routine.body
-            if known:
-                self._emit_memo_lookup(known, variables)
-            if isinstance(body, n.Block):
-                self.block(body.statements, RETURN)
-            mark_unused(self.out.lines, start, self.routine)
+    def lower(self, public: str) -> NativeHandler:
+        """Lower the handler whose public method has this name."""
+        params = [v for v in self.function.variables if v.origin == "param"]
+        arguments = [self._argument_of(v) for v in params]
+        memo = self._memo_table(public, params) if self._memoised() else None
+        typed = [f"{self.py(v)}: {self._parameter_type(v)}" for v in params]
+        if memo is not None:
+            self._emit_memo_lookup(memo.name, params)
+        if isinstance(self.routine.body, n.Block):
+            self.block(self.routine.body.statements, RETURN)
+        mark_unused(self.out.lines, self.routine)
+        name = native_method(self.routines, self.routine)
+        method = Method(name, typed, self.out.lines, result=self._native_type(self.native.result))
+        return NativeHandler(method, arguments, memo)
 
     def _argument_of(self, var: Var) -> str:
         """What comes from outside, as the parameter's type has it."""
@@ -100,20 +106,18 @@ class NativeLowering(NativeBuiltins):
         scalar = all(kinds[v] in SCALARS for v in params) and self.native.result in SCALARS
         return scalar and bool(params) and _pure_recursion(self.routines, self.routine)
 
-    def _declare_memo_table(self, params: Sequence[Var]) -> str:
-        """Declares the attribute that holds the results by arguments, and returns its name.
+    def _memo_table(self, public: str, params: Sequence[Var]) -> MemoTable:
+        """Allocate the attribute that holds the results by arguments.
 
         Python's own `lru_cache` would put a C function between two levels of a recursion, of which
         there may only be a few hundred from Python 3.12 on.
         """
         names = self.routines.names.of(self.routine.cell)
-        name = names.namer.fresh(f"_{self.public.strip('_')}_known")
+        name = names.namer.fresh(f"_{public.strip('_')}_known")
         kinds = [self._parameter_type(v) for v in params]
         key = kinds[0] if len(kinds) == 1 else f"tuple[{', '.join(kinds)}]"
-        result = self._native_type(self.native.result)
-        self.out.add(f"{name}: dict[{key}, {result}] = {self.use('native')}.no_results()")
-        self.out.blank()
-        return name
+        self.use("native")
+        return MemoTable(name, key)
 
     def _emit_memo_lookup(self, name: str, params: Sequence[Var]) -> None:
         """Returns the result for these arguments if it is known."""

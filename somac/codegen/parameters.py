@@ -11,7 +11,7 @@ from ..frontend.program import Program
 from ..resolve.call_syntax import calls
 from ..resolve.name_resolution import HandlerCall
 from .collection_types import ANY, BOOL, FLOAT, INT, INTS, LIST, MAP, NONE, STRING, UNIT
-from .literals import data
+from .literals import literal, value_of
 from .routines import Routine
 from .type_inference import PYTHON_TYPES, TypeInference
 
@@ -87,7 +87,7 @@ def _matches_type(kinds: TypeInference, routine: Routine, arg: n.Node, wanted: n
 
 def default_text(param: n.Param) -> str:
     """What a parameter is where a call leaves it out, as Python."""
-    return "None" if param.default is None else data(param.default)
+    return "None" if param.default is None else literal(value_of(param.default))
 
 
 def declared_text(param: n.Param) -> str:

@@ -1,27 +1,67 @@
-"""Renders the templates of generated packages, each value escaped for the place where it lands."""
+"""Renders the files in `templates/`, with a filter to escape each value for where it lands."""
 
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 import jinja2
 
-from .literals import literal, string
+from ..frontend.source import Span
+from .code_writer import INDENT, CodeLine
+from .literals import dict_of, literal, string, tuple_of
+
+LineTable = tuple[tuple[int, Span], ...]
+"""For each line of a generated module that has one, its number (from 1) and its source."""
+
+_ORIGIN = "\0"
+"""Separates a rendered line from the index of its span. Every filter escapes or drops it."""
+
+_METHOD_BODY_DEPTH = 2
 
 
 def template_folder() -> Path:
-    """Where the templates lie: beside somac in a checkout, inside it when installed."""
+    """Return the templates' folder: beside somac in a checkout, inside it when installed."""
     package = Path(__file__).resolve().parent.parent
     installed = package / "templates"
     return installed if installed.is_dir() else package.parent / "templates"
 
 
+class BytecodeStore(Protocol):
+    """Where compiled templates are kept between runs; `get` returns no bytes for a miss."""
+
+    def get(self, key: str) -> bytes: ...
+
+    def set(self, key: str, value: bytes, timeout: int | None = None) -> None: ...
+
+
+def cache_templates_in(store: BytecodeStore) -> None:
+    """Keep the bytecode of the templates that are loaded from now on in `store`."""
+    # Despite its name, this class adapts any object with `get` and `set`.
+    _environment().bytecode_cache = jinja2.MemcachedBytecodeCache(store)
+
+
 def render(name: str, /, **values: Any) -> str:
-    """The text of a template. A value that is missing is an error, not an empty text."""
+    """Render a template. A missing value is an error, not an empty string."""
     return _environment().get_template(name).render(**values)
+
+
+def render_mapped(name: str, /, **values: Any) -> tuple[str, LineTable]:
+    """Render a template that uses `origin` and `statements`; return its text and line table."""
+    spans: list[Span] = []
+    lines = render(name, _spans=spans, **values).split("\n")
+    table = []
+    span = None
+    for number, line in enumerate(lines, 1):
+        text, marked, index = line.partition(_ORIGIN)
+        if marked:
+            lines[number - 1], span = text, spans[int(index)]
+        if text and span is not None:
+            table.append((number, span))
+    return "\n".join(lines), tuple(table)
 
 
 @cache
@@ -31,24 +71,74 @@ def _environment() -> jinja2.Environment:
         undefined=jinja2.StrictUndefined,
         keep_trailing_newline=True,
         trim_blocks=True,
+        lstrip_blocks=True,
+        auto_reload=False,
         autoescape=False,  # the targets are Python, TOML and Markdown: see the filters
     )
-    environment.filters.update(toml=toml_string, docstring=docstring_text, line=one_line)
-    environment.filters.update(suffixed=lambda text, ending: f"{text}{ending}")
-    environment.filters.update(string=string, literal=literal)
+    environment.globals.update(arguments=_arguments, more_arguments=_more_arguments)
+    environment.filters.update(
+        dict_of=dict_of,
+        docstring=docstring_text,
+        line=one_line,
+        literal=literal,
+        location=_location,
+        origin=_origin,
+        statements=_statements,
+        string=string,
+        suffixed=lambda text, ending: f"{text}{ending}",
+        toml=toml_string,
+        tuple_of=tuple_of,
+    )
     return environment
 
 
 def toml_string(text: str) -> str:
-    """A TOML basic string. JSON's escapes are TOML's, but for DEL."""
+    """Return a TOML basic string. JSON's escapes are TOML's, except for DEL."""
     return json.dumps(text, ensure_ascii=False).replace("\x7f", "\\u007f")
 
 
 def docstring_text(text: str) -> str:
-    """Text that is safe inside a triple-quoted docstring: no quotes, backslashes, controls."""
+    """Blank out what could end or escape a docstring: quotes, backslashes and controls."""
     return "".join(c if c.isprintable() and c not in '"\\' else " " for c in text)
 
 
 def one_line(text: str) -> str:
-    """Text without line breaks or other control characters."""
+    """Blank out line breaks and other control characters."""
     return "".join(c if c.isprintable() else " " for c in text)
+
+
+def _arguments(*values: object, **keywords: object) -> str:
+    """Return an argument list of literals, without the keywords that are None, False or empty."""
+    given = [
+        f"{name}={literal(value)}"
+        for name, value in keywords.items()
+        if value or type(value) in (int, float)
+    ]
+    return ", ".join([*map(literal, values), *given])
+
+
+def _more_arguments(**keywords: object) -> str:
+    """Like `_arguments`, to continue an argument list."""
+    listed = _arguments(**keywords)
+    return f", {listed}" if listed else ""
+
+
+def _location(span: Span) -> str:
+    """Return a position such as `app.cell:9`, escaped for a docstring."""
+    return docstring_text(f"{span.source.path.rsplit('/', 1)[-1]}:{span.line}")
+
+
+@jinja2.pass_context
+def _origin(context: jinja2.runtime.Context, span: Span) -> str:
+    """Return the marker that ends a line generated for `span`; `render_mapped` removes it."""
+    spans: list[Span] = context["_spans"]
+    spans.append(span)
+    return f"{_ORIGIN}{len(spans) - 1}"
+
+
+@jinja2.pass_context
+def _statements(context: jinja2.runtime.Context, lines: Sequence[CodeLine]) -> str:
+    """Return the body of a method. The template has indented its first line."""
+    return f"\n{INDENT * _METHOD_BODY_DEPTH}".join(
+        f"{INDENT * line.depth}{line.text}{_origin(context, line.span)}" for line in lines
+    )

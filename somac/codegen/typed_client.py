@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import keyword
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
 
 from somart.validation.handler_signature import CATCH_ALL
 
@@ -11,12 +12,11 @@ from ..frontend import nodes as n
 from ..frontend.printer import params_text, type_text
 from ..frontend.program import Program, handlers_of
 from ..resolve.access_control import SIGNED, names_of
-from .code_writer import CodeLine, CodeWriter
-from .literals import docstring, string
 from .name_mangling import NameAllocator, attribute_name, class_name, python_name
 from .parameters import default_text
 from .response_types import ResponseAnalysis
 from .routines import Routines
+from .templates import render
 
 _PLAIN = {
     "Int": "int",
@@ -40,39 +40,53 @@ _STREAM = "200 text/event-stream"
 _HOOKS = ("init", "start")
 
 
-def client_lines(
+class ClientMethod(NamedTuple):
+    name: str
+    title: str
+    params: list[str]
+    result: str
+    path: str
+    body: dict[str, str]  # the Python parameter for each field of the request
+    returns: str  # the Soma type that the response is decoded as, or ""
+
+
+class ClientClass(NamedTuple):
+    """The client of one cell; the template renders a synchronous and an asynchronous class."""
+
+    class_name: str
+    cell: str
+    methods: list[ClientMethod]
+
+
+class RecordType(NamedTuple):
+    name: str
+    class_name: str
+    fields: dict[str, str]
+
+    @property
+    def has_reserved_field(self) -> bool:
+        """Whether a field's name is not allowed in the class syntax of `TypedDict`."""
+        return any(keyword.iskeyword(field) or field.startswith("__") for field in self.fields)
+
+
+def client_module(
     program: Program, routines: Routines, answers: ResponseAnalysis, runtime: str
-) -> list[CodeLine]:
-    """The module `typed_client.py`: `Client` for the cell that is served, and one client for each
-    other cell that can be reached below its name."""
-    types, body = _ClientTypeWriter(program), CodeWriter()
-    types.write(body)
-    writer = _ClientWriter(body, types, routines, answers)
-    cells = reachable_cells(program)
-    for at, cell in enumerate(cells):
-        writer.write(cell, f"{cell.name}/" if at else "")
-    out = CodeWriter()
-    out.add(docstring(f"Calls the handlers of {program.source.path.rsplit('/', 1)[-1]} over HTTP."))
-    out.blank()
-    _imports(out, types, writer.classes, runtime)
-    return [*out.lines, *body.lines]
-
-
-def _imports(
-    out: CodeWriter, types: _ClientTypeWriter, classes: Sequence[str], runtime: str
-) -> None:
-    out.add("from __future__ import annotations")
-    out.blank()
-    if types.names:
-        needed = sorted(types.used & {"NotRequired", "TypedDict"})
-        out.add(f"from typing import {', '.join(needed)}")
-        out.blank()
-    bases = ["BaseAsyncClient", "BaseClient"] if classes else []
-    ours = [*bases, "ServiceError", *(types.used & {"Value"})]
-    out.add(f"from {runtime}.client import {', '.join(ours)}")
-    out.blank()
-    exported = sorted(["ServiceError", *classes, *types.names.values()])
-    out.add(f"__all__ = [{', '.join(map(string, exported))}]")
+) -> str:
+    """Render `client.py`: `Client` for the served cell, and one for each other reachable cell."""
+    types = _ClientTypes(program)
+    records = list(types.records())
+    builder = _ClientBuilder(types, routines, answers)
+    clients = [builder.build(cell, at == 0) for at, cell in enumerate(reachable_cells(program))]
+    classes = [f"{prefix}{client.class_name}" for client in clients for prefix in ("", "Async")]
+    return render(
+        "client.py.j2",
+        source=program.source.path.rsplit("/", 1)[-1],
+        runtime=runtime,
+        used=types.used,
+        exported=sorted(["ServiceError", *classes, *types.names.values()]),
+        records=records,
+        clients=clients,
+    )
 
 
 def reachable_cells(program: Program) -> list[n.Cell]:
@@ -87,42 +101,27 @@ def reachable_cells(program: Program) -> list[n.Cell]:
     return [*cells[:1], *reversed(others.values())]
 
 
-class _ClientWriter:
-    """Writes two classes for a cell: one for ordinary code, one for asyncio and trio."""
+class _ClientBuilder:
+    """Collects the methods of each cell's client."""
 
-    def __init__(
-        self,
-        out: CodeWriter,
-        types: _ClientTypeWriter,
-        routines: Routines,
-        answers: ResponseAnalysis,
-    ) -> None:
-        self._out = out
+    def __init__(self, types: _ClientTypes, routines: Routines, answers: ResponseAnalysis) -> None:
         self._types = types
         self._routines = routines
         self._answers = answers
         self._namer = NameAllocator((*_OWN_NAMES, *types.names.values()))
-        self.classes: list[str] = []
 
-    def write(self, cell: n.Cell, below: str) -> None:
-        """`below` is what stands before the names of the handlers in their paths."""
-        name = self._namer.fresh(f"{class_name((cell.name,))}Client") if below else "Client"
-        about = f"Cell {cell.name} of the service; without a URL that on port 8080 here."
-        self._class(cell, below, name, about, False)
-        self._class(cell, below, f"Async{name}", f"`{name}` for asyncio and trio.", True)
+    def build(self, cell: n.Cell, served: bool) -> ClientClass:
+        """The served cell's handlers are at the root; those of other cells are below their name."""
+        name = "Client" if served else self._namer.fresh(f"{class_name((cell.name,))}Client")
+        prefix = "" if served else f"{cell.name}/"
+        names = NameAllocator(("close",))
+        methods = []
+        for handler in self._handlers(cell, served):
+            wanted = "close_" if handler.name == "close" else attribute_name(handler.name)
+            methods.append(self._method(handler, prefix, names.fresh(wanted)))
+        return ClientClass(name, cell.name, methods)
 
-    def _class(self, cell: n.Cell, below: str, name: str, about: str, waits: bool) -> None:
-        self.classes.append(name)
-        self._out.blank()
-        self._out.add("")
-        with self._out.suite(f"class {name}({'BaseAsyncClient' if waits else 'BaseClient'}):"):
-            self._out.add(docstring(about))
-            names = NameAllocator(("close",))
-            for handler in self._methods(cell, not below):
-                known = "close_" if handler.name == "close" else attribute_name(handler.name)
-                self._method(handler, below, names.fresh(known), waits)
-
-    def _methods(self, cell: n.Cell, served: bool) -> Iterator[n.Handler]:
+    def _handlers(self, cell: n.Cell, served: bool) -> Iterator[n.Handler]:
         """The handlers that a call can reach and that answer once: no streams, and no messages
         that only their sender can sign."""
         handlers = handlers_of(cell)
@@ -134,24 +133,19 @@ class _ClientWriter:
             if not (inner or name in hidden or streams or names_of(handler, SIGNED)):
                 yield handler
 
-    def _method(self, handler: n.Handler, below: str, method: str, waits: bool) -> None:
+    def _method(self, handler: n.Handler, prefix: str, name: str) -> ClientMethod:
         handler = self._routines.program.given(handler)
         types, routine = self._types, self._routines.of(handler.body)
         value = self._answers.value(routine)
         other = any(made.startswith(("200", "default")) for made in self._answers.of(routine))
         result = types.value() if value is None or other else types.of(value)
         returns = "" if value is None or result == "Value" else type_text(value)
-        params, given = self._parameters(handler)
-        listed = ", ".join(["self", *params])
-        call = f"({string(below + handler.name)}, {{{', '.join(given)}}}, {string(returns)})"
-        self._out.blank()
-        with self._out.suite(f"{'async def' if waits else 'def'} {method}({listed}) -> {result}:"):
-            self._out.add(docstring(f"on {handler.name}({params_text(handler.params)})"))
-            ask = "await self._ask_async" if waits else "self._ask"
-            self._out.add(f"answer: {result} = {ask}{call}")
-            self._out.add("return answer")
+        params, body = self._parameters(handler)
+        title = f"{handler.name}({params_text(handler.params)})"
+        path = prefix + handler.name
+        return ClientMethod(name, title, ["self", *params], result, path, body, returns)
 
-    def _parameters(self, handler: n.Handler) -> tuple[list[str], list[str]]:
+    def _parameters(self, handler: n.Handler) -> tuple[list[str], dict[str, str]]:
         """Those of the method, and what it sends: each value under its name."""
         namer = NameAllocator(("self", "answer"))
         names = [namer.fresh(python_name(param.name)) for param in handler.params]
@@ -159,17 +153,17 @@ class _ClientWriter:
         listed = [f"{name}: {self._types.of(param.type)}" for name, param in both]
         for at in range(handler.least, len(listed)):
             listed[at] += f" = {default_text(handler.params[at])}"
-        return listed, [f"{string(param.name)}: {name}" for name, param in both]
+        return listed, {param.name: name for name, param in both}
 
 
-class _ClientTypeWriter:
+class _ClientTypes:
     """Declared types as Python has them; a record type is a `TypedDict`."""
 
     def __init__(self, program: Program) -> None:
         namer = NameAllocator(_OWN_NAMES)
         self._records: Mapping[str, n.RecordFields] = program.records
         self.names = {name: namer.fresh(class_name((name,))) for name in program.records}
-        self.used = {"TypedDict"}
+        self.used: set[str] = set()
 
     def of(self, ref: n.TypeRef) -> str:
         """The annotation; `Value` for what is documentation."""
@@ -185,22 +179,10 @@ class _ClientTypeWriter:
         self.used.add("Value")
         return "Value"
 
-    def write(self, out: CodeWriter) -> None:
-        """A class for each record type; those with fields that Python reserves are made by call."""
+    def records(self) -> Iterator[RecordType]:
         for name, record in self._records.items():
             fields = {field.name: self._field(field) for field in record.fields}
-            out.blank()
-            out.add("")
-            if any(keyword.iskeyword(field) or field.startswith("__") for field in fields):
-                listed = ", ".join(f"{string(f)}: {string(kind)}" for f, kind in fields.items())
-                made = f"TypedDict({string(self.names[name])}, {{{listed}}})"
-                out.add(f"{self.names[name]} = {made}")
-                continue
-            with out.suite(f"class {self.names[name]}(TypedDict):"):
-                out.add(docstring(f"cell type {name}"))
-                out.blank()
-                for field, kind in fields.items():
-                    out.add(f"{field}: {kind}")
+            yield RecordType(name, self.names[name], fields)
 
     def _field(self, field: n.Param) -> str:
         kind = self.of(field.type)

@@ -18,8 +18,8 @@ _PLAIN_STRING = re.compile(r"\"(?:[^\"\\]|\\.)*\"|'(?:[^'\\]|\\.)*'", re.DOTALL)
 _SET_HERE = frozenset({"let", "assigned", "for", "pattern"})
 
 
-def mark_unused(lines: list[CodeLine], start: int, routine: Routine) -> None:
-    """Renames in `lines[start:]`, in place, the variables of a routine that no line reads."""
+def mark_unused(lines: list[CodeLine], routine: Routine) -> None:
+    """Renames in `lines`, in place, the variables of a routine that no line reads."""
     names = {
         name
         for var in routine.scopes.all_variables
@@ -28,13 +28,13 @@ def mark_unused(lines: list[CodeLine], start: int, routine: Routine) -> None:
     if not names:
         return
     counts: Counter[str] = Counter()
-    for line in lines[start:]:
+    for line in lines:
         counts.update(_words(line.text))
-    bindings = Counter(name for line in lines[start:] if (name := _bound(line.text)) in names)
+    bindings = Counter(name for line in lines if (name := _bound(line.text)) in names)
     unused = {n for n, count in bindings.items() if counts[n] == count and not counts[f"_{n}"]}
     if not unused:
         return
-    for i in range(start, len(lines)):
+    for i in range(len(lines)):
         name = _bound(lines[i].text)
         if name in unused:
             text = re.sub(rf"\b{name}\b", f"_{name}", lines[i].text, count=1)

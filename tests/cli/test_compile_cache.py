@@ -53,6 +53,10 @@ def served() -> CompiledProgram:
     return found
 
 
+def cached_programs() -> list[Path]:
+    return [path for path in Path("cache").glob("*") if "-template-" not in path.name]
+
+
 def test_the_cache_holds_the_compiled_program(compilings: list[str]) -> None:
     assert served() == served()
     assert len(compilings) == 1
@@ -97,7 +101,7 @@ def test_an_entry_that_cannot_be_trusted_is_not_run(
     flaw: str, compilings: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     before = served()
-    (entry,) = Path("cache").iterdir()
+    (entry,) = cached_programs()
     if flaw == "others may write it":
         entry.chmod(0o666)
     elif flaw == "another one's":
@@ -116,7 +120,7 @@ def test_a_program_from_a_pipe_is_not_cached() -> None:
         stream.write(LIBRARY)
     assert load_compiled(f"/dev/fd/{reader}") is not None
     os.close(reader)
-    assert not Path("cache").exists()
+    assert not cached_programs()
 
 
 def test_a_node_alone_starts_again_without_the_compiler_and_the_cluster() -> None:

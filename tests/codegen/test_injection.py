@@ -9,8 +9,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somac.codegen import generate, load_in_memory
-from somac.codegen.literals import docstring, format_text, string
+from somac.codegen.literals import format_text, string
 from somac.codegen.name_mangling import CELL_ATTRIBUTES, RUNTIME_NAMES, attribute_name, python_name
+from somac.codegen.templates import docstring_text
 from somac.frontend import nodes as n
 from somac.frontend.program import Program
 from somac.frontend.source import Source
@@ -38,7 +39,7 @@ def test_a_literal_is_exactly_its_text(text: str) -> None:
 @given(ANY_TEXT)
 @settings(max_examples=50, deadline=None)
 def test_a_docstring_cannot_end_early(text: str) -> None:
-    body = ast.parse(docstring(text)).body
+    body = ast.parse(f'"""{docstring_text(text)}"""').body
     assert len(body) == 1
     assert isinstance(body[0], ast.Expr)
 

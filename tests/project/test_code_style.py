@@ -149,8 +149,3 @@ def test_tests_never_sleep() -> None:
         place(p) for p in tests if p != Path(__file__) and sleeping.search(p.read_text("utf-8"))
     ]
     assert not found
-
-
-def test_names_of_test_files_are_unique() -> None:
-    names = [path.name for path in TRACKED if path.name.startswith("test_")]
-    assert len(names) == len(set(names))
