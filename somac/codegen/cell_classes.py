@@ -18,14 +18,13 @@ from ..resolve.access_control import access_of
 from ..resolve.index_queries import analyze_queries
 from ..resolve.jobs import is_outside
 from ..resolve.scale_settings import scale_of
-from .calls import specialized_method
 from .code_writer import CodeLine, CodeWriter, Method
 from .literals import value_of
-from .lowering import RETURN, ModuleContext
+from .lowering import ModuleContext, RoutineLowering, specialized_method
 from .native_handlers import NativeHandler, NativeLowering
 from .parameters import declared_text
+from .py_expr import RETURN
 from .routines import Routine
-from .statements import RoutineLowering
 from .type_inference import PYTHON_TYPES, TypeInference, specialized_types
 from .unused_variables import mark_unused
 

@@ -1,69 +1,66 @@
-"""The ground on which one routine is lowered: expressions, destinations, temporaries, imports."""
+"""Lowers the statements and expressions of one routine to lines of Python.
+
+Lowering an expression writes the statements that must run before it and returns a `PyExpr`. Where
+type inference has proven the operands' types, the result uses Python's own operators; elsewhere it
+calls the runtime's `ops`. A statement's value is computed only where it is used.
+"""
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from functools import partial
+
+from somart.errors import several_transactions
 
 from ..frontend import nodes as n
-from ..resolve.index_queries import GroupCountQuery, SlotQuery, TopNQuery, analyze_queries
-from ..resolve.pagination import paged_reads
+from ..frontend.ast_walk import walk
+from ..frontend.builtins import HIGHER_ORDER, suggest
+from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
+from ..frontend.source import Span
+from ..resolve.call_syntax import is_piped, pipe_parts
+from ..resolve.html_contexts import UNWRITTEN, read_template
+from ..resolve.index_queries import (
+    ColumnPredicate,
+    GroupCountQuery,
+    SlotQuery,
+    TopNQuery,
+    analyze_queries,
+)
+from ..resolve.jobs import policy_of
+from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, VariantCall
+from ..resolve.pagination import PagedRead, paged_reads
 from ..resolve.scopes import FunctionScope, Var
 from . import type_inference as k
 from .code_writer import CodeLine, CodeWriter
-from .counter_increments import increments_of
+from .collection_types import fields_of, list_of
+from .counter_increments import Increment, increments_of
 from .effect_analysis import EffectAnalysis
 from .escape_analysis import EscapeAnalysis
-from .literals import string
+from .literals import float_literal, format_text, integer, string
 from .name_mangling import NameAllocator
 from .parameters import ParameterWriter
+from .py_expr import (
+    AND,
+    ATOM,
+    AWAIT,
+    COMPARE,
+    DROP,
+    LOOSE,
+    NOT,
+    OR,
+    PRODUCT,
+    RETURN,
+    SIGN,
+    SUM,
+    UNIT,
+    Dest,
+    PyExpr,
+    into,
+)
 from .response_types import ResponseAnalysis
 from .routines import Routine, Routines
-from .type_inference import TypeInference
-
-# How tightly a Python expression holds together; parentheses go where an operand is looser.
-LOOSE, OR, AND, NOT, COMPARE, SUM, PRODUCT, SIGN, AWAIT, ATOM = range(10)
-
-
-class PyExpr(NamedTuple):
-    """A Python expression. `constant` ones may move past effects, `pure` ones be dropped.
-
-    `error` is what an expression raises that can do nothing else; `inverse` is the opposite of a
-    condition where Python has a plainer form than `not …`.
-    """
-
-    text: str
-    kind: str = k.ANY
-    level: int = ATOM
-    constant: bool = False
-    pure: bool = False
-    error: str = ""
-    inverse: str = ""
-    inverse_level: int = COMPARE
-
-    def at(self, level: int) -> str:
-        """The text, in parentheses when it is looser than the place allows."""
-        return self.text if self.level >= level else f"({self.text})"
-
-
-UNIT = PyExpr("None", k.UNIT, constant=True, pure=True)
-
-
-class Dest(NamedTuple):
-    """Where a value goes: nowhere, out of the function, or into a Python variable."""
-
-    kind: str  # "drop", "return" or "into"
-    name: str = ""
-
-
-DROP = Dest("drop")
-RETURN = Dest("return")
-
-
-def into(name: str) -> Dest:
-    return Dest("into", name)
+from .type_inference import INTS, SpecializedTypes, TypeInference
 
 
 @dataclass(eq=False, repr=False)
@@ -78,8 +75,40 @@ class ModuleContext:
     imports: set[str] = field(default_factory=set)  # names of the runtime that are used
 
 
-class LoweringBase(ABC):
-    """State and helpers of the lowering of one routine; subclasses add constructs."""
+_NAMES = {
+    "+": "add",
+    "-": "sub",
+    "*": "mul",
+    "/": "div",
+    "%": "mod",
+    "==": "eq",
+    "!=": "ne",
+    "<": "lt",
+    ">": "gt",
+    "<=": "le",
+    ">=": "ge",
+}
+
+_OPPOSITES = {"==": "!=", "!=": "==", "<": ">=", ">": "<=", "<=": ">", ">=": "<"}
+_COMPARISONS = frozenset({"==", "!=", "<", ">", "<=", ">="})
+_SMALL = 2**53  # Ints below are exact as Floats
+_PROPERTIES = HIDDEN_FIELDS | {"first", "last"}
+_BAD_PIPE = "pipe (|>) right side must be a function call"
+
+_COUNTS = {
+    "transition": (2, "transition(id, target_state) requires 2 args"),
+    "get_status": (1, "get_status(id) requires 1 arg"),
+    "valid_transitions": (1, "valid_transitions(id) requires 1 arg"),
+    "next_id": (0, ""),
+    "publish": (2, "publish(stream_name, data) requires 2 args"),
+    "delegate": (2, "delegate(cell_name, signal_name, ...args) requires at least 2 args"),
+}
+
+Binding = tuple[str, str]  # variable and what it is bound to
+
+
+class RoutineLowering:
+    """Lowers one routine: a handler, timer, guard, effect, invariant or test."""
 
     def __init__(self, module: ModuleContext, routine: Routine, writer: CodeWriter) -> None:
         self.module = module
@@ -101,18 +130,6 @@ class LoweringBase(ABC):
         self.filtered: dict[str, tuple[str, str]] = {}  # comprehensions that only filter
         self.loops = 0
         self.in_async = routine.is_async
-
-    @abstractmethod
-    def expr(self, node: n.Node) -> PyExpr:
-        """Lowers an expression; what it needs beforehand is written out."""
-
-    @abstractmethod
-    def deliver_expr(self, node: n.Node, dest: Dest) -> bool:
-        """Lowers an expression to a destination; True when control does not go on."""
-
-    @abstractmethod
-    def block(self, statements: Sequence[n.Stmt], dest: Dest) -> bool:
-        """Lowers statements, the last one's value to the destination."""
 
     # --- names ---
 
@@ -138,7 +155,7 @@ class LoweringBase(ABC):
         outer.taken.add(name)
         return name
 
-    # --- pieces ---
+    # --- values and destinations ---
 
     def kind(self, node: n.Node) -> str:
         return self.kinds.expr(self.routine, node)
@@ -196,3 +213,1581 @@ class LoweringBase(ABC):
             self.out.lines.extend(lines)
             found.append(self.spill(ex, "value") if i < last else ex)
         return found
+
+    # --- dispatch ---
+
+    def expr(self, node: n.Node) -> PyExpr:
+        rule = _EXPRESSIONS.get(type(node))
+        if rule is None:
+            return self.literal(node)
+        lowered: PyExpr = getattr(self, rule)(node)
+        return lowered
+
+    def deliver_expr(self, node: n.Node, dest: Dest) -> bool:
+        if isinstance(node, n.Match):
+            return self.deliver_match(node, dest)
+        if isinstance(node, n.Try):
+            return self.deliver_try(node, dest)
+        if isinstance(node, n.IfExpr) and dest.kind != "into":
+            return self.deliver_if(node, dest)
+        ex = self.expr(node)
+        return self.deliver(ex, dest)
+
+    def binary_of(self, node: n.Binary) -> PyExpr:
+        return self.coalesce(node) if node.op == "??" else self.binary(node)
+
+    def list_literal(self, node: n.ListLit) -> PyExpr:
+        items = self.operands(node.items)
+        return PyExpr(f"[{self.argument_list(items)}]", k.LIST, pure=all(i.pure for i in items))
+
+    # --- blocks ---
+
+    def begin(self) -> None:
+        """What stands before the first statement: variables that only ever grow start empty."""
+        for var in self.function.variables:
+            if var in self.fresh.starts_empty and self.kinds.variable(var) == k.LIST:
+                self.annotated.add(var)
+                self.use("Value")
+                self.out.add(f"{self.py(var)}: list[Value] = []")
+
+    def block(self, statements: Sequence[n.Stmt], dest: Dest) -> bool:
+        if not statements:
+            return self.deliver(UNIT, dest)
+        for statement in statements[:-1]:
+            if self.statement(statement, DROP) or self._has_failed():
+                return True
+        return self.statement(statements[-1], dest)
+
+    def _has_failed(self) -> bool:
+        """Whether the last line can only raise: what follows would be dead code."""
+        last = self.out.lines[-1] if self.out.lines else None
+        depth = self.out.depth
+        return last is not None and last.depth == depth and last.text.startswith("raise ")
+
+    def statement(self, node: n.Stmt, dest: Dest) -> bool:
+        """Lowers a statement; True when control does not go on after it."""
+        self.out.span = _error_span(node)
+        ends: bool = getattr(self, _STATEMENTS[type(node)])(node, dest)
+        if ends or isinstance(node, n.If | n.For | n.Each | n.ExprStmt | n.Return):
+            return ends
+        return self.deliver(UNIT, dest)
+
+    def _expression(self, node: n.ExprStmt, dest: Dest) -> bool:
+        return self.deliver_expr(node.value, dest)
+
+    def _return(self, node: n.Return, dest: Dest) -> bool:
+        self.deliver_expr(node.value, RETURN)
+        return True
+
+    # --- variables ---
+
+    def _let(self, node: n.Let, dest: Dest) -> bool:
+        return self._store(self.routine.scopes.var(node), node.value)
+
+    def _store(self, var: Var | None, value: n.Expr) -> bool:
+        if var is None or not var.reads:
+            return self.deliver_expr(value, DROP)
+        if isinstance(value, n.Match | n.Try):
+            self._declare_type(var)
+            return self.deliver_expr(value, into(self.py(var)))
+        ex = self.expr(value)
+        if ex.kind == k.UNIT and not ex.pure:
+            self.out.add(ex.text)
+            ex = UNIT
+        if ex.error:
+            return self.deliver(ex, DROP)
+        self.out.add(f"{self.py(var)}{self.annotation(var, ex)} = {ex.text}")
+        return False
+
+    def _declare_type(self, var: Var) -> None:
+        """Declares the type of a variable that branches are going to set."""
+        if var not in self.annotated and var.origin != "param":
+            self.annotated.add(var)
+            self.out.add(f"{self.py(var)}: {self._type(var)}")
+
+    def _type(self, var: Var) -> str:
+        kind = self.kinds.variable(var)
+        text = k.PYTHON_TYPES.get(kind, "Value")
+        if "Value" in text:
+            self.use("Value")
+        return text
+
+    def annotation(self, var: Var, ex: PyExpr) -> str:
+        """The annotation that a variable's first assignment needs for mypy."""
+        if var in self.annotated or var.origin in ("param", "lambda", "copy", "for"):
+            return ""
+        self.annotated.add(var)
+        kind = self.kinds.variable(var)
+        if kind in (k.LIST, k.MAP):
+            return f": {self._type(var)}"
+        if var.writes <= 1 or (ex.kind == kind and kind in k.PYTHON_TYPES):
+            return ""
+        if kind == k.INT and ex.kind in INTS:
+            return ""
+        return f": {self._type(var)}"
+
+    def _assign(self, node: n.Assign, dest: Dest) -> bool:
+        var = self.routine.scopes.var(node)
+        form = self.routines.resolution.update(self.routine.source, node)
+        if var is not None and form is not None:
+            self._update(node, var, *form)
+            return False
+        if node.op == "=" and not _divides_itself(node):
+            return self._store(var, node.value)
+        op = node.op[0]
+        value = node.value
+        if op == "=" and isinstance(value, n.Binary):
+            op, value = "/", value.right
+        if var is None:
+            right = self.expr(value)
+            unknown = self.fail(f"undefined_variable({string(node.name)})")
+            return self.deliver(self.after([right], unknown), DROP)
+        left = PyExpr(self.py(var), self.kinds.variable(var) or k.ANY)
+        right = self.expr(value)
+        ex = self._quotient(left, right) if op == "/" else self._combined(op, left, right, node)
+        self.out.add(ex.text if ex.level < 0 else f"{self.py(var)} = {ex.text}")
+        return False
+
+    def _quotient(self, left: PyExpr, right: PyExpr) -> PyExpr:
+        """`x = x / e` truncates (mend 13)."""
+        self.use("ops")
+        if left.kind in INTS and right.kind in INTS:
+            return PyExpr(f"ops.trunc_div({left.text}, {right.text})", k.INT)
+        return PyExpr(f"ops.assign_div({left.text}, {right.text})")
+
+    def _combined(self, op: str, left: PyExpr, right: PyExpr, node: n.Assign) -> PyExpr:
+        ex = self.arithmetic(op, left, right)
+        if not ex.text.startswith("ops.") and left.kind not in (k.LIST,):
+            return PyExpr(f"{left.text} {op}= {right.text}", ex.kind, -1)
+        return ex
+
+    def _update(self, node: n.Assign, var: Var, name: str, args: tuple[n.Expr, ...]) -> None:
+        """The statement forms of builtins §1.6, in place where nobody else can see it."""
+        kind = self.kinds.variable(var)
+        in_place = self.fresh.allows(node)
+        if name == "with":
+            self._update_map(var, args, in_place and kind == k.MAP)
+            return
+        values = self.operands(args)
+        if in_place and kind == k.LIST:
+            if len(values) == 1:
+                self.out.add(f"{self.py(var)}.append({values[0].text})")
+            else:
+                self.out.add(f"{self.py(var)}.extend([{self.argument_list(values)}])")
+        elif kind == k.LIST:
+            self.out.add(f"{self.py(var)} = [*{self.py(var)}, {self.argument_list(values)}]")
+        else:
+            grow = "append" if name == "append" else "push"
+            text = f"{self.use('std')}.{grow}({self.py(var)}, {self.argument_list(values)})"
+            self.out.add(f"{self.py(var)} = {text}")
+
+    def _update_map(self, var: Var, args: tuple[n.Expr, ...], in_place: bool) -> None:
+        key, value = self.operands(args[:2])
+        if in_place:
+            self.out.add(f"{self.py(var)}[{self.string_of(key)}] = {value.text}")
+        else:
+            text = f"{self.use('std')}.with_({self.py(var)}, {key.text}, {value.text})"
+            self.out.add(f"{self.py(var)} = {text}")
+
+    # --- decisions and loops ---
+
+    def _if(self, node: n.If, dest: Dest, word: str = "if") -> bool:
+        condition = self.truth(self.expr(node.condition))
+        with self.out.suite(f"{word} {condition.text}:"):
+            ends = self.block(node.then.statements, dest)
+        other = node.otherwise
+        if other is None:
+            if dest.kind == "into":
+                with self.out.suite("else:"):
+                    self.deliver(UNIT, dest)
+                return False
+            return self.deliver(UNIT, dest)
+        if isinstance(other, n.If) and not needs_statements(other.condition):
+            with self.out.capture() as lines:
+                self.expr(other.condition)
+            if not lines:
+                self.out.span = _error_span(other)
+                return self._if(other, dest, "elif") and ends
+        inner: Sequence[n.Stmt] = other.statements if isinstance(other, n.Block) else (other,)
+        if not inner and dest.kind != "into":
+            return self.deliver(UNIT, dest)
+        with self.out.suite("else:"):
+            return self.block(inner, dest) and ends
+
+    def _for(self, node: n.For, dest: Dest) -> bool:
+        source = self._iterable(node.iterable)
+        var = self.routine.scopes.var(node)
+        name = self.py(var) if var is not None and var.reads else "_"
+        self._loop_type(var)
+        result = self._loop_result(node, dest)
+        with self.out.suite(f"for {name} in {source}:"):
+            self.loops += 1
+            self.block(node.body.statements, result)
+            self.loops -= 1
+        if result is DROP:
+            return self.deliver(UNIT, dest)
+        return self.deliver(PyExpr(result.name), dest) if dest != result else False
+
+    def _loop_type(self, var: Var | None) -> None:
+        if var is not None and var.writes > 1 and self.kinds.variable(var) == k.ANY:
+            self.out.add(f"{self.py(var)}: {self._type(var)}")
+
+    def _loop_result(self, node: n.For, dest: Dest) -> Dest:
+        """Where the value of the last iteration goes, when anybody wants it."""
+        kind = self.kinds.block(self.routine, node.body)
+        if dest.kind == "drop" or kind in (k.UNIT, k.NONE):
+            return DROP
+        name = dest.name if dest.kind == "into" else self.temp("last")
+        self.use("Value")
+        self.out.add(f"{name} = None" if dest.kind == "into" else f"{name}: Value = None")
+        return into(name)
+
+    def _iterable(self, node: n.Expr) -> str:
+        if isinstance(node, n.Call) and node.name == "range" and len(node.args) >= 2:
+            target = self.routines.call(self.routine, node, node.name, node.args)
+            if isinstance(target, BuiltinCall):
+                low, high, *more = self.operands(node.args)
+                self.after(more, UNIT)
+                if low.kind in INTS and high.kind in INTS:
+                    bounds = high.text if low.text == "0" else f"{low.text}, {high.text}"
+                    return f"range({bounds})"
+                return f"{self.use('std')}.range({low.text}, {high.text})"
+        ex = self.expr(node)
+        if ex.text == "[]":  # mypy would ask for the type of its items
+            return f"list[{self.use('Value')}]()"
+        return ex.text if ex.kind == k.LIST else f"{self.use('ops')}.iterate({ex.text})"
+
+    def _while(self, node: n.While, dest: Dest) -> bool:
+        with self.out.capture() as lines:
+            condition = self.truth(self.expr(node.condition))
+        self.loops += 1
+        if not lines:
+            with self.out.suite(f"while {condition.text}:"):
+                self.block(node.body.statements, DROP)
+        else:
+            with self.out.suite("while True:"):
+                self.out.replay(lines)
+                with self.out.suite(f"if {self.negated(condition).text}:"):
+                    self.out.add("break")
+                self.block(node.body.statements, DROP)
+        self.loops -= 1
+        return False
+
+    def _each(self, node: n.Each, dest: Dest) -> bool:
+        """The handler ends with a plan of what is still to be done
+        (`somart/values/each_steps.py`)."""
+        items = self._iterable(node.iterable)
+        step = self._part(
+            node.step, "_step", [self.py(self.routine.scopes.variables[id(node.step)])], DROP
+        )
+        plan = [str(node.size), string(node.loop.name), items, step]
+        if node.rest is not None:
+            plan.append(self._part(node.rest, "_rest", [], RETURN))
+        self.out.add(f"return {self.use('ops')}.in_steps({', '.join(plan)})")
+        return True
+
+    def _part(self, node: n.Lambda, hint: str, params: list[str], dest: Dest) -> str:
+        """A part of the handler as a function, so that it can run again; its name."""
+        inner = self.routine.scopes.functions[id(node)]
+        waits = self.effects.of(self.routine, node.body).waits
+        defaults = [d.replace("=", ": Value = ", 1) for d in self._defaults(inner)]
+        typed = [*(f"{param}: Value" for param in params), *defaults]
+        name = self.namer.fresh(hint)
+        outer, self.function = self.function, inner
+        self.use("Value")
+        head = f"{'async def' if waits else 'def'} {name}({', '.join(typed)})"
+        with self.out.suite(f"{head} -> {'None' if dest is DROP else 'Value'}:"):
+            self.begin()
+            self._lambda_body(node.body, dest)
+        self.function = outer
+        return name
+
+    def _break(self, node: n.Break | n.Continue, dest: Dest) -> bool:
+        word = "break" if isinstance(node, n.Break) else "continue"
+        if self.loops:
+            self.out.add(word)
+        else:
+            self.deliver(self.type_error(f"{word} outside of loop"), DROP)
+        return True
+
+    # --- contracts and signals ---
+
+    def _ensure(self, node: n.Ensure, dest: Dest) -> bool:
+        self.out.add(f"{self.use('ops')}.ensure({self.expr(node.condition).text})")
+        return False
+
+    def _require(self, node: n.Require, dest: Dest) -> bool:
+        condition = self._constraint(node.constraint)
+        if condition.text == "True":
+            return False
+        with self.out.suite(f"if {self.negated(condition).text}:"):
+            if node.refusal is None:
+                message = string(f"{node.otherwise}: constraint violated")
+                self.deliver(self.fail(f"require_failed({message})"), DROP)
+            else:
+                told = self.expr(node.refusal.value).text
+                error = f"{self.use('ops')}.refused({node.refusal.status}, {told})"
+                self.deliver(PyExpr(error, error=error), DROP)
+        return False
+
+    def _constraint(self, node: n.Constraint) -> PyExpr:
+        """Constraints of `require`: a variable must be true by itself, all else `== true`."""
+        if isinstance(node, n.Not):
+            return self.negated(self._constraint(node.operand))
+        if isinstance(node, n.AllOf | n.AnyOf):
+            word, level = (" and ", 2) if isinstance(node, n.AllOf) else (" or ", 1)
+            parts = [self._constraint(item).at(level + 1) for item in node.items]
+            return PyExpr(word.join(parts), k.BOOL, level)
+        var = self.routine.scopes.var(node) if isinstance(node, n.Name) else None
+        if var is not None:
+            if self.kinds.variable(var) == k.BOOL:
+                return PyExpr(self.py(var), k.BOOL)
+            return self.negated(PyExpr(f"{self.use('ops')}.not_({self.py(var)})", k.BOOL))
+        ex = self.expr(node)
+        if ex.kind == k.BOOL:
+            return ex
+        return PyExpr(f"{self.use('ops')}.constraint({ex.text})", k.BOOL)
+
+    def _emit(self, node: n.Emit, dest: Dest) -> bool:
+        waits = self.effects.emit(self.routine, node.name)[0]
+        listed = "".join(f", {v.text}" for v in self.operands(node.args))
+        suffix = "_async" if waits else ""
+        call = f"self.emit{suffix}({string(node.name)}{listed})"
+        self.out.add(f"await {call}" if waits else call)
+        return False
+
+    def _later(self, node: n.Later, dest: Dest) -> bool:
+        """Stores a call, or takes some back: `somart/txn/job_outbox.py`."""
+        values = self.operands([*node.args, *(o.value for o in node.options if o.word in _WHEN)])
+        callee = self.routines.resolution.handler(self.routine.cell, node.name)
+        if callee is None:
+            return self.deliver(self.after(values, self.fail(_unknown(node))), DROP)
+        path = ".".join(self.routines.names.of(callee.cell).path)
+        args = [string(path), string(callee.name), *(v.text for v in values[: len(node.args)])]
+        args += [f"{name}={value:_}" for name, value in policy_of(node).items()]
+        moments = [o.word for o in node.options if o.word in _WHEN]
+        for word, value in zip(moments, values[len(node.args) :], strict=True):
+            args.append(f"{_WHEN[word]}={value.text}")
+        method = "soma_cancel" if isinstance(node, n.Cancel) else "soma_later"
+        self.out.add(f"self.{method}({', '.join(args)})")
+        return False
+
+    # --- operators ---
+
+    def binary(self, node: n.Binary) -> PyExpr:
+        if node.op in ("&&", "||"):
+            return self.logic(node)
+        left, right = self.operands((node.left, node.right))
+        if node.op in _COMPARISONS:
+            return self.compare(node.op, left, right, node)
+        return self.arithmetic(node.op, left, right, node)
+
+    def arithmetic(
+        self, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None = None
+    ) -> PyExpr:
+        """A sum, difference, product, quotient or remainder of two lowered operands."""
+        kind = k.arithmetic(op, left.kind, right.kind)
+        if self._native(op, left, right, node):
+            level = SUM if op in "+-" else PRODUCT
+            text = f"{left.at(level)} {op} {right.at(level + 1)}"
+            return PyExpr(text, kind, level, pure=True)
+        helper = _NAMES[op]
+        if left.kind in INTS and right.kind in INTS:
+            helper = {"/": "int_div", "%": "int_mod"}[op]
+        return PyExpr(f"{self.use('ops')}.{helper}({left.text}, {right.text})", kind)
+
+    def _native(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None) -> bool:
+        kinds = {left.kind, right.kind}
+        divisor = node.right if node is not None else None
+        if kinds <= INTS:
+            positive = isinstance(divisor, n.Int) and divisor.value > 0
+            return op in "+-*" or (op == "%" and left.kind == k.NAT and positive)
+        if kinds == {k.STRING} or kinds == {k.LIST}:
+            return op == "+"
+        if k.FLOAT not in kinds or not kinds <= INTS | {k.FLOAT}:
+            return False
+        if kinds != {k.FLOAT} and not self._exact(node):
+            return False
+        nonzero = isinstance(divisor, n.Float | n.Int) and divisor.value != 0
+        return op in "+-*" or (op == "/" and nonzero)
+
+    def _exact(self, node: n.Binary | None) -> bool:
+        """Whether the Int of a mixed operation is a literal that a Float holds exactly."""
+        sides = (node.left, node.right) if node is not None else ()
+        return any(isinstance(s, n.Int) and abs(s.value) < _SMALL for s in sides)
+
+    def compare(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary) -> PyExpr:
+        """A comparison of two lowered operands."""
+        kinds = {left.kind, right.kind}
+        numbers = INTS | {k.FLOAT}
+        same = kinds <= numbers or kinds == {k.STRING} or (kinds == {k.BOOL} and op in "== !=")
+        literals = n.Str | n.Int | n.Bool
+        if isinstance(node.left, literals) and isinstance(node.right, literals):
+            same = False  # mypy refuses a comparison of two unequal literals
+        if self._unit_test(op, left, right):
+            other = left if right.kind == k.UNIT else right
+            value = other.at(COMPARE + 1)
+            text, inverse = f"{value} is None", f"{value} is not None"
+            if op == "!=":
+                text, inverse = inverse, text
+            return PyExpr(text, k.BOOL, COMPARE, pure=other.pure, inverse=inverse)
+        if same:
+            left = self._even_test(node, left)
+            return self._compared(op, left, right)
+        helper = _NAMES[op]
+        if self.routine.bare and op in ("==", "!="):
+            helper = f"loose_{helper}"
+        call = f"{self.use('ops')}.{helper}"
+        opposite = {"eq": "ne", "ne": "eq"}.get(helper)
+        inverse = f"ops.{opposite}({left.text}, {right.text})" if opposite else ""
+        return PyExpr(f"{call}({left.text}, {right.text})", k.BOOL, inverse=inverse)
+
+    def _compared(self, op: str, left: PyExpr, right: PyExpr) -> PyExpr:
+        """A comparison by Python's operator. An order of Floats has no opposite: NaN."""
+        if right.text in ("True", "False") and left.kind == k.BOOL:
+            return left if (right.text == "True") == (op == "==") else self.negated(left)
+        first, second = left.at(COMPARE + 1), right.at(COMPARE + 1)
+        ordered = op in ("==", "!=") or k.FLOAT not in (left.kind, right.kind)
+        inverse = f"{first} {_OPPOSITES[op]} {second}" if ordered else ""
+        pure = left.pure and right.pure
+        return PyExpr(f"{first} {op} {second}", k.BOOL, COMPARE, pure=pure, inverse=inverse)
+
+    def negated(self, ex: PyExpr) -> PyExpr:
+        """The opposite of a condition, in its plainest form."""
+        if ex.inverse:
+            text, level = ex.inverse, ex.inverse_level
+        else:
+            text, level = f"not {ex.at(NOT)}", NOT
+        back = ex.text if ex.kind == k.BOOL else ""
+        return PyExpr(text, k.BOOL, level, pure=ex.pure, inverse=back, inverse_level=ex.level)
+
+    def _unit_test(self, op: str, left: PyExpr, right: PyExpr) -> bool:
+        """`x == ()`: no other kind equals unit, and unit compares with all.
+
+        Not with numbers and texts: Python folds those of literals, and warns about `is`.
+        """
+        return (
+            op in ("==", "!=")
+            and "None" in (left.text, right.text)
+            and all(
+                ex.text == "None"
+                or ex.kind in (k.ANY, k.UNIT)
+                or not (ex.constant or ex.kind in INTS | {k.FLOAT, k.STRING})
+                for ex in (left, right)
+            )
+        )
+
+    def _even_test(self, node: n.Binary, left: PyExpr) -> PyExpr:
+        """`n % 2 == 0` does not depend on the sign, so Python's remainder will do."""
+        inner = node.left
+        zero = isinstance(node.right, n.Int) and node.right.value == 0 and node.op in ("==", "!=")
+        if not (zero and isinstance(inner, n.Binary) and inner.op == "%"):
+            return left
+        divisor = inner.right
+        if not (isinstance(inner.left, n.Name) and isinstance(divisor, n.Int) and divisor.value):
+            return left
+        if self.kind(inner.left) not in INTS:
+            return left
+        return PyExpr(f"{self.expr(inner.left).text} % {divisor.value}", k.INT, PRODUCT, pure=True)
+
+    def unary(self, node: n.Unary) -> PyExpr:
+        operand = self.expr(node.operand)
+        if node.op == "!":
+            if operand.kind == k.BOOL or operand.kind in INTS:
+                return self.negated(operand)
+            return PyExpr(f"{self.use('ops')}.not_({operand.text})", k.BOOL)
+        if operand.kind in INTS:
+            return PyExpr(f"-{operand.at(SIGN)}", k.INT, SIGN, pure=operand.pure)
+        return PyExpr(f"{self.use('ops')}.neg({operand.text})", self.kind(node))
+
+    # --- truth ---
+
+    def truth(self, ex: PyExpr) -> PyExpr:
+        """As a condition of Python's `if`."""
+        if ex.kind == k.BOOL or ex.kind in INTS or ex.kind in (k.STRING, k.LIST):
+            return ex
+        return PyExpr(f"{self.use('ops')}.truthy({ex.text})", k.BOOL)
+
+    def bool_of(self, ex: PyExpr) -> PyExpr:
+        """As a Bool."""
+        truth = self.truth(ex)
+        return truth if truth.kind == k.BOOL else PyExpr(f"bool({truth.text})", k.BOOL)
+
+    def logic(self, node: n.Binary) -> PyExpr:
+        """`&&` and `||`: a Bool, the right side only when it matters."""
+        left = self.bool_of(self.expr(node.left))
+        with self.out.capture() as lines:
+            right = self.bool_of(self.expr(node.right))
+        word, level = ("and", AND) if node.op == "&&" else ("or", OR)
+        if not lines:
+            text = f"{left.at(level)} {word} {right.at(level + 1)}"
+            pure = left.pure and right.pure
+            inverse, other = self._inverse_of_both(word, left, right)
+            return PyExpr(text, k.BOOL, level, False, pure, "", inverse, other)
+        name = self.temp("holds")
+        self.out.add(f"{name} = {left.text}")
+        with self.out.suite(f"if {name}:" if word == "and" else f"if not {name}:"):
+            self.out.replay(lines)
+            self.out.add(f"{name} = {right.text}")
+        return PyExpr(name, k.BOOL, constant=True, pure=True)
+
+    def _inverse_of_both(self, word: str, left: PyExpr, right: PyExpr) -> tuple[str, int]:
+        """De Morgan's law, where both sides have opposites of their own."""
+        if not (left.inverse and right.inverse):
+            return "", COMPARE
+        other, level = ("or", OR) if word == "and" else ("and", AND)
+        first, second = self.negated(left), self.negated(right)
+        return f"{first.at(level)} {other} {second.at(level + 1)}", level
+
+    # --- text ---
+
+    def string_of(self, ex: PyExpr) -> str:
+        """The text form, as an expression."""
+        if ex.kind == k.STRING:
+            return ex.text
+        if ex.kind in INTS:
+            return f"str({ex.text})"
+        return f"{self.use('ops')}.text({ex.text})"
+
+    def atom(self, ex: PyExpr) -> str:
+        return ex.at(ATOM)
+
+    # --- literals and names ---
+
+    def literal(self, node: n.Node) -> PyExpr:
+        if isinstance(node, n.Bool):
+            return PyExpr(str(node.value), k.BOOL, constant=True, pure=True)
+        if isinstance(node, n.Int | n.Duration):
+            value = node.value if isinstance(node, n.Int) else node.milliseconds
+            kind, level = (k.NAT, 9) if value >= 0 else (k.INT, SIGN)
+            return PyExpr(integer(value), kind, level, constant=True, pure=True)
+        if isinstance(node, n.Float | n.Percent):
+            level = SIGN if str(node.value).startswith("-") else 9
+            return PyExpr(float_literal(node.value), k.FLOAT, level, constant=True, pure=True)
+        return UNIT
+
+    def name(self, node: n.Name) -> PyExpr:
+        var = self.routine.scopes.var(node)
+        if var is not None:
+            once = var.writes <= 1 and var.origin != "assigned"
+            kind, bound = self.kinds.variable(var) or k.ANY, var.origin in ("param", "lambda")
+            return PyExpr(self.py(var), kind, constant=once, pure=once or bound)
+        found = self.routines.resolution.bare_slot(self.routine.source, node.name)
+        if found is not None:
+            waits = self.routines.shares(*found)
+            return self.awaited(f"{self.slot_path(*found)}.as_map()", waits, k.MAP)
+        info = self.routines.program.variants.get(node.name)
+        if info is None:
+            return self.fail(f"undefined_variable({string(node.name)})")
+        if info.decl.shape != "unit":
+            message = f"variant '{node.name}' takes payload — write a constructor expression"
+            return self.type_error(message)
+        self.use("Variant")
+        text = f"Variant({string(info.type_name)}, {string(node.name)})"
+        return PyExpr(text, k.VARIANT, constant=True, pure=True)
+
+    # --- strings ---
+
+    def string(self, node: n.Str) -> PyExpr:
+        """An f-string when there are holes; unknown holes stay text (mend 2)."""
+        if self.routine.native:
+            return PyExpr(string(node.value), k.STRING, constant=True, pure=True)
+        parts = self.routine.scopes.parts(node)
+        return self._interpolate(parts, [self._interpolation_text] * len(parts))
+
+    def markup(self, node: n.Expr) -> PyExpr:
+        """`markup("…")`: a text whose values are put in as their places demand."""
+        if not isinstance(node, n.Str):
+            return self.after(self.operands((node,)), self.type_error(UNWRITTEN))
+        parts = self.routine.scopes.parts(node)
+        template = read_template(parts)
+        if template.problems:
+            return self.type_error(template.problems[0].message)
+        places = [partial(self._escape_for_context, place) for place in template.places]
+        return PyExpr(f"{self.use('std')}.markup({self._interpolate(parts, places).text})")
+
+    def _escape_for_context(self, place: str, ex: PyExpr) -> str:
+        return ex.text if ex.kind in INTS else f"{self.use('std')}.{place}({ex.text})"
+
+    def _interpolate(
+        self, parts: Sequence[str | n.Hole], texts: Sequence[Callable[[PyExpr], str]]
+    ) -> PyExpr:
+        """A string with the texts that these functions make of the values of its holes."""
+        holes = [part.expr for part in parts if not isinstance(part, str) and part.expr is not None]
+        if not holes:
+            whole = "".join(part for part in parts if isinstance(part, str))
+            return PyExpr(string(whole), k.STRING, constant=True, pure=True)
+        values = iter(zip(self.operands(holes), texts, strict=False))
+        pieces: list[tuple[str, bool]] = []
+        for part in parts:
+            if isinstance(part, str):
+                pieces.append((part, False))
+            else:
+                value, text_of = next(values)
+                pieces.append((text_of(value), True))
+        return self._formatted(pieces)
+
+    def _interpolation_text(self, ex: PyExpr) -> str:
+        if ex.kind == k.STRING or ex.kind in INTS:
+            return ex.text
+        return f"{self.use('ops')}.text({ex.text})"
+
+    def _formatted(self, pieces: Sequence[tuple[str, bool]]) -> PyExpr:
+        """Python 3.11 allows neither quotes of the string nor backslashes inside a hole."""
+        if all(not hole or not set(text) & set("\"'\\#{}!:\n") for text, hole in pieces):
+            body = "".join("{" + t + "}" if hole else format_text(t) for t, hole in pieces)
+            return PyExpr(f'f"{body}"', k.STRING)
+        if all(not hole or not set(text) & set("'\\{}!#") for text, hole in pieces):
+            plain = [(t.replace('"', "'"), True) if h else (t, False) for t, h in pieces]
+            body = "".join("{" + t + "}" if hole else format_text(t) for t, hole in plain)
+            if not any("[" in t or "lambda" in t or ":" in t for t, h in plain if h):
+                return PyExpr(f'f"{body}"', k.STRING)
+        items = [
+            f"str({t})" if hole and not _is_string_call(t) else t
+            for t, hole in self._quoted(pieces)
+        ]
+        return PyExpr(f'"".join([{", ".join(items)}])', k.STRING)
+
+    def _quoted(self, pieces: Sequence[tuple[str, bool]]) -> list[tuple[str, bool]]:
+        return [(t, True) if hole else (string(t), False) for t, hole in pieces if t]
+
+    # --- fields and methods ---
+
+    def field(self, node: n.Field) -> PyExpr:
+        found = self.routines.slot(self.routine, node.target)
+        if found is not None:
+            part = self._partial_read(node)
+            return self.slot_operation(found, node.name, ()) if part is None else part
+        target = self.expr(node.target)
+        known = fields_of(target.kind).get(node.name)
+        if known is not None:
+            text = f"{self.atom(target)}[{string(node.name)}]"
+            return PyExpr(text, known or k.ANY, pure=target.pure)
+        if target.kind == k.MAP and node.name not in HIDDEN_FIELDS:
+            return PyExpr(f"{self.atom(target)}.get({string(node.name)})")
+        if target.kind in (k.LIST, k.STRING) and node.name in ("len", "length"):
+            return PyExpr(f"len({target.text})", k.NAT)
+        helper = "field" if node.name in _PROPERTIES else "entry"
+        text = f"{self.use('ops')}.{helper}({target.text}, {string(node.name)})"
+        return PyExpr(text, self._member_type(target, node.name))
+
+    def _member_type(self, target: PyExpr, name: str) -> str:
+        return k.ANY
+
+    def method(self, node: n.Method) -> PyExpr:
+        found = self.routines.slot(self.routine, node.target)
+        if found is not None:
+            increment = self.increments.get(id(node))
+            if increment is not None:
+                return self._increment(found, node.args[0], increment)
+            if not node.args and (part := self._partial_read(node)) is not None:
+                return part
+            return self.slot_operation(found, node.name, node.args)
+        target, *args = self.operands((node.target, *node.args))
+        listed = ", ".join(a.text for a in args)
+        text = f"{self.use('ops')}.method({target.text}, {string(node.name)}, [{listed}]"
+        if isinstance(node.target, n.Name):
+            text += f", {string(node.target.name)}"
+        return PyExpr(f"{text})")
+
+    # --- slots ---
+
+    def cell_path(self, cell: n.Cell) -> str:
+        """The expression of a cell's object."""
+        if cell is self.routine.cell and cell.kind != "test":
+            return "self"
+        return f"self.app.{self.routines.names.of(cell).class_name}"
+
+    def slot_path(self, cell: n.Cell, slot: n.Slot) -> str:
+        return f"{self.cell_path(cell)}.{self.routines.names.of(cell).slots[slot.name]}"
+
+    def slot_operation(
+        self, found: tuple[n.Cell, n.Slot], name: str, args: Sequence[n.Expr]
+    ) -> PyExpr:
+        """`slot.op(args)`; the number of arguments is known here."""
+        values = self.operands(args)
+        operation = OPERATIONS.get(name)
+        if operation is None:
+            message = f"unknown method '{name}' on memory slot '{found[1].name}'"
+            return self.after(values, self.type_error(message))
+        needed = operation.arguments
+        if len(values) < needed:
+            return self.after(values, self.type_error(operation.missing))
+        listed = ", ".join(v.text for v in values[:needed])
+        text = f"{self.slot_path(*found)}.{operation.name}({listed})"
+        ex = self.awaited(text, self.routines.shares(*found), operation.result or k.ANY)
+        surplus = [v for v in values[needed:] if not v.pure]
+        return self.before(ex, surplus) if surplus else ex
+
+    # --- parts of slots ---
+
+    def _partial_read(self, node: n.Field | n.Method) -> PyExpr | None:
+        """What reads a slot where some of its rows are enough."""
+        asked, page = self.asked.get(id(node)), self.pages.get(id(node))
+        if asked is not None:
+            return self.among(asked)
+        return None if page is None else self._page(page, OPERATIONS[node.name].name)
+
+    def _page(self, page: PagedRead, name: str) -> PyExpr:
+        most = "1" if page.most is None else self.expr(page.most).text
+        listed = [f"most={most}"]
+        if page.after is not None:
+            listed.insert(0, f"after={self.expr(page.after).text}")
+        if page.last:
+            listed.append("last=True")
+        text = f"{self.slot_path(*page.slot)}.{name}({', '.join(listed)})"
+        return self.awaited(text, self.routines.shares(*page.slot), k.LIST)
+
+    def among(self, question: SlotQuery) -> PyExpr:
+        """`slot.values`, of which an index may leave out what the conditions refuse."""
+        listed = self._conditions(question.conditions)
+        if question.few:
+            listed.append("few=True")
+        text = f"{self.slot_path(*question.slot)}.among({', '.join(listed)})"
+        return self.awaited(text, self.routines.shares(*question.slot), k.LIST)
+
+    def first(self, question: TopNQuery) -> PyExpr:
+        """The first rows of a slot in some order, as one question to its indexes."""
+        most = "1" if question.most is None else self.expr(question.most).text
+        test = "None" if question.test is None else self.expr(question.test).text
+        listed = [most, test, *self._conditions(question.conditions)]
+        if question.order:
+            listed.append(f"by={string(question.order)}")
+        if question.descending:
+            listed.append("descending=True")
+        text = f"{self.slot_path(*question.slot)}.first({', '.join(listed)})"
+        found = self.awaited(text, self.routines.shares(*question.slot), k.LIST)
+        return found if question.most else PyExpr(f"{self.use('std')}.first({found.text})")
+
+    def tally(self, question: GroupCountQuery, plain: PyExpr) -> PyExpr:
+        """Counts of rows, which an index may know; if not, or if there are none, all are read."""
+        if self.routines.shares(*question.slot):
+            return plain
+        counted = f"{self.slot_path(*question.slot)}.counted({string(question.column)})"
+        return PyExpr(f"({counted} or {plain.text})", k.LIST)
+
+    def _conditions(self, asked: Sequence[ColumnPredicate]) -> list[str]:
+        """Conditions as data. What might fail, or takes a value from outside, is a function: it is
+        called when there is an index to ask."""
+        listed = []
+        for one in asked:
+            value = self.expr(one.value)
+            simple = isinstance(one.value, n.Name | n.Int | n.Str | n.Bool) and value.pure
+            text = value.text if simple or value.constant else f"lambda: {value.text}"
+            listed.append(f"({string(one.column)}, {string(one.op)}, {text})")
+        return listed
+
+    def _increment(self, found: tuple[n.Cell, n.Slot], key: n.Expr, increment: Increment) -> PyExpr:
+        parts: list[n.Expr] = [key, increment.amount]
+        if increment.default is not None:
+            parts.append(increment.default)
+        listed = ", ".join(value.text for value in self.operands(parts))
+        return self.awaited(f"{self.slot_path(*found)}.{increment.method}({listed})", True, k.UNIT)
+
+    def after(self, values: Sequence[PyExpr], ex: PyExpr) -> PyExpr:
+        """The expression, once the values were evaluated for their effects."""
+        for value in values:
+            if not (value.pure or value.constant or _is_display(value.text)):
+                self.out.add(value.text)
+        return ex
+
+    def before(self, ex: PyExpr, values: Sequence[PyExpr]) -> PyExpr:
+        """The expression first, then the values for their effects."""
+        if ex.kind == k.UNIT:
+            self.out.add(ex.text)
+            kept = UNIT
+        else:
+            kept = self.spill(ex, "result")
+        return self.after(values, kept)
+
+    # --- calls and pipes ---
+
+    def call(self, node: n.Call) -> PyExpr:
+        return self.call_of(node, node.name, node.args)
+
+    def pipe(self, node: n.Pipe) -> PyExpr:
+        parts = pipe_parts(node)
+        if parts is None:
+            return self._invalid_pipe(node)
+        self.out.span = node.right.span
+        callee, name, args = parts
+        return self.call_of(callee, name, args)
+
+    def _invalid_pipe(self, node: n.Pipe) -> PyExpr:
+        if isinstance(node.right, n.Field):
+            found = self.routines.slot(self.routine, node.right.target)
+            if found is not None:
+                return self.slot_operation(found, node.right.name, (node.left,))
+        return self.after(self.operands((node.left,)), self.type_error(_BAD_PIPE))
+
+    def call_of(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> PyExpr:
+        """A call by name; `node` is the one that carries the name."""
+        if (first := self.firsts.get(id(node))) is not None:
+            return self.first(first)
+        target = self.routines.call(self.routine, node, name, args)
+        piped = is_piped(node, args)
+        if isinstance(target, BuiltinCall):
+            if not target.builtin.supported:
+                error = f"unsupported({string(name)}, {string(target.builtin.family)})"
+                return self.after(self.operands(args), self.fail(error))
+            found = self.builtin_call(target, name, args, piped)
+            tally = self.tallies.get(id(node))
+            return found if tally is None else self.tally(tally, found)
+        if isinstance(target, HandlerCall):
+            return self.handler_call(target, name, args)
+        if isinstance(target, LocalCall):
+            return self._local_call(target, name, args, piped)
+        if isinstance(target, VariantCall):
+            return self._variant(target, name, args)
+        near = self._suggestion(name, piped)
+        error = string(name) if near is None else f"{string(name)}, {string(near)}"
+        return self.after(self.operands(args), self.fail(f"undefined_function({error})"))
+
+    def _local_call(
+        self, target: LocalCall, name: str, args: Sequence[n.Expr], piped: bool
+    ) -> PyExpr:
+        values = self.operands(args)
+        var, named = self.py(target.var), string(name)
+        known = self.kinds.variable(target.var) == k.LAMBDA
+        meant = "" if known else self._suggestion_argument(name, piped)
+        if len(values) != 1:
+            error = f"ops.uncallable({var}, {named}, {len(values)}{meant})"
+            return self.after(values, self.fail(error))
+        text = f"{self.use('ops')}.call({var}, {values[0].text}, {named}{meant})"
+        return self.awaited(text, self.effects.lambdas.waits)
+
+    def _suggestion_argument(self, name: str, piped: bool) -> str:
+        """The argument with what the error of an unknown function suggests; none after a pipe."""
+        near = self._suggestion(name, piped)
+        return f", meant={string(near)}" if near is not None else ""
+
+    def _suggestion(self, name: str, piped: bool) -> str | None:
+        return None if piped else suggest(name, self.routines.program.handlers)
+
+    def handler_call(self, target: HandlerCall, name: str, args: Sequence[n.Expr]) -> PyExpr:
+        routine = self.routines.of(target.body.root)
+        values = self.operands(args)
+        source = routine.source
+        if not source.takes(len(values)):
+            least = f", {source.least}" if source.least < len(source.params) else ""
+            error = f"wrong_arity({string(name)}, {len(source.params)}, {len(values)}{least})"
+            return self.after(values, self.fail(error))
+        method = self.routines.names.of(routine.cell).handlers[name]
+        if routine.in_steps:
+            return self._call_in_steps(routine, name, values)
+        listed = ", ".join(v.text for v in values)
+        kinds = self.kinds
+        if (
+            isinstance(kinds, SpecializedTypes)
+            and kinds.routine is routine
+            and kinds.fits([v.kind for v in values])
+        ):
+            text = f"self.{specialized_method(method)}({listed})"
+            return self.awaited(text, routine.is_async, kinds.result or k.ANY)
+        text = f"{self.cell_path(routine.cell)}.{method}({listed})"
+        kind = routine.result if routine.result == k.UNIT else routine.result or k.ANY
+        return self.awaited(text, routine.is_async, k.ANY if kind == k.UNIT else kind)
+
+    def _call_in_steps(self, routine: Routine, name: str, values: Sequence[PyExpr]) -> PyExpr:
+        """An assertion carries out all steps in its own transaction; handlers cannot call these."""
+        if self.routine.source.kind not in ("assert", "property"):
+            return self.after(values, self.type_error(several_transactions(name).message))
+        method = self.routines.names.of(routine.cell).handlers[name]
+        text = f"{self.cell_path(routine.cell)}.{method}({self.argument_list(values)})"
+        if not routine.is_async:
+            return PyExpr(f"{self.use('ops')}.within({text})")
+        return self.awaited(f"{self.use('ops')}.within_async(await {text})", True)
+
+    def python_call(self, node: n.PythonCall) -> PyExpr:
+        """The whole body of a handler that is a function of Python."""
+        own = [string(self.routine.name), string(node.target)]
+        options = [f"{word}=True" for word in ("pure", "process") if getattr(node, word)]
+        if node.timeout is not None:
+            options.append(f"limit={node.timeout:_}")
+        listed = ", ".join(["self", *own, *(v.text for v in self.operands(node.args)), *options])
+        return self.awaited(f"{self.use('call_python')}({listed})", True)
+
+    # --- variants and records ---
+
+    def _variant(self, target: VariantCall, name: str, args: Sequence[n.Expr]) -> PyExpr:
+        decl, values = target.info.decl, self.operands(args)
+        expected = len(decl.types)
+        if len(values) != expected:
+            noun = "argument" if expected == 1 else "arguments"
+            message = f"variant '{name}' takes {expected} {noun}, got {len(values)}"
+            return self.after(values, self.type_error(message))
+        head = f"{self.use('Variant')}({string(target.info.type_name)}, {string(name)}"
+        listed = ", ".join(v.text for v in values) + ("," if len(values) == 1 else "")
+        return PyExpr(f"{head}, ({listed}))", k.VARIANT)
+
+    def record(self, node: n.Record) -> PyExpr:
+        """A record is a Map that begins with `_type`; a struct variant's name makes a variant."""
+        info = self.routines.program.variants.get(node.name)
+        values = self.operands([value for _, value in node.fields])
+        names = [name for name, _ in node.fields]
+        items = [f"{string(f)}: {v.text}" for f, v in zip(names, values, strict=True)]
+        if info is None or info.decl.shape != "struct":
+            return PyExpr("{" + ", ".join([f'"_type": {string(node.name)}', *items]) + "}", k.ANY)
+        for name, _ in info.decl.fields:
+            if name not in names:
+                message = f"variant '{node.name}' missing field '{name}'"
+                return self.after(values, self.type_error(message))
+        fields = "{" + ", ".join(items) + "}"
+        head = f"{self.use('Variant')}({string(info.type_name)}, {string(node.name)}"
+        return PyExpr(f"{head}, fields={fields})", k.VARIANT)
+
+    # --- builtins ---
+
+    def builtin_call(
+        self, target: BuiltinCall, name: str, args: tuple[n.Expr, ...], piped: bool = False
+    ) -> PyExpr:
+        if target.builtin.effect == "context":
+            return self._context_call(name, args)
+        if name == "list":
+            return self._list(args)
+        if name == "map" and not self._may_map(args):
+            return self._map_display(args)
+        if name in HIGHER_ORDER:
+            return self._higher_order(target, name, args, piped)
+        if name == "markup":
+            return self.markup(args[0])
+        values = self.operands(args)
+        if name == "len" and values[0].kind in (k.STRING, k.LIST, k.MAP):
+            return PyExpr(f"len({values[0].text})", k.NAT)
+        if name == "to_string" and len(values) == 1:
+            return PyExpr(self.string_of(values[0]), k.STRING)
+        kind = self.kinds.builtin(self.routine, target, name, args)
+        listed = ", ".join(v.text for v in values)
+        return self.awaited(
+            f"{self.use('std')}.{std_name(name)}({listed})",
+            target.builtin.effect == "async",
+            kind,
+        )
+
+    def _list(self, args: tuple[n.Expr, ...]) -> PyExpr:
+        """`list(xs, a)` appends to a List, unless its first argument is written as one."""
+        values = self.operands(args)
+        listed = ", ".join(v.text for v in values)
+        written = args and (
+            isinstance(args[0], n.ListLit)
+            or (isinstance(args[0], n.Call) and args[0].name == "list")
+        )
+        if len(args) < 2 or written or values[0].kind not in (k.ANY, k.NONE, k.LIST):
+            return PyExpr(f"[{listed}]", k.LIST)
+        if values[0].kind == k.LIST:
+            return PyExpr(f"[*{listed}]", k.LIST)
+        return PyExpr(f"{self.use('std')}.list({listed})", k.LIST)
+
+    def _may_map(self, args: Sequence[n.Expr]) -> bool:
+        """Whether `map(…)` may be the higher-order one, or must fail for an odd count."""
+        if not args or len(args) % 2:
+            return bool(args)
+        if self.kind(args[0]) not in (k.ANY, k.NONE, k.LIST):
+            return False
+        return self.kind(args[1]) in (k.ANY, k.NONE, k.LAMBDA)
+
+    def _map_display(self, args: Sequence[n.Expr]) -> PyExpr:
+        values = self.operands(args)
+        keys = [self.string_of(v) for v in values[::2]]
+        if len(set(keys)) < len(keys):
+            listed = ", ".join(v.text for v in values)
+            return PyExpr(f"{self.use('std')}.map({listed})", k.MAP)
+        items = [f"{key}: {v.text}" for key, v in zip(keys, values[1::2], strict=True)]
+        return PyExpr("{" + ", ".join(items) + "}", k.MAP)
+
+    def _higher_order(
+        self, target: BuiltinCall, name: str, args: tuple[n.Expr, ...], piped: bool
+    ) -> PyExpr:
+        waits = self.effects.single_builtin(self.routine, target, name, args)
+        kind = self.kinds.builtin(self.routine, target, name, args)
+        literal = [a for a in args[1:] if isinstance(a, n.Lambda)]
+        if name != "reduce" and len(args) == 2 and literal and not waits:
+            inline = self._comprehension(name, args[0], literal[0], piped)
+            if inline is not None:
+                return inline
+        values = self.operands(args)
+        listed = ", ".join(v.text for v in values)
+        if name != "map" and not (values and values[0].kind == k.LIST and literal):
+            listed += self._suggestion_argument(name, piped)
+        suffix = "_async" if waits else ""
+        return self.awaited(f"{self.use('std')}.{name}{suffix}({listed})", waits, kind)
+
+    def _comprehension(
+        self, name: str, items: n.Expr, body: n.Lambda, piped: bool
+    ) -> PyExpr | None:
+        """`[e for x in xs]` and its like, when the lambda is one expression.
+
+        What may be no List is looked at first; for `map` it must be one, since other operands make
+        a Map.
+        """
+        proven = self.kind(items) == k.LIST
+        if not proven and (name == "map" or self.kind(items) not in (k.ANY, k.NONE)):
+            return None
+        if isinstance(body.body, n.Block) or needs_statements(body.body):
+            return None
+        inner = self.routine.scopes.functions[id(body)]
+        if inner.copies or any(isinstance(i, n.Lambda) for i in walk(body.body)):
+            return None  # a lambda inside must see its own item
+        if name not in ("map", "filter") and self.routines.graph.returns(self.routine.source, body):
+            return None  # each level of the recursion would go through a C function of Python
+        source = self.expr(items)
+        if ":=" in source.text:  # which Python forbids in what a comprehension goes over
+            source = self.spill(source, "items")
+        with self.out.capture() as lines:
+            outer, self.function = self.function, inner
+            value = self.expr(body.body)
+            self.function = outer
+        if lines or "await " in value.text:
+            return self._mapped(name, source, body, piped)
+        over = source.at(1)
+        if over == "[]":  # mypy would ask for the type of its items
+            over = f"list[{self.use('Value')}]()"
+        if not proven:
+            meant = self._suggestion_argument(name, piped)
+            over = f"{self.use('std')}.items({string(name)}, {source.text}{meant})"
+        param = self.py(self.routine.scopes.variables[id(body)])
+        return self._generated(name, param, over, value, self.kind(items))
+
+    def _generated(self, name: str, param: str, over: str, value: PyExpr, kind: str) -> PyExpr:
+        """The comprehension or generator expression of a higher-order builtin."""
+        loop = f"for {param} in {over}"
+        before = self.filtered.get(over)
+        if before is not None and before[0] == param:
+            loop = before[1]  # its condition has no effect: no list in between
+        if name == "map":
+            if value.text == param and before is None:
+                return PyExpr(f"list({over})", kind if kind == k.LIST else k.LIST)
+            return PyExpr(f"[{value.text} {loop}]", list_of(value.kind))
+        condition = self.truth(value)
+        if name == "filter":
+            loop = f"{loop} if {condition.at(1)}"
+            if condition.pure:
+                self.filtered[f"[{param} {loop}]"] = (param, loop)
+            return PyExpr(f"[{param} {loop}]", kind if kind == k.LIST else k.LIST)
+        if name == "find":
+            return PyExpr(f"next(({param} {loop} if {condition.at(1)}), None)")
+        if name == "count":
+            return PyExpr(f"sum(1 {loop} if {condition.at(1)})", k.NAT)
+        return PyExpr(f"{name}({condition.text} {loop})", k.BOOL)
+
+    def _mapped(self, name: str, source: PyExpr, body: n.Lambda, piped: bool) -> PyExpr:
+        source = self.spill(source, "items")
+        meant = (
+            "" if name == "map" or source.kind == k.LIST else self._suggestion_argument(name, piped)
+        )
+        kind = {"map": k.LIST, "filter": k.LIST, "count": k.NAT, "find": k.ANY}.get(name, k.BOOL)
+        called = f"{self.use('std')}.{name}"
+        return PyExpr(f"{called}({source.text}, {self.expr(body).text}{meant})", kind)
+
+    # --- the cell's own operations ---
+
+    def _context_call(self, name: str, args: tuple[n.Expr, ...]) -> PyExpr:
+        values = self.operands(args)
+        needed, message = _COUNTS[name]
+        if len(values) < needed:
+            return self.after(values, self.type_error(message))
+        kept = values if name == "delegate" else values[:needed]
+        waits = self.effects.context(self.routine, name, args)[0]
+        listed = ", ".join(v.text for v in kept)
+        kinds = {"get_status": k.STRING, "valid_transitions": k.LIST, "next_id": k.INT}
+        suffix = "_async" if waits else ""
+        ex = self.awaited(
+            f"{self.cell_object()}.{name}{suffix}({listed})", waits, kinds.get(name, k.ANY)
+        )
+        if name == "publish":
+            ex = PyExpr(ex.text, k.UNIT)
+        return self.before(ex, values[needed:]) if len(kept) < len(values) else ex
+
+    def cell_object(self) -> str:
+        """Test cells have no machines of their own: they use the program's only one."""
+        if self.routine.cell.kind != "test":
+            return "self"
+        owner = self.routines.resolution.machine_cell(self.routine.cell)
+        return self.cell_path(owner) if owner is not None else "self"
+
+    def argument_list(self, values: Sequence[PyExpr]) -> str:
+        return ", ".join(v.text for v in values)
+
+    # --- if ---
+
+    def if_value(self, node: n.IfExpr) -> PyExpr:
+        """A conditional expression when both branches are expressions, else statements."""
+        condition = self.truth(self.expr(node.condition))
+        kind = self.kind(node) or k.ANY
+        branches = self._single(node.then), self._single(node.otherwise)
+        if branches[0] is None or branches[1] is None:
+            name = self.temp("value")
+            self._if_suites(condition, node, into(name))
+            return PyExpr(name, kind, constant=True, pure=True)
+        with self.out.capture() as first:
+            then = self.expr(branches[0])
+        with self.out.capture() as second:
+            other = self.expr(branches[1])
+        unit = any(v.kind == k.UNIT and not v.pure for v in (then, other))
+        if not (first or second or unit):
+            text = f"{then.at(OR)} if {condition.at(OR)} else {other.text}"
+            return PyExpr(text, kind, LOOSE)
+        name = self.temp("value")
+        for head, lines, value in (
+            (f"if {condition.text}:", first, then),
+            ("else:", second, other),
+        ):
+            with self.out.suite(head):
+                self.out.replay(lines)
+                self.deliver(value, into(name))
+        return PyExpr(name, kind, constant=True, pure=True)
+
+    def _single(self, block: n.Block | n.IfExpr) -> n.Expr | None:
+        """The one expression that a branch consists of."""
+        if isinstance(block, n.IfExpr):
+            return None
+        if len(block.statements) == 1 and isinstance(block.statements[0], n.ExprStmt):
+            return block.statements[0].value
+        return None
+
+    def deliver_if(self, node: n.IfExpr, dest: Dest) -> bool:
+        return self._if_suites(self.truth(self.expr(node.condition)), node, dest)
+
+    def _if_suites(self, condition: PyExpr, node: n.IfExpr, dest: Dest) -> bool:
+        with self.out.suite(f"if {condition.text}:"):
+            ends = self.block(node.then.statements, dest)
+        with self.out.suite("else:"):
+            if isinstance(node.otherwise, n.IfExpr):
+                return self.deliver_if(node.otherwise, dest) and ends
+            return self.block(node.otherwise.statements, dest) and ends
+
+    # --- ?? ---
+
+    def coalesce(self, node: n.Binary) -> PyExpr:
+        """`a ?? b`: b is evaluated only when a is `()` (mend 5)."""
+        left = self.expr(node.left)
+        if left.kind not in (k.ANY, k.NONE, k.UNIT):
+            return left
+        kind = self.kind(node) or k.ANY
+        stable = left.constant and left.pure
+        name = left.text if stable else self.temp("value")
+        with self.out.capture() as lines:
+            right = self.expr(node.right)
+        if not lines and (right.kind != k.UNIT or right.pure):
+            first = left.text if stable else f"({name} := {left.text})"
+            text = f"{name} if {first} is not None else {right.at(OR)}"
+            return PyExpr(text, kind, LOOSE)
+        name = self.temp("value") if stable else name
+        self.out.add(f"{name} = {left.text}")
+        with self.out.suite(f"if {name} is None:"):
+            self.out.replay(lines)
+            self.deliver(right, into(name))
+        return PyExpr(name, kind, constant=True, pure=True)
+
+    # --- try and ? ---
+
+    def try_value(self, node: n.Try) -> PyExpr:
+        name = self.temp("outcome")
+        self.deliver_try(node, into(name))
+        return PyExpr(name, k.MAP, constant=True, pure=True)
+
+    def deliver_try(self, node: n.Try, dest: Dest) -> bool:
+        """`try` is a savepoint (mend 11); without writes inside it needs none."""
+        if dest.kind == "drop":
+            dest = into(self.temp("outcome"))
+        mark = ""
+        if self.effects.of(self.routine, node.body)[1]:
+            mark = self.temp("mark")
+            self.out.add(f"{mark} = {self._savepoints()}.savepoint()")
+        error = self.temp("error")
+        self.use("FAILURES")
+        self.use("ops")
+        with self.out.suite("try:"):
+            value = self.expr(node.body)
+            if value.kind == k.UNIT and not value.pure:
+                self.deliver(value, DROP)
+                value = PyExpr("None")
+            outcome = PyExpr(f"ops.succeeded({value.text})", k.MAP)
+            self.deliver(value if value.error else outcome, dest)
+        with self.out.suite(f"except FAILURES as {error}:"):
+            if mark:
+                self.out.add(f"{self._savepoints()}.rollback({mark})")
+            self.deliver(PyExpr(f"ops.failed({error})", k.MAP), dest)
+        return dest.kind == "return"
+
+    def _savepoints(self) -> str:
+        return "self"
+
+    def propagate(self, node: n.Propagate) -> PyExpr:
+        """`e?` returns a failed outcome from the handler at once."""
+        value = self.expr(node.value)
+        name = self.temp("outcome")
+        self.out.add(f"{name} = {value.text}")
+        with self.out.suite(f"if {self.use('ops')}.propagates({name}):"):
+            self.out.add(f"return {name}")
+        return PyExpr(f"ops.unwrap({name})")
+
+    # --- lambdas ---
+
+    def lambda_value(self, node: n.Lambda) -> PyExpr:
+        """`Lambda("x", lambda x: …)`, or a nested function when statements are needed."""
+        inner = self.routine.scopes.functions[id(node)]
+        waits = self.effects.of(self.routine, node.body)[0]
+        param = self.py(self.routine.scopes.variables[id(node)])
+        defaults = self._defaults(inner)
+        head = f"{self.use('Lambda')}({string(node.param)}, "
+        outer, self.function = self.function, inner
+        loops, self.loops = self.loops, 0
+        body = None if waits or defaults else self._lambda_expression(node.body)
+        if body is not None:
+            ex = PyExpr(f"{head}lambda {param}: {body.at(OR)})", k.LAMBDA)
+        else:
+            name = self.routine.names.namers[outer].fresh("_step")
+            typed = [f"{param}: Value", *(d.replace("=", ": Value = ", 1) for d in defaults)]
+            self.use("Value")
+            word = "async def" if waits else "def"
+            with self.out.suite(f"{word} {name}({', '.join(typed)}) -> Value:"):
+                self._lambda_body(node.body)
+            ex = PyExpr(f"{head}{name})", k.LAMBDA)
+        self.function, self.loops = outer, loops
+        return ex
+
+    def _lambda_expression(self, body: n.Expr | n.Block) -> PyExpr | None:
+        if isinstance(body, n.Block):
+            if len(body.statements) != 1:
+                return None
+            only = body.statements[0]
+            if not isinstance(only, n.ExprStmt | n.Return):
+                return None
+            body = only.value
+        if needs_statements(body):
+            return None
+        with self.out.capture() as lines:
+            ex = self.expr(body)
+        return None if lines or ex.level == AWAIT else ex
+
+    def _lambda_body(self, body: n.Expr | n.Block, dest: Dest = RETURN) -> None:
+        if isinstance(body, n.Block):
+            self.block(body.statements, dest)
+        else:
+            self.deliver_expr(body, dest)
+
+    def _defaults(self, inner: FunctionScope) -> list[str]:
+        """A snapshot of variables that may change after the lambda was made (core §3.6)."""
+        found = [
+            "{0}={0}".format(self.py(var))
+            for var in inner.captures
+            if var.function is self.function and (var.writes > 1 or var.loops)
+        ]
+        copies = [f"{self.py(copy)}={self.py(outer)}" for outer, copy in inner.copies.items()]
+        return [*found, *copies]
+
+    # --- `match`: patterns become the tests and bindings of an if chain ---
+
+    def match_value(self, node: n.Match) -> PyExpr:
+        name = self.temp("value")
+        self.deliver_match(node, into(name))
+        return PyExpr(name, self.kind(node) or k.ANY, constant=True, pure=True)
+
+    def deliver_match(self, node: n.Match, dest: Dest) -> bool:
+        subject = self.expr(node.subject)
+        named = subject.text.isidentifier()  # Python warns of `5 is True`
+        if not (named and subject.constant and subject.level == ATOM):
+            if subject.kind == k.UNIT:
+                subject = self.spill(subject, "subject")
+            else:
+                name = self.temp("subject")
+                typed = f": {self.use('Value')}" if subject.kind == k.MAP else ""
+                self.out.add(f"{name}{typed} = {subject.text}")
+                subject = PyExpr(name, subject.kind, constant=True, pure=True)
+        return self._arms(list(node.arms), subject, dest, chained=False)
+
+    def _arms(self, arms: Sequence[n.Arm], subject: PyExpr, dest: Dest, chained: bool) -> bool:
+        """The arms from here on; `chained` when they continue an `if`."""
+        if not arms:
+            return self._no_arm(dest, chained)
+        arm, rest = arms[0], arms[1:]
+        self.out.span = arm.span
+        tests = [self._tests(p, subject.text, subject.kind) for p in arm.patterns]
+        bound = [self._bindings(p, subject.text) for p in arm.patterns]
+        if any(bound) and (len(arm.patterns) > 1 or arm.guard is not None):
+            return self._flagged_arm(arm, tests, bound, rest, subject, dest, chained)
+        condition = self._either(tests)
+        if arm.guard is not None and needs_statements(arm.guard):
+            return self._flagged_arm(arm, tests, bound, rest, subject, dest, chained)
+        guard = self._plain_guard(arm)
+        if guard is not None:
+            if guard[1]:
+                return self._flagged_arm(arm, tests, bound, rest, subject, dest, chained)
+            condition = f"{condition} and {guard[0]}" if condition else guard[0]
+        if not condition:
+            return self._last_arm(arm, bound[0], dest, chained)
+        with self.out.suite(f"{'elif' if chained else 'if'} {condition}:"):
+            ends = self._body(arm, bound[0], dest)
+        return self._arms(rest, subject, dest, chained=True) and ends
+
+    def _no_arm(self, dest: Dest, chained: bool) -> bool:
+        if dest.kind == "drop":
+            return False
+        if not chained or dest.kind == "return":
+            return self.deliver(UNIT, dest)
+        with self.out.suite("else:"):
+            return self.deliver(UNIT, dest)
+
+    def _last_arm(self, arm: n.Arm, bound: Sequence[Binding], dest: Dest, chained: bool) -> bool:
+        if not chained:
+            return self._body(arm, bound, dest)
+        with self.out.suite("else:"):
+            return self._body(arm, bound, dest)
+
+    def _body(self, arm: n.Arm, bound: Sequence[Binding], dest: Dest) -> bool:
+        self._bind(bound)
+        if isinstance(arm.body, n.Block):
+            return self.block(arm.body.statements, dest)
+        self.out.span = arm.body.span
+        return self.deliver_expr(arm.body, dest)
+
+    def _plain_guard(self, arm: n.Arm) -> tuple[str, bool] | None:
+        """The guard's text, and whether it needs statements."""
+        if arm.guard is None:
+            return None
+        with self.out.capture() as lines:
+            text = self.truth(self.expr(arm.guard)).at(4)
+        return text, bool(lines)
+
+    def _flagged_arm(
+        self,
+        arm: n.Arm,
+        tests: Sequence[list[str]],
+        bound: Sequence[list[Binding]],
+        rest: Sequence[n.Arm],
+        subject: PyExpr,
+        dest: Dest,
+        chained: bool,
+    ) -> bool:
+        """An arm whose guard needs its bindings: a flag says whether it was taken."""
+        if chained:
+            with self.out.suite("else:"):
+                return self._flagged_arm(arm, tests, bound, rest, subject, dest, False)
+        if len(tests) == 1 and not tests[0] and arm.guard is not None:
+            self._bind(bound[0])
+            return self._conditional_arm(
+                self.truth(self.expr(arm.guard)).text, arm, rest, subject, dest
+            )
+        flag = self.temp("taken")
+        self.out.add(f"{flag} = False")
+        for i, (test, names) in enumerate(zip(tests, bound, strict=True)):
+            with self.out.suite(f"{'elif' if i else 'if'} {self._either([test]) or 'True'}:"):
+                self._bind(names)
+                if len(tests) == 1 and arm.guard is not None:
+                    self.out.add(f"{flag} = {self.bool_of(self.expr(arm.guard)).text}")
+                else:
+                    self.out.add(f"{flag} = True")
+        if len(tests) > 1 and arm.guard is not None:
+            with self.out.suite(f"if {flag}:"):
+                self.out.add(f"{flag} = {self.bool_of(self.expr(arm.guard)).text}")
+        return self._conditional_arm(flag, arm, rest, subject, dest)
+
+    def _bind(self, bound: Sequence[Binding]) -> None:
+        for name, value in bound:
+            self.out.add(f"{name} = {value}")
+
+    def _conditional_arm(
+        self, condition: str, arm: n.Arm, rest: Sequence[n.Arm], subject: PyExpr, dest: Dest
+    ) -> bool:
+        """The arm's body when the condition holds, else the other arms."""
+        with self.out.suite(f"if {condition}:"):
+            ends = self._body(arm, (), dest)
+        with self.out.suite("else:"):
+            return self._arms(rest, subject, dest, chained=False) and ends
+
+    def _either(self, tests: Sequence[list[str]]) -> str:
+        """The condition that one of the patterns fits; empty when one always does."""
+        if any(not test for test in tests):
+            return ""
+        joined = [" and ".join(test) for test in tests]
+        if len(joined) == 1:
+            return joined[0]
+        return "(" + " or ".join(f"({t})" if " and " in t else t for t in joined) + ")"
+
+    # --- patterns ---
+
+    def _tests(
+        self, pattern: n.Pattern, place: str, kind: str = k.ANY, entered: str = ""
+    ) -> list[str]:
+        """What must hold of the value at `place`, in order.
+
+        `entered` is the same place once it is known to hold something: `m["k"]` for `m.get("k")`.
+        """
+        entered = entered or place
+        if isinstance(pattern, n.LiteralPattern):
+            return [self._literal_test(pattern.value, place, kind)]
+        if isinstance(pattern, n.RangePattern):
+            if kind in INTS or kind == k.FLOAT:
+                return [f"{pattern.low} <= {place} <= {pattern.high}"]
+            return [f"{self.use('ops')}.in_range({place}, {pattern.low}, {pattern.high})"]
+        if isinstance(pattern, n.PrefixPattern):
+            return [f"isinstance({place}, str)", f"{entered}.startswith({string(pattern.prefix)})"]
+        if isinstance(pattern, n.MapPattern):
+            tests = [f"isinstance({place}, dict)"]
+            for name, inner in pattern.fields:
+                key = string(name)
+                tests += self._tests(inner, f"{entered}.get({key})", entered=f"{entered}[{key}]")
+            return tests
+        if isinstance(pattern, n.VariantPattern):
+            isinstance_test = f"isinstance({place}, {self.use('Variant')})"
+            return [isinstance_test, *self._variant_tests(pattern, entered)]
+        return []
+
+    def _literal_test(self, value: n.Node, place: str, kind: str) -> str:
+        if isinstance(value, n.Str):
+            return f"{place} == {string(value.value)}"
+        if isinstance(value, n.Unit):
+            return f"{place} is None"
+        if isinstance(value, n.Bool):
+            return f"{place} is {value.value}"
+        if isinstance(value, n.Float | n.Percent):
+            text = float_literal(value.value)
+        else:
+            text = integer(value.value if isinstance(value, n.Int) else self._ms(value))
+        if kind in INTS or kind == k.FLOAT:
+            return f"{place} == {text}"
+        return f"{self.use('ops')}.matches({place}, {text})"
+
+    def _ms(self, value: n.Node) -> int:
+        return value.milliseconds if isinstance(value, n.Duration) else 0
+
+    def _variant_tests(self, pattern: n.VariantPattern, place: str) -> list[str]:
+        """What must hold of a variant besides."""
+        tests = []
+        if pattern.type_name is not None:
+            tests.append(f"{place}.type_name == {string(pattern.type_name)}")
+        tests.append(f"{place}.name == {string(pattern.name)}")
+        if pattern.shape == "tuple":
+            tests.append(f"{place}.items is not None")
+            tests.append(f"len({place}.items) == {len(pattern.items)}")
+            for i, inner in enumerate(pattern.items):
+                tests += self._tests(inner, f"{place}.items[{i}]")
+        elif pattern.shape == "struct":
+            tests.append(f"{place}.fields is not None")
+            if not pattern.rest:
+                tests.append(f"len({place}.fields) == {len(pattern.fields)}")
+            for name, inner in pattern.fields:
+                tests.append(f"{string(name)} in {place}.fields")
+                tests += self._tests(inner, f"{place}.fields[{string(name)}]")
+        else:
+            tests.append(f"{place}.items is None and {place}.fields is None")
+        return tests
+
+    def _bindings(self, pattern: n.Pattern, place: str, entered: str = "") -> list[Binding]:
+        """The variables that a pattern sets; those that nobody reads are left out."""
+        entered = entered or place
+        if isinstance(pattern, n.Binding | n.PrefixPattern):
+            var = self.routine.scopes.var(pattern)
+            if var is None or not var.reads:
+                return []
+            if isinstance(pattern, n.Binding):
+                return [(self.py(var), place)]
+            return [(self.py(var), f"{entered}[{len(pattern.prefix)}:]")]
+        found: list[Binding] = []
+        if isinstance(pattern, n.MapPattern):
+            for name, inner in pattern.fields:
+                key = string(name)
+                found += self._bindings(inner, f"{entered}.get({key})", f"{entered}[{key}]")
+        elif isinstance(pattern, n.VariantPattern):
+            for i, inner in enumerate(pattern.items):
+                found += self._bindings(inner, f"{entered}.items[{i}]")
+            for name, inner in pattern.fields:
+                found += self._bindings(inner, f"{entered}.fields[{string(name)}]")
+        return found
+
+
+def _unknown(node: n.Later) -> str:
+    return f"undefined_function({string(node.name)})"
+
+
+_WHEN = {"in": "after", "at": "at", "by": "by"}
+"""The options that are computed, as the runtime calls them."""
+
+
+def _divides_itself(node: n.Assign) -> bool:
+    value = node.value
+    return (
+        isinstance(value, n.Binary)
+        and value.op == "/"
+        and isinstance(value.left, n.Name)
+        and value.left.name == node.name
+    )
+
+
+def _error_span(node: n.Stmt) -> Span:
+    """The place that an error of a statement names: its value or condition (core §4.4)."""
+    value: n.Node = node
+    if isinstance(node, n.Let | n.Assign | n.Return | n.ExprStmt):
+        value = node.value
+    elif isinstance(node, n.If | n.While | n.Ensure):
+        value = node.condition
+    elif isinstance(node, n.For | n.Each):
+        value = node.iterable
+    return value.span
+
+
+_EXPRESSIONS: dict[type[n.Node], str] = {
+    n.Name: "name",
+    n.Str: "string",
+    n.Lambda: "lambda_value",
+    n.Call: "call",
+    n.Field: "field",
+    n.Method: "method",
+    n.Propagate: "propagate",
+    n.Record: "record",
+    n.ListLit: "list_literal",
+    n.Binary: "binary_of",
+    n.Unary: "unary",
+    n.Pipe: "pipe",
+    n.IfExpr: "if_value",
+    n.Match: "match_value",
+    n.Try: "try_value",
+    n.PythonCall: "python_call",
+}
+
+_STATEMENTS: dict[type[n.Node], str] = {
+    n.Let: "_let",
+    n.Assign: "_assign",
+    n.Return: "_return",
+    n.If: "_if",
+    n.For: "_for",
+    n.While: "_while",
+    n.Each: "_each",
+    n.Break: "_break",
+    n.Continue: "_break",
+    n.Ensure: "_ensure",
+    n.Require: "_require",
+    n.Emit: "_emit",
+    n.Later: "_later",
+    n.Cancel: "_later",
+    n.ExprStmt: "_expression",
+}
+
+
+def _is_string_call(text: str) -> bool:
+    return text.startswith(("ops.text(", "str("))
+
+
+def _is_display(text: str) -> bool:
+    """Whether the text is a List, a Map or a string without a call in it: idle as a statement."""
+    return text.startswith(("[", "{", '"', 'f"')) and "(" not in text
+
+
+def needs_statements(node: n.Node) -> bool:
+    """Whether an expression cannot stay one in Python; asked before it is lowered in vain."""
+    return any(
+        isinstance(inner, n.Match | n.Try | n.Propagate)
+        or (isinstance(inner, n.Block) and len(inner.statements) != 1)
+        for inner in walk(node)
+    )
+
+
+def specialized_method(method: str) -> str:
+    """The version of a handler for arguments of the declared kinds."""
+    return f"_{method.strip('_')}_checked"
+
+
+def std_name(name: str) -> str:
+    """A builtin's name in `somart.std`."""
+    return f"{name}_" if name in ("with",) else name

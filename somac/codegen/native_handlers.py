@@ -1,6 +1,6 @@
-"""`[native]` handlers as straight Python: kinds are static, so operators are Python's (core §6).
+"""Lowers `[native]` handlers. Their types are static, so they use Python's own operators.
 
-A handler becomes two methods: the public one converts its arguments to the declared kinds, the
+A handler becomes two methods: the public one converts its arguments to the declared types, and the
 private one does the work and is what other native handlers call.
 """
 
@@ -12,15 +12,15 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..resolve.call_syntax import calls
-from ..resolve.name_resolution import HandlerCall
+from ..resolve.name_resolution import BuiltinCall, HandlerCall
 from ..resolve.scopes import Var
 from . import type_inference as k
 from .code_writer import CodeWriter, Method
-from .literals import string
-from .lowering import DROP, NOT, PRODUCT, RETURN, SIGN, SUM, Dest, ModuleContext, PyExpr
-from .native_builtins import NativeBuiltins
-from .native_sign_analysis import NATURAL, POSITIVE, SignAnalysis
+from .literals import float_literal
+from .lowering import ModuleContext, RoutineLowering
+from .native_sign_analysis import ANY, NATURAL, POSITIVE, SignAnalysis
 from .native_types import SCALARS, binary_result_type, infer_native_types
+from .py_expr import ATOM, COMPARE, DROP, NOT, PRODUCT, RETURN, SIGN, SUM, Dest, PyExpr
 from .routines import Routine, Routines
 from .unused_variables import mark_unused
 
@@ -28,6 +28,7 @@ _IMPURE = frozenset(
     """random read_file read_stdin write_str buffer buffer_f hashmap strbuf buf_set buf_set_f hm_set
     hm_inc sb_push sb_push_int sb_push_char sb_finish""".split()  # noqa: SIM905
 )
+
 _ZERO = {k.INT: "0", k.FLOAT: "0.0", k.BOOL: "False", k.STRING: '""'}
 KNOWN_MOST = 1 << 19  # results that a recursive handler keeps; of more the older half is forgotten
 
@@ -47,8 +48,30 @@ class NativeHandler(NamedTuple):
     memo: MemoTable | None
 
 
-class NativeLowering(NativeBuiltins):
-    """Lowers one native handler."""
+_OPERATORS = {"band": "&", "bor": "|", "bxor": "^", "shl": "<<", "shr": ">>"}
+
+# The kinds that arguments are converted to, "" for those that stay as they are.
+_TAKES: dict[str, tuple[str, ...]] = {
+    **dict.fromkeys(("band", "bor", "bxor", "shl", "shr", "gcd"), (k.INT, k.INT)),
+    **dict.fromkeys(("bit_set", "bit_clr", "bit_test", "bit_next"), (k.INT, k.INT)),
+    **dict.fromkeys(("bnot", "bit_len", "sqrt_int", "buffer", "buffer_f"), (k.INT,)),
+    "pow_mod": (k.INT,) * 3,
+    **dict.fromkeys(("buf_get", "buf_get_f", "nth", "str_at", "hm_get", "hm_has"), ("", k.INT)),
+    "buf_set": ("", k.INT, k.INT),
+    "buf_set_f": ("", k.INT, k.FLOAT),
+    "hm_set": ("", k.INT, k.INT),
+    "hm_inc": ("", k.INT, k.INT),
+    "sb_push": ("", k.STRING),
+    "sb_push_int": ("", k.INT),
+    "sb_push_char": ("", k.INT),
+    "write_str": (k.STRING,),
+}
+
+_ITEMS = {"buf_set": "=", "buf_set_f": "=", "hm_set": "=", "hm_inc": "+="}
+
+
+class NativeLowering(RoutineLowering):
+    """Lowers one native handler; `native` and `signs` hold what is known about its values."""
 
     def __init__(self, module: ModuleContext, routine: Routine, writer: CodeWriter) -> None:
         super().__init__(module, routine, writer)
@@ -234,9 +257,11 @@ class NativeLowering(NativeBuiltins):
         return self.deliver(ex, RETURN)
 
     def deliver_expr(self, node: n.Node, dest: Dest) -> bool:
-        if dest.kind != "return":
-            return super().deliver_expr(node, dest)
-        return self.deliver(self.convert(self.expr(node), self.native.result), dest)
+        if dest.kind == "return":
+            return self.deliver(self.convert(self.expr(node), self.native.result), dest)
+        if dest.kind == "drop" and self._emit_item_update(node):
+            return False
+        return super().deliver_expr(node, dest)
 
     def deliver(self, ex: PyExpr, dest: Dest) -> bool:
         if dest.kind == "return" and ex.kind == k.UNIT and self.native.result in _ZERO:
@@ -282,6 +307,87 @@ class NativeLowering(NativeBuiltins):
     def _loop_type(self, var: Var | None) -> None:
         return None
 
+    # --- conversions ---
+
+    def convert(self, ex: PyExpr, want: str) -> PyExpr:
+        """A value on its way into a variable, parameter or result of a static kind."""
+        if ex.kind == want or want not in SCALARS or want == k.STRING:
+            return ex
+        if want == k.FLOAT and ex.constant and ex.kind == k.INT and ex.text.isdigit():
+            return PyExpr(float_literal(float(ex.text)), k.FLOAT, constant=True, pure=True)
+        return PyExpr(self.converted(ex, want), want)
+
+    def converted(self, ex: PyExpr, want: str) -> str:
+        """The call that makes a value one of this kind."""
+        helper = {k.INT: "as_int", k.FLOAT: "as_float", k.BOOL: "as_bool"}.get(want)
+        return f"{self.use('native')}.{helper}({ex.text})" if helper else ex.text
+
+    def _arguments(self, name: str, args: Sequence[n.Expr]) -> list[PyExpr]:
+        values = self.operands(args)
+        kinds = [v.kind for v in values]
+        if name in ("min", "max") and k.FLOAT in kinds:
+            return [self.convert(v, k.FLOAT) for v in values]
+        wanted = _TAKES.get(name, ())
+        return [
+            self._argument(v, wanted[i] if i < len(wanted) else "") for i, v in enumerate(values)
+        ]
+
+    def _argument(self, ex: PyExpr, want: str) -> PyExpr:
+        if want == k.STRING and ex.kind in SCALARS and ex.kind != k.STRING:
+            return PyExpr(self.native_text(ex), k.STRING)
+        if want == k.INT and ex.kind == k.ANY:
+            return ex  # an item of a list, a result of a lambda: Ints in all but name
+        return self.convert(ex, want) if want else ex
+
+    # --- builtins ---
+
+    def builtin_call(
+        self, target: BuiltinCall, name: str, args: tuple[n.Expr, ...], piped: bool = False
+    ) -> PyExpr:
+        values = self._arguments(name, args)
+        kind = self.native.builtin(name, args)
+        inline = self._inline(name, args, values, kind)
+        if inline is not None:
+            return inline
+        listed = ", ".join(v.text for v in values)
+        return PyExpr(f"{self.use('native')}.{name}({listed})", kind)
+
+    def _inline(
+        self, name: str, args: tuple[n.Expr, ...], values: list[PyExpr], kind: str
+    ) -> PyExpr | None:
+        """The call without a helper, where Python's operator does the same."""
+        ints = all(v.kind == k.INT for v in values)
+        if name == "bnot" and ints and len(values) == 1:
+            return PyExpr(f"~{values[0].at(SIGN)}", k.INT, SIGN)
+        if len(values) != 2:
+            return None
+        left, right = values
+        if name in _OPERATORS and ints:
+            if name in ("shl", "shr") and self.signs.of(args[1]) == ANY:
+                return None
+            text = f"{left.at(SIGN)} {_OPERATORS[name]} {right.at(SIGN)}"
+            return PyExpr(text, k.INT, COMPARE)
+        if not isinstance(args[0], n.Name):
+            return None
+        if name in ("buf_get", "buf_get_f") and self.signs.of(args[1]) >= NATURAL:
+            return PyExpr(f"{left.text}[{right.text}]", kind, ATOM)
+        return PyExpr(f"{left.text}.get({right.text}, 0)", kind) if name == "hm_get" else None
+
+    def _emit_item_update(self, node: n.Node) -> bool:
+        """Write a call such as `hm_set(m, k, v)` as an item assignment, if that is equivalent."""
+        if not isinstance(node, n.Call) or node.name not in _ITEMS:
+            return False
+        target = self.routines.call(self.routine, node, node.name, node.args)
+        if not isinstance(target, BuiltinCall) or not isinstance(node.args[0], n.Name):
+            return False
+        bounded = node.name.startswith("buf_")
+        if len(node.args) < 2 or (bounded and self.signs.of(node.args[1]) == ANY):
+            return False
+        place, index, *more = self._arguments(node.name, node.args)
+        value = more[0].text if more else "1"
+        self.out.add(f"{place.text}[{index.text}] {_ITEMS[node.name]} {value}")
+        return True
+
 
 def native_method(routines: Routines, routine: Routine) -> str:
     """The method that does the work of a native handler."""
@@ -305,6 +411,3 @@ def _pure_recursion(routines: Routines, routine: Routine) -> bool:
                     seen.add(callee)
                     pending.append(callee)
     return recursive
-
-
-__all__ = ["NativeLowering", "native_method", "string"]

@@ -7,25 +7,13 @@ from __future__ import annotations
 
 from dataclasses import field
 
-from .ast_base import Node as Node
-from .patterns import Binding as Binding
-from .patterns import LiteralPattern as LiteralPattern
-from .patterns import MapPattern as MapPattern
-from .patterns import Pattern as Pattern
-from .patterns import PrefixPattern as PrefixPattern
-from .patterns import RangePattern as RangePattern
-from .patterns import VariantPattern as VariantPattern
-from .patterns import Wildcard as Wildcard
-from .python_calls import PythonCall as PythonCall
+from .lazy_dataclass import Frozen
 from .source import NOWHERE, Span
-from .stored_calls import Cancel as Cancel
-from .stored_calls import Forever as Forever
-from .stored_calls import Later as Later
-from .stored_calls import Option as Option
-from .timers import LAST_DAY as LAST_DAY
-from .timers import After as After
-from .timers import Calendar as Calendar
-from .timers import Every as Every
+
+
+class Node(Frozen):
+    span: Span = field(default=NOWHERE, kw_only=True, compare=False, repr=False)
+
 
 # --- expressions ---------------------------------------------------------------------------------
 
@@ -167,6 +155,30 @@ class Try(Node):
     body: Expr
 
 
+class PythonCall(Node):
+    """`[python("invoices:render"), pure, process, timeout(10s)]`: the whole body of a handler.
+
+    `target` is the module and the function, `args` are the handler's parameters, `timeout` is in
+    milliseconds, None when the handler names none.
+    """
+
+    target: str
+    args: tuple[Name, ...] = ()
+    pure: bool = False
+    process: bool = False
+    timeout: int | None = None
+
+    @property
+    def module(self) -> str:
+        """The part before the colon."""
+        return self.target.partition(":")[0]
+
+    @property
+    def function(self) -> str:
+        """The part behind it; empty when there is none."""
+        return self.target.partition(":")[2]
+
+
 Expr = (
     Int
     | Float
@@ -191,6 +203,58 @@ Expr = (
     | Try
     | PythonCall
 )
+
+
+# --- patterns of `match` --------------------------------------------------------------------------
+
+
+class Wildcard(Node):
+    """`_`"""
+
+
+class Binding(Node):
+    name: str
+
+
+class LiteralPattern(Node):
+    """Int, Float, Str (never interpolated), Bool, Unit, Duration or Percent."""
+
+    value: Int | Float | Str | Bool | Unit | Duration | Percent
+
+
+class RangePattern(Node):
+    """Both ends included."""
+
+    low: int
+    high: int
+
+
+class PrefixPattern(Node):
+    prefix: str
+    rest: str
+
+
+class MapPattern(Node):
+    """`{x: p, y}`; a field without pattern binds its own name (Binding)."""
+
+    fields: tuple[tuple[str, Pattern], ...]
+
+
+class VariantPattern(Node):
+    """`V`, `T::V`, `V(p)`, `V { x, .. }`; shape is "unit", "tuple" or "struct"."""
+
+    name: str
+    type_name: str | None
+    shape: str
+    items: tuple[Pattern, ...] = ()
+    fields: tuple[tuple[str, Pattern], ...] = ()
+    rest: bool = False
+
+
+Pattern = (
+    Wildcard | Binding | LiteralPattern | RangePattern | PrefixPattern | MapPattern | VariantPattern
+)
+
 
 # --- statements ----------------------------------------------------------------------------------
 
@@ -295,6 +359,30 @@ class Emit(Node):
 
 class ExprStmt(Node):
     value: Expr
+
+
+class Forever(Node):
+    """`tries forever`."""
+
+
+class Option(Node):
+    """`tries 5`, `pause 2s..10min`, `rate 100 per 1min`: what stands behind a stored call."""
+
+    word: str
+    value: Expr | Forever
+    until: Expr | None = None
+
+
+class Later(Node):
+    """`later f(a, b) [in 3d]`: a call that the transaction stores."""
+
+    name: str
+    args: tuple[Expr, ...]
+    options: tuple[Option, ...] = ()
+
+
+class Cancel(Later):
+    """`cancel f(a, b)`: takes back what `later` has stored with these arguments."""
 
 
 Stmt = (
@@ -429,6 +517,34 @@ class Machine(Node):
     initial: str
     transitions: tuple[Transition, ...]
     explicit_initial: bool = True
+
+
+LAST_DAY = -1
+
+
+class Calendar(Node):
+    """Times of the day on all days, on `weekdays`, or on a `day` of each month."""
+
+    times: tuple[str, ...]
+    weekdays: tuple[str, ...] = ()
+    day: int = 0
+    zone: str = "UTC"
+
+
+class Every(Node):
+    """With a `calendar` the interval counts nothing and is 0."""
+
+    milliseconds: int
+    body: Block
+    calendar: Calendar | None = None
+
+
+class After(Node):
+    """With a `state` for each entity that has been in it for so long."""
+
+    milliseconds: int
+    body: Block
+    state: str | None = None
 
 
 class Signature(Node):

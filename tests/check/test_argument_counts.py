@@ -6,8 +6,8 @@ import pytest
 from checked_programs import app_of, errors
 
 from somac.check.argument_counts import METHODS
-from somac.codegen.calls import _COUNTS as CONTEXT_CALLS
-from somac.codegen.calls import std_name
+from somac.codegen.lowering import _COUNTS as CONTEXT_CALLS
+from somac.codegen.lowering import std_name
 from somac.frontend.builtins import BUILTINS
 from somac.frontend.slot_operations import OPERATIONS
 from somart import std

@@ -12,8 +12,7 @@ import pytest
 from somac.frontend.ast_walk import walk
 from somac.frontend.lexer import scan
 from somac.frontend.parser import fast_matcher, packrat
-from somac.frontend.parser.ast_builder import AstBuilder
-from somac.frontend.parser.builder_base import InvalidSyntax
+from somac.frontend.parser.ast_builder import AstBuilder, InvalidSyntax
 from somac.frontend.parser.parse_tree import ParseTree, RuleMismatch
 from somac.frontend.parser.tokens import TokenStream
 from somac.frontend.source import Source

@@ -19,8 +19,7 @@ from ..gc_pause import gc_paused
 from ..lazy_dataclass import Frozen
 from ..lexer import ScanResult, SyntaxProblem, describe_token, scan
 from ..source import Source, Span
-from .ast_builder import AstBuilder
-from .builder_base import InvalidSyntax
+from .ast_builder import AstBuilder, InvalidSyntax
 from .error_hints import hint_for
 from .error_recovery import Brackets
 from .expected_tokens import expectation

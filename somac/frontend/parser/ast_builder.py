@@ -1,18 +1,100 @@
-"""Declarations: modules, cells and their sections (core 2.1 to 2.6)."""
+"""Builds the syntax tree from a parse tree, with one `visit_` method for each grammar rule."""
 
 from __future__ import annotations
 
+import re
+from collections.abc import Callable, Sequence
 from itertools import pairwise
+from typing import Any
 
+from .. import limits
 from .. import nodes as n
-from .builder_base import word
+from ..lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
+from ..source import Source, Span
+from . import fast_matcher
+from .expected_tokens import expectation
 from .grammar import plain_transition_pattern
-from .parse_tree import ParseTree
-from .statements import StatementBuilder
+from .literals import (
+    _AMOUNT,
+    duration_ms,
+    string_value,
+)
+from .parse_tree import ParseTree, RuleMismatch
+from .soft_keywords import reserved_word_error
 
 
-class AstBuilder(StatementBuilder):
-    """The whole visitor. One object builds the trees of one text."""
+class InvalidSyntax(Exception):
+    """What the grammar allows and the language does not; carries the problem to report."""
+
+    def __init__(self, problem: SyntaxProblem) -> None:
+        super().__init__(problem.message)
+        self.problem = problem
+
+
+PRECEDENCE = {
+    "||": 1,
+    "&&": 2,
+    "??": 3,
+    **dict.fromkeys(("==", "!=", "<", ">", "<=", ">="), 4),
+    **dict.fromkeys("+-", 5),
+    **dict.fromkeys("*/%", 6),
+}
+
+Operand = tuple[n.Expr, int, int]  # with the positions of its text, parentheses included
+
+
+class AstBuilder:
+    """Turns the parse trees of one text into nodes.
+
+    `text` is the text that was parsed. If its positions differ from those of the source, as in a
+    string interpolation, `offsets` maps them; its last entry is the position after the text.
+    """
+
+    def __init__(self, source: Source, text: str, offsets: Sequence[int] | None = None) -> None:
+        self.source = source
+        self.text = text
+        self.offsets = offsets
+        self.depth = 0
+        self._visitors: dict[str, Callable[[ParseTree], Any]] = {}
+
+    def build(self, tree: ParseTree) -> Any:
+        """The node of a parse tree, by the visitor of its rule."""
+        visitor = self._visitors.get(tree.name)
+        if visitor is None:
+            visitor = self._visitors[tree.name] = getattr(self, f"visit_{tree.name}")
+        return visitor(tree)
+
+    def span(self, tree: ParseTree) -> Span:
+        if self.offsets is None:
+            return Span(self.source, tree.start, tree.end)
+        return Span(self.source, self.offsets[tree.start], self.offsets[tree.end])
+
+    def place(self, start: int, end: int) -> Span:
+        if self.offsets is None:
+            return Span(self.source, start, end)
+        return Span(self.source, self.offsets[start], self.offsets[end])
+
+    def reject(
+        self, code: str, message: str, tree: ParseTree, hint: str | None = None
+    ) -> InvalidSyntax:
+        span = self.span(tree)
+        return InvalidSyntax(SyntaxProblem(code, message, span.start, span.end, hint))
+
+    def enter(self, tree: ParseTree) -> None:
+        """Count one more level of nesting; the caller takes it off when it is done."""
+        self.depth += 1
+        if self.depth > limits.NESTING:
+            message = f"nested too deeply: more than {limits.NESTING} levels"
+            raise self.reject("E020", message, tree)
+
+    def only(self, tree: ParseTree) -> Any:
+        """The node of a rule that is a choice: that of its only child."""
+        return self.build(tree.kids[0])
+
+    def all(self, trees: Sequence[ParseTree]) -> tuple[Any, ...]:
+        return tuple(self.build(t) for t in trees)
+
+    # --- modules, cells and their sections ---
 
     cell_name = ""  # of the innermost cell being built; names its anonymous machines
 
@@ -23,7 +105,7 @@ class AstBuilder(StatementBuilder):
         parts = tuple(word(t) for t in target.kids if t.name == "any_name")
         return n.Use(parts, span=self.span(tree))
 
-    # --- cells -------------------------------------------------------------------------------
+    # --- cells ---
 
     def visit_record_type(self, tree: ParseTree) -> n.Cell:
         name, *fields = tree.kids
@@ -146,7 +228,7 @@ class AstBuilder(StatementBuilder):
         props = self.build(properties[0]) if properties else ()
         return n.Slot(word(name), self.build(type_), props, span=self.span(tree))
 
-    # --- faces -------------------------------------------------------------------------------
+    # --- faces ---
 
     def visit_face(self, tree: ParseTree) -> n.Face:
         return n.Face(self.all(tree.kids), span=self.span(tree))
@@ -185,7 +267,7 @@ class AstBuilder(StatementBuilder):
             return n.Promise(self.text_literal(value), True, span=self.span(tree))
         return n.Promise(self.build(value), span=self.span(tree))
 
-    # --- machines ----------------------------------------------------------------------------
+    # --- machines ---
 
     def visit_machine(self, tree: ParseTree) -> n.Machine:
         name, type_, properties = self.cell_name, None, ()
@@ -250,7 +332,7 @@ class AstBuilder(StatementBuilder):
             for found in plain_transition_pattern().finditer(self.text, tree.start, tree.end)
         ]
 
-    # --- timers, scale, cost, variants -------------------------------------------------------
+    # --- timers, scale, cost, variants ---
 
     def visit_every(self, tree: ParseTree) -> n.Every:
         rhythm, body = tree.kids
@@ -321,7 +403,7 @@ class AstBuilder(StatementBuilder):
         fields = tuple((p.name, p.type) for p in items)
         return n.VariantDecl(word(name), "struct", fields=fields, span=span)
 
-    # --- interior and runtime ----------------------------------------------------------------
+    # --- interior and runtime ---
 
     def visit_interior(self, tree: ParseTree) -> n.Interior:
         return n.Interior(self.all(tree.kids), span=self.span(tree))
@@ -336,7 +418,7 @@ class AstBuilder(StatementBuilder):
     def visit_start(self, tree: ParseTree) -> n.Start:
         return n.Start(word(tree.kids[0]), span=self.span(tree))
 
-    # --- rules and tests ---------------------------------------------------------------------
+    # --- rules and tests ---
 
     def visit_rules(self, tree: ParseTree) -> n.Rules:
         return n.Rules(self.all(tree.kids), span=self.span(tree))
@@ -377,7 +459,7 @@ class AstBuilder(StatementBuilder):
             span=self.span(tree),
         )
 
-    # --- protocols ---------------------------------------------------------------------------
+    # --- protocols ---
 
     def visit_protocol(self, tree: ParseTree) -> n.Protocol:
         name, *entries = tree.kids
@@ -394,3 +476,529 @@ class AstBuilder(StatementBuilder):
         sender, receiver, name, *args = tree.kids
         names = tuple(word(arg.kids[0]) for arg in args)
         return n.Message(word(sender), word(receiver), word(name), names, span=self.span(tree))
+
+    # --- statements and constraints ---
+
+    def visit_block(self, tree: ParseTree) -> n.Block:
+        statements: tuple[n.Stmt, ...] = self.all(tree.kids)
+        if any(isinstance(statement, n.Each) for statement in statements):
+            statements = self._in_steps(tree, statements)
+        return n.Block(statements, span=self.span(tree))
+
+    def _in_steps(self, tree: ParseTree, statements: tuple[n.Stmt, ...]) -> tuple[n.Stmt, ...]:
+        """Gives each `each` the statements that follow it."""
+        depth = self.depth
+        for index in reversed(range(len(statements) - 1)):
+            before, rest = statements[index], statements[index + 1 :]
+            if isinstance(before, n.Each):
+                self.enter(tree)
+                span = Span(self.source, rest[0].span.start, rest[-1].span.end)
+                following = n.Lambda("the rest", n.Block(rest, span=span), span=span)
+                whole = n.Each(
+                    before.size, before.iterable, before.step, following, span=before.span
+                )
+                statements = (*statements[:index], whole)
+        self.depth = depth
+        return statements
+
+    def visit_let(self, tree: ParseTree) -> n.Let:
+        name, value = tree.kids
+        return n.Let(word(name), self.build(value), span=self.span(tree))
+
+    def visit_assign(self, tree: ParseTree) -> n.Assign:
+        name, op, value = tree.kids
+        return n.Assign(word(name), word(op), self.build(value), span=self.span(tree))
+
+    def visit_return(self, tree: ParseTree) -> n.Return:
+        return n.Return(self.only(tree), span=self.span(tree))
+
+    def visit_if(self, tree: ParseTree) -> n.If:
+        condition, then, *rest = tree.kids
+        self._check_chain(tree, rest)
+        otherwise: n.Block | n.If | None = None
+        if rest and rest[-1].name == "else":
+            otherwise = self.only(rest.pop())
+        for branch in reversed(rest):
+            test, block = branch.kids
+            span = self.place(self._after_else(branch), tree.end)
+            otherwise = n.If(self.build(test), self.build(block), otherwise, span=span)
+        return n.If(self.build(condition), self.build(then), otherwise, span=self.span(tree))
+
+    def visit_for(self, tree: ParseTree) -> n.For:
+        *options, name, iterable, body = tree.kids
+        return n.For(
+            word(name),
+            self.build(iterable),
+            self.build(body),
+            self._loop_bound(options),
+            span=self.span(tree),
+        )
+
+    def visit_while(self, tree: ParseTree) -> n.While:
+        *options, condition, body = tree.kids
+        bound = self._loop_bound(options)
+        return n.While(self.build(condition), self.build(body), bound, span=self.span(tree))
+
+    def visit_each(self, tree: ParseTree) -> n.Each:
+        size, name, iterable, body = tree.kids
+        span, items = self.span(tree), f"{word(name)} items"
+        place = self.span(iterable)
+        loop = n.For(word(name), n.Name(items, span=place), self.build(body), span=span)
+        step = n.Lambda(items, n.Block((loop,), span=span), span=span)
+        return n.Each(int(word(size)), self.build(iterable), step, span=span)
+
+    def visit_later(self, tree: ParseTree) -> n.Later:
+        name, arguments, *options = tree.kids
+        listed: tuple[n.Option, ...] = self.all(options[0].kids) if options else ()
+        return n.Later(word(name), self.build(arguments), listed, span=self.span(tree))
+
+    def visit_cancel(self, tree: ParseTree) -> n.Cancel:
+        name, arguments = tree.kids
+        return n.Cancel(word(name), self.build(arguments), span=self.span(tree))
+
+    def visit_later_option(self, tree: ParseTree) -> n.Option:
+        name, value, *until = tree.kids
+        last: n.Expr | None = self.only(until[0]) if until else None
+        given: n.Expr | n.Forever = self.build(value)
+        if word(name) == "tries" and given == n.Name("forever"):
+            given = n.Forever(span=given.span)
+        return n.Option(word(name), given, last, span=self.span(tree))
+
+    def _loop_bound(self, options: list[ParseTree]) -> int | None:
+        """The number of `[loop_bound(N)]`; other annotations of a loop mean nothing."""
+        properties: tuple[n.Property, ...] = self.build(options[0]) if options else ()
+        for prop in properties:
+            if prop.name == "loop_bound" and prop.args and isinstance(prop.args[0], n.Int):
+                return prop.args[0].value
+        return None
+
+    def visit_break(self, tree: ParseTree) -> n.Break:
+        return n.Break(span=self.span(tree))
+
+    def visit_continue(self, tree: ParseTree) -> n.Continue:
+        return n.Continue(span=self.span(tree))
+
+    def visit_ensure(self, tree: ParseTree) -> n.Ensure:
+        return n.Ensure(self.only(tree), span=self.span(tree))
+
+    def visit_require(self, tree: ParseTree) -> n.Require:
+        constraint, otherwise = tree.kids
+        if otherwise.name == "refusal":
+            refusal = self.build(otherwise)
+            return n.Require(self.build(constraint), "", refusal, span=self.span(tree))
+        is_text = otherwise.name == "string"
+        text = self.plain_string(otherwise) if is_text else word(otherwise)
+        return n.Require(self.build(constraint), text, span=self.span(tree))
+
+    def visit_refusal(self, tree: ParseTree) -> n.Refusal:
+        status, value = self.all(tree.kids)
+        return n.Refusal(status.value, value, span=self.span(tree))
+
+    def visit_emit(self, tree: ParseTree) -> n.Emit:
+        name, arguments = tree.kids
+        return n.Emit(word(name), self.build(arguments), span=self.span(tree))
+
+    def visit_expr_stmt(self, tree: ParseTree) -> n.ExprStmt:
+        return n.ExprStmt(self.only(tree), span=self.span(tree))
+
+    def visit_not_constraint(self, tree: ParseTree) -> n.Not:
+        return n.Not(self.only(tree), span=self.span(tree))
+
+    # --- properties, also of slots and machines ---
+
+    def visit_properties(self, tree: ParseTree) -> tuple[n.Property, ...]:
+        return self.all(tree.kids)
+
+    def visit_property(self, tree: ParseTree) -> n.Property:
+        name, *args = tree.kids
+        values = self.all(args[0].kids) if args else ()
+        return n.Property(word(name), values, span=self.span(tree))
+
+    def visit_property_value(
+        self, tree: ParseTree
+    ) -> n.Int | n.Float | n.Str | n.Bool | n.Percent | n.Duration:
+        child = tree.kids[0]
+        if child.name == "name":
+            return n.Str(word(child), (word(child),), span=self.span(tree))
+        value: n.Int | n.Float | n.Str | n.Bool | n.Percent | n.Duration = self.build(child)
+        return value
+
+    # --- operators ---
+
+    def visit_expr(self, tree: ParseTree) -> n.Expr:
+        self.enter(tree)
+        items = tree.kids
+        operands: list[Operand]
+        operands = [(self.build(item), item.start, item.end) for item in items[::2]]
+        self.depth -= 1
+        if len(operands) == 1:
+            return operands[0][0]
+        if len(operands) > limits.OPERATORS + 1:
+            message = f"expression has more than {limits.OPERATORS} operators"
+            raise self.reject("E022", message, tree)
+        return self._pipes(operands, [word(item) for item in items[1::2]])
+
+    def _pipes(self, operands: list[Operand], operators: list[str]) -> n.Expr:
+        """Fold pipes, the loosest; an operator behind a piped call takes the piped value."""
+        piped: Operand | None = None
+        first = 0
+        bounds = [i for i, op in enumerate(operators) if op == "|>"]
+        for bound in [*bounds, len(operators)]:
+            segment, between = operands[first : bound + 1], operators[first:bound]
+            if piped is None:
+                piped = self._fold(segment, between)
+            elif (grafted := self._graft(piped, segment[0])) is not None:
+                piped = self._fold([grafted, *segment[1:]], between)
+            else:
+                right = self._fold(segment, between)
+                piped = self._pipe(piped, right)
+            first = bound + 1
+        assert piped is not None
+        return piped[0]
+
+    def _pipe(self, left: Operand, right: Operand) -> Operand:
+        span = self.place(left[1], right[2])
+        return n.Pipe(left[0], right[0], span=span), left[1], right[2]
+
+    def _graft(self, left: Operand, right: Operand) -> Operand | None:
+        """Pipe a value into a call, below the postfixes of the call (unless in parentheses);
+        None if it is no call."""
+        expr, start, end = right
+        if isinstance(expr, n.Call | n.Name):
+            return self._pipe(left, right)
+        chain: list[n.Field | n.Method | n.Propagate] = []
+        inner: n.Expr = expr
+        while isinstance(inner, n.Field | n.Method | n.Propagate):
+            chain.append(inner)
+            inner = inner.value if isinstance(inner, n.Propagate) else inner.target
+        if not isinstance(inner, n.Call) or self.text[start] == "(":
+            return None
+        result: n.Expr = n.Pipe(left[0], inner, span=self.place(left[1], end))
+        for outer in reversed(chain):
+            span = self.place(left[1], end)
+            if isinstance(outer, n.Field):
+                result = n.Field(result, outer.name, span=span)
+            elif isinstance(outer, n.Method):
+                result = n.Method(result, outer.name, outer.args, span=span)
+            else:
+                result = n.Propagate(result, span=span)
+        return result, left[1], end
+
+    def _fold(self, operands: list[Operand], operators: list[str]) -> Operand:
+        """Precedence climbing with a stack; all operators associate to the left."""
+        values = [operands[0]]
+        pending: list[str] = []
+        for op, operand in zip(operators, operands[1:], strict=True):
+            while pending and PRECEDENCE[pending[-1]] >= PRECEDENCE[op]:
+                self._reduce(values, pending.pop())
+            pending.append(op)
+            values.append(operand)
+        while pending:
+            self._reduce(values, pending.pop())
+        return values[0]
+
+    def _reduce(self, values: list[Operand], op: str) -> None:
+        right, left = values.pop(), values.pop()
+        span = self.place(left[1], right[2])
+        values.append((n.Binary(op, left[0], right[0], span=span), left[1], right[2]))
+
+    def visit_prefixed(self, tree: ParseTree) -> n.Unary:
+        prefix, operand = tree.kids
+        return n.Unary(word(prefix), self.build(operand), span=self.span(tree))
+
+    def visit_postfix(self, tree: ParseTree) -> n.Expr:
+        primary, *trailers = tree.kids
+        expr: n.Expr = self.build(primary)
+        if len(trailers) > limits.POSTFIXES:
+            message = f"more than {limits.POSTFIXES} fields or methods in a row"
+            raise self.reject("E022", message, tree)
+        for trailer in trailers:
+            span = self.place(tree.start, trailer.end)
+            if trailer.name == "propagate":
+                expr = n.Propagate(expr, span=span)
+                continue
+            name, *arguments = trailer.kids
+            if arguments:
+                expr = n.Method(expr, word(name), self.build(arguments[0]), span=span)
+            else:
+                expr = n.Field(expr, word(name), span=span)
+        return expr
+
+    def visit_arguments(self, tree: ParseTree) -> tuple[n.Expr, ...]:
+        return self.all(tree.kids)
+
+    # --- primaries ---
+
+    def visit_call(self, tree: ParseTree) -> n.Name | n.Call:
+        name, *arguments = tree.kids
+        if arguments:
+            return n.Call(word(name), self.build(arguments[0]), span=self.span(tree))
+        return n.Name(word(name), span=self.span(tree))
+
+    visit_call_or_name = visit_variant = visit_call
+
+    def visit_record(self, tree: ParseTree) -> n.Record:
+        name, *fields = tree.kids
+        return n.Record(word(name), self.all(fields), span=self.span(tree))
+
+    def visit_record_field(self, tree: ParseTree) -> tuple[str, n.Expr]:
+        name, value = tree.kids
+        return word(name), self.build(value)
+
+    def visit_lambda(self, tree: ParseTree) -> n.Lambda:
+        param, body = tree.kids
+        return n.Lambda(word(param), self.build(body), span=self.span(tree))
+
+    def visit_list(self, tree: ParseTree) -> n.ListLit:
+        return n.ListLit(self.all(tree.kids), span=self.span(tree))
+
+    def visit_unit(self, tree: ParseTree) -> n.Unit:
+        return n.Unit(span=self.span(tree))
+
+    def visit_paren(self, tree: ParseTree) -> n.Expr:
+        expr: n.Expr = self.only(tree)
+        return expr
+
+    def visit_try(self, tree: ParseTree) -> n.Try:
+        return n.Try(self.only(tree), span=self.span(tree))
+
+    def visit_if_expr(self, tree: ParseTree) -> n.IfExpr:
+        condition, then, *rest = tree.kids
+        self._check_chain(tree, rest)
+        otherwise: n.Block | n.IfExpr = self._branch(rest.pop())
+        for branch in reversed(rest):
+            test, block = branch.kids
+            span = self.place(self._after_else(branch), tree.end)
+            otherwise = n.IfExpr(self.build(test), self._branch(block), otherwise, span=span)
+        then_block = self._branch(then)
+        return n.IfExpr(self.build(condition), then_block, otherwise, span=self.span(tree))
+
+    def _branch(self, tree: ParseTree) -> n.Block:
+        """A branch of an if expression: `return e` at its end is just its value (core 3.9)."""
+        block: n.Block = self.build(tree)
+        last = block.statements[-1] if block.statements else None
+        if not isinstance(last, n.Return):
+            return block
+        value = n.ExprStmt(last.value, span=last.span)
+        return n.Block((*block.statements[:-1], value), span=block.span)
+
+    def _check_chain(self, tree: ParseTree, rest: list[ParseTree]) -> None:
+        if len(rest) > limits.ELSE_IFS:
+            raise self.reject("E022", f"more than {limits.ELSE_IFS} branches in one if", tree)
+
+    def _after_else(self, branch: ParseTree) -> int:
+        """Where the `if` of an `else if` stands."""
+        return self.text.index("if", branch.start)
+
+    # --- match ---
+
+    def visit_match(self, tree: ParseTree) -> n.Match:
+        subject, *arms = tree.kids
+        return n.Match(self.build(subject), self.all(arms), span=self.span(tree))
+
+    def visit_arm(self, tree: ParseTree) -> n.Arm:
+        *heads, body = tree.kids
+        guard = None
+        if heads[-1].name == "arm_guard":
+            guard = self.only(heads.pop())
+        return n.Arm(self.all(heads), guard, self.build(body), span=self.span(tree))
+
+    def visit_pattern(self, tree: ParseTree) -> n.Pattern:
+        child = tree.kids[0]
+        if child.name in ("literal", "unit"):
+            value = self._literal(child)
+            return n.LiteralPattern(value, span=self.span(tree))
+        pattern: n.Pattern = self.build(child)
+        return pattern
+
+    def _literal(self, tree: ParseTree) -> n.Int | n.Float | n.Str | n.Bool | n.Unit:
+        child = tree.kids[0] if tree.name == "literal" else tree
+        if child.name == "string":
+            return self.text_literal(child)
+        value: n.Int | n.Float | n.Str | n.Bool | n.Unit = self.build(child)
+        return value
+
+    visit_literal = _literal
+
+    def text_literal(self, tree: ParseTree) -> n.Str:
+        """A string that is never interpolated: its only part is its text."""
+        value = self.plain_string(tree)
+        triple = word(tree).startswith('"""')
+        return n.Str(value, (value,) * bool(value), triple, span=self.span(tree))
+
+    def visit_wildcard(self, tree: ParseTree) -> n.Wildcard:
+        return n.Wildcard(span=self.span(tree))
+
+    def visit_plain_lower(self, tree: ParseTree) -> n.Binding:
+        return n.Binding(word(tree), span=self.span(tree))
+
+    def visit_range_pattern(self, tree: ParseTree) -> n.RangePattern:
+        low, high = (self.visit_integer(t).value for t in tree.kids)
+        return n.RangePattern(low, high, span=self.span(tree))
+
+    def visit_prefix_pattern(self, tree: ParseTree) -> n.PrefixPattern:
+        prefix, rest = tree.kids
+        return n.PrefixPattern(self.plain_string(prefix), word(rest), span=self.span(tree))
+
+    def visit_map_pattern(self, tree: ParseTree) -> n.MapPattern:
+        return n.MapPattern(self.all(tree.kids), span=self.span(tree))
+
+    def visit_field_pattern(self, tree: ParseTree) -> tuple[str, n.Pattern]:
+        name, *pattern = tree.kids
+        if pattern:
+            return word(name), self.build(pattern[0])
+        return word(name), n.Binding(word(name), span=self.span(name))
+
+    def visit_variant_pattern(self, tree: ParseTree) -> n.VariantPattern:
+        name, *rest = tree.kids
+        type_name = None
+        if rest and rest[0].name == "qualified":
+            type_name, name = word(name), rest.pop(0).kids[0]
+        span = self.span(tree)
+        if not rest:
+            return n.VariantPattern(word(name), type_name, "unit", span=span)
+        parts = rest[0].kids
+        if rest[0].name == "tuple_pattern":
+            return n.VariantPattern(word(name), type_name, "tuple", self.all(parts), span=span)
+        more = bool(parts) and parts[-1].name == "rest_mark"
+        fields = self.all(parts[:-1] if more else parts)
+        return n.VariantPattern(
+            word(name), type_name, "struct", fields=fields, rest=more, span=span
+        )
+
+    # --- literals ---
+
+    def visit_number(self, tree: ParseTree) -> n.Int | n.Float:
+        return self._number(word(tree), tree)
+
+    def _number(self, text: str, tree: ParseTree) -> n.Int | n.Float:
+        if not text.lstrip("-").isdigit():
+            return n.Float(float(text), span=self.span(tree))
+        if len(text) > limits.INTEGER_DIGITS:
+            message = f"integer literal has more than {limits.INTEGER_DIGITS} digits"
+            raise self.reject("E023", message, tree)
+        return n.Int(int(text), span=self.span(tree))
+
+    def visit_integer(self, tree: ParseTree) -> n.Int:
+        value = self._number(word(tree), tree)
+        assert isinstance(value, n.Int)
+        return value
+
+    def visit_bound(self, tree: ParseTree) -> n.Int:
+        value = self.only(tree)
+        if not isinstance(value, n.Int):
+            raise self.reject("E010", f"expected integer, found number '{word(tree)}'", tree)
+        return value
+
+    def visit_negative(self, tree: ParseTree) -> n.Int | n.Float:
+        return self._number("-" + word(tree).lstrip("-").strip(), tree)
+
+    def visit_amount(self, tree: ParseTree) -> n.Duration | n.Percent:
+        text = word(tree)
+        parts = _AMOUNT.fullmatch(text)
+        assert parts is not None
+        number, unit = parts.groups()
+        if unit == "%":
+            return n.Percent(float(number), text, span=self.span(tree))
+        return n.Duration(duration_ms(number, unit), text, span=self.span(tree))
+
+    visit_duration = visit_amount
+
+    def visit_boolean(self, tree: ParseTree) -> n.Bool:
+        return n.Bool(word(tree) == "true", span=self.span(tree))
+
+    def visit_string(self, tree: ParseTree) -> n.Str:
+        raw = word(tree)
+        triple = raw.startswith('"""')
+        value, offsets = string_value(raw, tree.start)
+        if self.offsets is not None:
+            offsets = [self.offsets[i] for i in offsets]
+        parts = interpolate(self.source, value, offsets) if "{" in value else (value,) * bool(value)
+        return n.Str(value, parts, triple, span=self.span(tree))
+
+    def plain_string(self, tree: ParseTree) -> str:
+        """The text of a string that is never interpolated."""
+        return string_value(word(tree), tree.start)[0]
+
+
+def word(tree: ParseTree) -> str:
+    """The text of a token."""
+    return tree.source[tree.start : tree.end]
+
+
+# --- interpolation -------------------------------------------------------------------------------
+
+_STOP = re.compile(r"[}:;]")
+
+_PATH = re.compile(r"\s*([a-z_][A-Za-z0-9_]*)((?:\.[A-Za-z_][A-Za-z0-9_]*)*)\s*")
+
+
+def interpolate(source: Source, value: str, offsets: Sequence[int]) -> tuple[str | n.Hole, ...]:
+    """Split a string's text at its holes (core 1.5, rules 1 to 3)."""
+    parts: list[str | n.Hole] = []
+    text: list[str] = []
+    last, position, stop = value.rfind("}"), 0, -1
+    while -1 < (opening := value.find("{", position)) < last:
+        if stop <= opening:
+            found = _STOP.search(value, opening + 1)
+            assert found is not None  # at the latest the last `}`
+            stop = found.start()
+        if value[stop] != "}" or stop == opening + 1:
+            text.append(value[position : opening + 1])
+            position = opening + 1
+            continue
+        text.append(value[position:opening])
+        if joined := "".join(text):
+            parts.append(joined)
+        text = []
+        parts.append(
+            _parse_interpolation(source, value[opening + 1 : stop], offsets[opening : stop + 2])
+        )
+        position = stop + 1
+    text.append(value[position:])
+    if joined := "".join(text):
+        parts.append(joined)
+    return tuple(parts)
+
+
+def _parse_interpolation(source: Source, text: str, offsets: Sequence[int]) -> n.Hole:
+    """A hole; `offsets` are those of its braces and of the text between."""
+    span = Span(source, offsets[0], offsets[-1])
+    inner = offsets[1:]
+    if path := _path(source, text, inner):
+        return n.Hole(text, path, span=span)
+    scanned = scan(text)
+    if scanned.problems:
+        return n.Hole(text, None, scanned.problems[0].message, span=span)
+    if error := reserved_word_error(scanned, source.text):
+        return n.Hole(text, None, error, span=span)
+    try:
+        tree = fast_matcher.match("hole", fast_matcher.token_stream(scanned))
+        builder = AstBuilder(source, scanned.clean, inner)
+        expr = builder.build(tree.kids[0])
+    except RuleMismatch as mismatch:
+        index = scanned.token_at(mismatch.position)
+        at_end = index >= len(scanned.tokens)
+        what = "'}'" if mismatch.rule in ("END", "item") else expectation(mismatch.rule, False)[1]
+        found = "'}'" if at_end else describe_token(scanned, index)
+        return n.Hole(text, None, f"expected {what}, found {found}", span=span)
+    except InvalidSyntax as rejected:
+        return n.Hole(text, None, rejected.problem.message, span=span)
+    return n.Hole(text, expr, span=span)
+
+
+def _path(source: Source, text: str, offsets: Sequence[int]) -> n.Expr | None:
+    """The common holes `{a}` and `{a.b}`, without the grammar."""
+    found = _PATH.fullmatch(text)
+    if found is None:
+        return None
+    names = [found[1], *found[2].split(".")[1:]]
+    if not HARD_KEYWORDS.isdisjoint(names):
+        return None
+    start = offsets[found.start(1)]
+    position = found.end(1)
+    expr: n.Expr = n.Name(found[1], span=Span(source, start, offsets[position]))
+    for name in names[1:]:
+        position += 1 + len(name)
+        expr = n.Field(expr, name, span=Span(source, start, offsets[position]))
+    return expr

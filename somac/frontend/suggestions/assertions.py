@@ -7,7 +7,7 @@ import re
 from ..text_edits import Edit
 from .block_delimiters import BlockScanner, make_suggestion
 from .expression_parser import ForeignParser
-from .functions import ForeignTranslator
+from .expression_translator import ForeignTranslator
 from .tokens import Suggestion
 
 _BEGINS = re.compile(

@@ -9,7 +9,7 @@ from ..text_edits import Edit
 from .block_delimiters import BlockScanner, brace_edits, make_suggestion
 from .explanations import Untranslatable
 from .expression_parser import ForeignParser
-from .functions import ForeignTranslator
+from .expression_translator import ForeignTranslator
 from .tokens import Suggestion
 
 _ASKED = re.compile(r"if\s+(\w+)\s*,\s*(\w+)\s*:=\s*([^;\n]+);\s*(!?)\2\s*(?=\{)")

@@ -13,7 +13,7 @@ from .block_delimiters import BlockScanner, brace_edits
 from .config_sections import suggest_setting
 from .explanations import Untranslatable
 from .expression_parser import ForeignParseError, ForeignParser
-from .functions import ForeignTranslator
+from .expression_translator import ForeignTranslator
 from .globals_and_fields import (
     RECORD,
     rename_uses,

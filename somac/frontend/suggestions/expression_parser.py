@@ -1,22 +1,42 @@
-"""Reads an expression of any language that people come from, as far as these agree.
+"""Parses an expression of another language, as far as the common languages agree.
 
-Most expressions look alike everywhere: calls, methods, operators, functions without a name. One
-reader for all of them understands how they are put together, so that each can be written anew
-(`writing`) whatever stands inside of it.
+Calls, methods, operators and anonymous functions look alike in most languages. One parser builds a
+tree for all of them, and `expression_translator.py` rewrites each node of it in Soma.
 """
 
 from __future__ import annotations
 
 import re
+from typing import NamedTuple
 
 from .keywords import TYPES
-from .lambdas import LambdaParser
-from .token_cursor import CHOICE, CLOSES, ForeignNode, ForeignParseError
+from .lexer import ForeignToken, tokenize_foreign
 
-__all__ = ["ForeignNode", "ForeignParseError", "ForeignParser"]
+CHOICE = 1  # how tightly `c ? a : b` holds together
+CLOSES = {"(": ")", "[": "]", "{": "}"}
+
+_GOES_ON = frozenset([".", "?.", "&.", "|>", "||", "&&", "??", "?:", "?", "or", "and"])
+"""Begin a line and continue the one above; in brackets everything does."""
+
+
+class ForeignParseError(Exception):
+    """What stands there is no expression that several languages have."""
+
+
+class ForeignNode(NamedTuple):
+    """A part of an expression. `word` is its name or sign, `names` are those that it binds."""
+
+    kind: str
+    start: int
+    end: int
+    word: str = ""
+    parts: tuple[ForeignNode, ...] = ()
+    names: tuple[str, ...] = ()
+
 
 _PLACEHOLDER = re.compile(r"_(?:\.\w+\b(?!\()|\s)")
 _PATTERN = re.compile(r"/((?:[^/\n\\]|\\.)+)/[a-z]*")
+
 _LEVELS: dict[str, int] = {
     "|>": 0,
     **dict.fromkeys(("||", "or", "OR", "|"), 2),
@@ -31,19 +51,66 @@ _LEVELS: dict[str, int] = {
     **dict.fromkeys(("*", "/", "%", "div", "mod"), 9),
     "**": 11,
 }
+
 _PREFIX = 10
 _ENDS = frozenset(["then", "do", "else", "end", "for", "if", "unless", "as", "when", "while"])
+
 _SKIPPED = frozenset(
     ["await", "new", "yield", "&", "co_await", "ref", "typeof", "mut", "const", "call"]
 )
+
 _LISTS = frozenset(["List", "Array", "HashSet", "Set", "ArrayList"])
 _CONSTRUCTS = frozenset(["if", "match", "try"])
 
 
-class ForeignParser(LambdaParser):
-    """Reads from a token on. All that raises is `ForeignParseError`."""
+class ForeignParser:
+    """Parses from the token at index `place`. Its methods raise only `ForeignParseError`."""
 
-    # --- operators ---------------------------------------------------------------------------
+    def __init__(self, text: str, place: int, *, closures: bool = True) -> None:
+        self.text, self.tokens, self.place = text, tokenize_foreign(text), place
+        self.depth = 0  # of round and square brackets, in which line ends mean nothing
+        self.closures = closures  # whether a brace may begin a function
+
+    @property
+    def token(self) -> ForeignToken:
+        if self.place < len(self.tokens):
+            return self.tokens[self.place]
+        return ForeignToken("end", "", len(self.text), len(self.text), True)
+
+    @property
+    def word(self) -> str:
+        return self.token.word
+
+    def ahead(self, count: int = 1) -> ForeignToken:
+        place = self.place + count
+        return (
+            self.tokens[place] if place < len(self.tokens) else ForeignToken("end", "", 0, 0, True)
+        )
+
+    @property
+    def last(self) -> int:
+        """Where the token before the next one ends."""
+        return self.tokens[self.place - 1].end if self.place else 0
+
+    def take(self, *words: str) -> ForeignToken:
+        token = self.token
+        if (words and token.word not in words) or token.kind == "end":
+            raise ForeignParseError(token.word)
+        self.place += 1
+        return token
+
+    def has(self, *words: str) -> bool:
+        """Takes the next token if it is one of these."""
+        if self.word in words and self.token.kind != "end":
+            self.place += 1
+            return True
+        return False
+
+    def goes_on(self) -> bool:
+        """Whether the next token may continue the expression."""
+        return not self.token.first or self.depth > 0 or self.word in _GOES_ON
+
+    # --- operators ---
 
     def expression(self, level: int = 0) -> ForeignNode:
         left = self.prefixed()
@@ -132,7 +199,7 @@ class ForeignParser(LambdaParser):
             return ForeignNode("skipped", start, inner.end, word, (inner,))
         return self.postfix()
 
-    # --- values ------------------------------------------------------------------------------
+    # --- values ---
 
     def postfix(self) -> ForeignNode:
         value = self.primary()
@@ -436,3 +503,134 @@ class ForeignParser(LambdaParser):
         while depth:
             word = self.take().word
             depth += (word == "{") - (word == "}")
+
+    # --- anonymous functions ---
+
+    def function(self) -> ForeignNode | None:
+        """`x => …`, `(x, y) => …`, `lambda x: …`, `|x| …`, `fn x -> … end`, `function (x) { … }`"""
+        start, word, place = self.token.start, self.word, self.place
+        try:
+            if word == "lambda":
+                self.take()
+                names = () if self.word == ":" else self.names()
+                self.take(":")
+                return self.with_body(start, names)
+            if word in ("|", "||"):
+                return self.with_body(start, () if self.has("||") else self.pipe_parameters())
+            if word in ("fn", "function", "func", "async", "fun"):
+                self.take()
+                self.has("function")
+                if self.token.kind == "name":
+                    names = self.names()
+                else:
+                    names = self.parameters()
+                    while self.word not in ("{", "=>", "->") and not self.token.first:
+                        self.take()
+                self.has("->", "=>")
+                made = self.with_body(start, names)
+                self.has("end")
+                return made._replace(end=self.last)
+            if word == "&" and self.ahead().word in ("(", "&"):  # Elixir: `&(&1 * 2)`, `& &1.name`
+                self.take()
+                return self.with_body(start, ("&1",))
+            if word == "&" and self.ahead().kind == "number":
+                self.take()
+                return ForeignNode("name", start, self.token.end, f"&{self.take().word}")
+            arrows = ("=>", "->") if self.depth else ("=>",)  # outside of brackets it is a `match`
+            if self.token.kind == "name" and self.ahead().word in arrows:
+                name = self.take().word
+                self.take()
+                return self.with_body(start, (name,))
+            if word == "(" and self.arrow_follows():
+                names = self.parameters()
+                self.take("=>", "->")
+                return self.with_body(start, names)
+        except ForeignParseError:
+            self.place = place
+            raise
+        return None
+
+    def arrow_follows(self) -> bool:
+        """Whether an arrow follows the bracket that begins here."""
+        depth, place = 0, self.place
+        while place < len(self.tokens):
+            word = self.tokens[place].word
+            depth += (word in CLOSES) - (word in CLOSES.values())
+            place += 1
+            if depth == 0:
+                break
+        return place < len(self.tokens) and self.tokens[place].word in ("=>", "->")
+
+    def parameters(self) -> tuple[str, ...]:
+        if self.word == "(" and self.ahead().word == ")":
+            self.take()
+            self.take()
+            return ()
+        return self.names()
+
+    def pipe_parameters(self) -> tuple[str, ...]:
+        self.take("|")
+        names = self.names(typed=True)
+        self.take("|")
+        return names
+
+    def with_body(self, start: int, names: tuple[str, ...]) -> ForeignNode:
+        if self.word == "{":
+            self.take()
+            body = self.body("}")
+        else:
+            body = self.expression(CHOICE)
+            if self.has("=", "+=", "-=", "*=", "++"):  # `x => total += x`
+                if self.word not in (")", ","):
+                    self.expression(CHOICE)
+                body = ForeignNode("statements", body.start, self.last)
+        return ForeignNode("function", start, self.last, "", (body,), names)
+
+    def closure(self) -> ForeignNode | None:
+        """A function behind a call: `{ |x| … }`, `{ x -> … }`, `{ it … }`, `do |x| … end`"""
+        start, word = self.token.start, self.word
+        if not (self.closures or self.depth) or self.token.first or word not in ("{", "do"):
+            return None
+        place = self.place
+        self.take()
+        names: tuple[str, ...] = ("it",)
+        if self.word == "|":
+            names = self.pipe_parameters()
+        else:
+            mark = self.place
+            try:
+                names = self.names()
+                self.take("->", "=>")
+            except ForeignParseError:
+                names, self.place = ("it",), mark
+        try:
+            body = self.body("}" if word == "{" else "end")
+        except ForeignParseError:
+            self.place = place
+            return None
+        return ForeignNode("function", start, self.last, "", (body,), names)
+
+    def body(self, close: str) -> ForeignNode:
+        """What a function gives: a single expression, or statements as they stand."""
+        start, place, before = self.token.start, self.place, (self.depth, self.closures)
+        self.depth, self.closures = 0, True
+        try:
+            self.has("return")
+            value = self.expression()
+            self.has(";")
+            self.take(close)
+            return value
+        except ForeignParseError:
+            self.place = place
+        finally:
+            self.depth, self.closures = before
+        opened = 1
+        while opened:
+            end = self.last
+            word = self.take().word
+            opened += (
+                (word in ("{", "do")) - (word in ("}", "end"))
+                if close == "end"
+                else ((word == "{") - (word == "}"))
+            )
+        return ForeignNode("statements", start, max(end, start))

@@ -9,7 +9,7 @@ from contextlib import suppress
 from ..text_edits import Edit
 from .explanations import Untranslatable
 from .expression_parser import ForeignParseError, ForeignParser
-from .functions import ForeignTranslator
+from .expression_translator import ForeignTranslator
 from .tokens import Suggestion, SuggestionPart
 
 _QUOTED = re.compile(r"'([^'\n]*)'")

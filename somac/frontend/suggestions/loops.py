@@ -10,7 +10,7 @@ from ..text_edits import Edit
 from .block_delimiters import BlockScanner, ForeignBlock, brace_edits, make_suggestion, reindent
 from .explanations import ATOM
 from .expression_parser import ForeignNode, ForeignParseError, ForeignParser
-from .functions import ForeignTranslator
+from .expression_translator import ForeignTranslator
 from .tokens import Suggestion
 
 _DECLARING = frozenset(

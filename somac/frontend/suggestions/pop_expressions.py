@@ -7,7 +7,7 @@ from contextlib import suppress
 from ..text_edits import Edit
 from .explanations import Untranslatable
 from .expression_parser import ForeignParseError, ForeignParser
-from .functions import ForeignTranslator
+from .expression_translator import ForeignTranslator
 from .lexer import tokenize_foreign
 from .library_equivalents import CHANGES, LISTS, MAP_CHANGES, SLOTS, normalize_name
 from .tokens import Suggestion

@@ -10,7 +10,7 @@ from ..text_edits import Edit
 from .block_delimiters import BlockScanner
 from .explanations import Untranslatable
 from .expression_parser import ForeignNode, ForeignParseError, ForeignParser
-from .functions import ForeignTranslator
+from .expression_translator import ForeignTranslator
 from .lexer import tokenize_foreign
 from .tokens import Suggestion
 

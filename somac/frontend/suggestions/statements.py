@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from ..text_edits import Edit
 from .explanations import ATOM, SuggestionReason, Untranslatable
 from .expression_parser import ForeignNode, ForeignParseError, ForeignParser
-from .functions import ForeignTranslator
+from .expression_translator import ForeignTranslator
 from .keywords import BINDERS, TYPES
 from .lexer import ForeignToken, tokenize_foreign
 from .library_equivalents import CHANGES, MAP_CHANGES, normalize_name
