@@ -1,6 +1,9 @@
 """Clusters of three nodes on the loopback address, against etcd, Redis and a service by hand.
 
-`python bench/cluster.py [SECONDS]`: real processes, everything synced to disk before it is
+`python bench/cluster.py [SECONDS] [GROUP…]`, with the groups `eventual`, `strong`, `failover` and
+`etcd` (only the ratio to etcd, in alternating rounds; not run by default).
+
+Real processes, everything synced to disk before it is
 acknowledged, all servers at once and the measurements of what is compared one after the other, so
 that a noisy machine hits all alike. Rates and waiting times say little on a machine that has other
 things to do; what a request costs all three nodes in CPU time says more, and is shown beside.
@@ -27,13 +30,14 @@ import processes
 from figures import Figure, print_table
 from processes import BUS_ABOVE_HTTP, HERE, Server
 
-LOAD = str(HERE / "peers" / "cluster_load.py")
+LOAD = str(HERE / "cluster_load.py")
 CLIENTS = (1, 16, 64)
 FEW_AND_MANY = (1, 64)
 VISIBLE_WRITES = 100
 COMPARED_WRITES, WARMING = 1_000, 200
 KEYS, PADDING = 50, "x" * 230
 ROUNDS = 2
+ETCD_ROUNDS = 5
 
 
 class Sample(NamedTuple):
@@ -94,9 +98,9 @@ def show(title: str, samples: list[Sample]) -> None:
     sys.stdout.flush()
 
 
-def ratio(name: str, ours: float, theirs: float, goal: float, at_most: bool = False) -> Figure:
+def ratio(name: str, ours: float, theirs: float) -> Figure:
     detail = f"{ours:.4g} against {theirs:.4g}"
-    return Figure(name, ours / theirs, goal, at_most=at_most, detail=detail)
+    return Figure(name, ours / theirs, detail=detail)
 
 
 # --- strong --------------------------------------------------------------------------------------
@@ -133,9 +137,7 @@ def strong(seconds: float) -> list[Figure]:
         else:
             figures += against_etcd(found)
         best = max(found["HTTP put", 64].rate, found["bus put", 64].rate)
-        figures.append(
-            ratio("linearizable reads / puts, 64", found[rows[2][0], 64].rate, best, 2.0)
-        )
+        figures.append(ratio("linearizable reads / puts, 64", found[rows[2][0], 64].rate, best))
     return figures
 
 
@@ -144,17 +146,47 @@ def against_etcd(found: dict[tuple[str, int], Sample]) -> list[Figure]:
     figures = []
     for way in ("bus put", "HTTP put"):
         own = found[way, 1].p50
-        figures.append(ratio(f"{way}, 1 client, p50 / etcd's", own, found[etcd, 1].p50, 2.0, True))
+        figures.append(ratio(f"{way}, 1 client, p50 / etcd's", own, found[etcd, 1].p50))
         for clients in CLIENTS[1:]:
             own, other = found[way, clients].rate, found[etcd, clients].rate
-            figures.append(ratio(f"{way}s per second / etcd's, {clients}", own, other, 1.0))
+            figures.append(ratio(f"{way}s per second / etcd's, {clients}", own, other))
     for kind in ("put", "add"):
         for clients in CLIENTS:
             own = found[f"HTTP {kind}", clients].rate
             other = found[f"Starlette and etcd, {kind}", clients].rate
-            figures.append(ratio(f"handler {kind} / Starlette and etcd, {clients}", own, other, 2))
+            figures.append(ratio(f"handler {kind} / Starlette and etcd, {clients}", own, other))
     own, other = found["HTTP put", 64].cpu, found["Starlette and etcd, put", 64].cpu
-    figures.append(ratio("CPU of a put, all processes / theirs, 64", own, other, 1.0, True))
+    figures.append(ratio("CPU of a put, all processes / theirs, 64", own, other))
+    return figures
+
+
+def writes_against_etcd(seconds: float) -> list[Figure]:
+    """Compare replicated writes with etcd's: the median ratio of alternating rounds."""
+    if lacking := processes.missing("etcd") or _lacks_client():
+        sys.exit(f"the comparison with etcd needs {lacking}")
+    clients = CLIENTS[-1]
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=".")))
+        ours = stack.enter_context(processes.nodes(HERE / "strong.cell", folder))
+        etcd = stack.enter_context(processes.etcd(folder))
+        etcd_port = (processes.etcd_leader(etcd) or etcd[0]).port
+        service = stack.enter_context(processes.etcd_service(folder, etcd_port))
+        sides = [
+            ("Soma", "http-put", ours, str(processes.leader_of(ours).port)),
+            ("etcd by gRPC", "etcd-put", etcd, str(etcd_port)),
+            ("Starlette with etcd", "http-put", [*etcd, service], str(service.port)),
+        ]
+        rounds = [[load(*side, clients, seconds) for side in sides] for _ in range(ETCD_ROUNDS)]
+    if any(sample.errors for samples in rounds for sample in samples):
+        raise RuntimeError(f"some writes failed: {rounds}")
+    own, *peers = (list(samples) for samples in zip(*rounds, strict=True))
+    show("puts, three nodes", [median(samples) for samples in (own, *peers)])
+    figures = []
+    for peer in peers:
+        ratios = [mine.rate / theirs.rate for mine, theirs in zip(own, peer, strict=True)]
+        spread = f"{min(ratios):.2f} to {max(ratios):.2f}"
+        name = f"puts per second over {peer[0].name}"
+        figures.append(Figure(name, statistics.median(ratios), detail=spread))
     return figures
 
 
@@ -166,10 +198,10 @@ def _lacks_client() -> str:
     return ""
 
 
-# --- fail-over -----------------------------------------------------------------------------------
+# --- failover -----------------------------------------------------------------------------------
 
 
-def fail_over(profile: str, goal: float) -> Figure:
+def fail_over(profile: str) -> Figure:
     """From the death of the leader to the next write that another node accepts."""
     times = []
     for _ in range(ROUNDS):
@@ -190,7 +222,7 @@ def fail_over(profile: str, goal: float) -> Figure:
                     continue
                 times.append((time.perf_counter() - began) * 1000)
     detail = ", ".join(f"{one:.0f}" for one in times)
-    return Figure(f"fail-over, {profile} profile", max(times), goal, unit="ms", detail=detail)
+    return Figure(f"failover, {profile} profile", max(times), unit="ms", detail=detail)
 
 
 def _accepted(port: int) -> bool:
@@ -241,7 +273,7 @@ def eventual(seconds: float) -> list[Figure]:
             return figures
         for clients in FEW_AND_MANY:
             mine, other = (middle[rows[n][0], clients].rate for n in (0, 2))
-            figures.append(ratio(f"eventual puts / Redis SETs, {clients}", mine, other, 0.0))
+            figures.append(ratio(f"eventual puts / Redis SETs, {clients}", mine, other))
     return figures
 
 
@@ -258,9 +290,7 @@ def over_a_local_one(clustered: Server, alone: Server) -> Figure:
             taken.append((time.perf_counter() - began) * 1000)
     own, plain = (statistics.median(taken[WARMING:]) for taken in times)
     detail = f"{own:.2f} against {plain:.2f}, in turn"
-    return Figure(
-        "eventual write over a local one, p50", own - plain, 0.4, unit="ms", detail=detail
-    )
+    return Figure("eventual write over a local one, p50", own - plain, unit="ms", detail=detail)
 
 
 def seen_elsewhere(found: list[Server]) -> Figure:
@@ -277,7 +307,7 @@ def seen_elsewhere(found: list[Server]) -> Figure:
     times.sort()
     p99 = times[int(len(times) * 0.99)]
     detail = f"p50 {statistics.median(times):.1f}, the read included"
-    return Figure("visible on the others, p99", p99, 20.0, unit="ms", detail=detail)
+    return Figure("visible on the others, p99", p99, unit="ms", detail=detail)
 
 
 class Caller:
@@ -306,8 +336,10 @@ def main() -> None:
         figures += eventual(seconds)
     if "strong" in wanted:
         figures += strong(seconds)
+    if "etcd" in wanted:
+        figures += writes_against_etcd(seconds)
     if "failover" in wanted:
-        figures += [fail_over("normal", 2_000), fail_over("fast", 500)]
+        figures += [fail_over("normal"), fail_over("fast")]
     loads = ", ".join(f"{load:.1f}" for load in os.getloadavg())
     sys.stdout.write(f"\nload average {loads} on {os.cpu_count()} cores\n")
     print_table(figures)

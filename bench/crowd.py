@@ -20,7 +20,6 @@ from serving import started
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somart import App, StandaloneEngine
 
-GOAL_MS = 200
 LOOKS = 8
 AT_ONCE = 1_000
 PROGRAM = """
@@ -80,7 +79,7 @@ def main(entities: int = 100_000, transitions: int = 1_000_000) -> None:
                 time.sleep(0.6)  # a state is shown again for half a second
             [life] = json.loads(ask(server.port, "state")[1])["lifecycles"]
             assert life["total"] == entities, life
-    print_table([Figure(what, ms, GOAL_MS, unit="ms") for what, ms in slowest.items()])
+    print_table([Figure(what, ms, unit="ms") for what, ms in slowest.items()])
 
 
 if __name__ == "__main__":

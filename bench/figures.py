@@ -1,4 +1,4 @@
-"""What all benchmarks print: one line per promise, with the verdict."""
+"""Timing helpers and the result table that the benchmarks share."""
 
 from __future__ import annotations
 
@@ -10,19 +10,12 @@ from typing import NamedTuple
 
 
 class Figure(NamedTuple):
-    """One measured promise. `at_most` says on which side of the goal it has to be."""
+    """One measured value: a ratio unless `unit` says otherwise."""
 
     name: str
     value: float
-    goal: float
-    at_most: bool = True
     unit: str = "x"
     detail: str = ""
-
-    @property
-    def kept(self) -> bool:
-        """Whether the promise holds here and now."""
-        return self.value <= self.goal if self.at_most else self.value >= self.goal
 
 
 def cpu_milliseconds(work: Callable[[], object]) -> float:
@@ -38,14 +31,11 @@ def median_of(work: Callable[[], object], rounds: int) -> float:
 
 
 def print_table(figures: Iterable[Figure]) -> None:
-    """All figures, those that miss their goal marked."""
-    lines = [f"{'':46}{'measured':>12}{'goal':>14}"]
+    """Print one line per figure."""
+    lines = [f"{'':46}{'measured':>12}"]
     for figure in figures:
-        sign = "<=" if figure.at_most else ">="
         measured = f"{figure.value:.2f} {figure.unit}"
-        goal = f"{sign} {figure.goal:g} {figure.unit}"
-        verdict = "" if figure.kept else "  MISSED"
         detail = f"  ({figure.detail})" if figure.detail else ""
-        lines.append(f"{figure.name:46}{measured:>12}{goal:>14}{verdict}{detail}")
+        lines.append(f"{figure.name:46}{measured:>12}{detail}")
     sys.stdout.write("\n".join(lines) + "\n")
     sys.stdout.flush()

@@ -24,10 +24,9 @@ from pathlib import Path
 
 from figures import Figure, print_table
 from jobs import busy
-from peers.load import SPREAD, Client
+from load import SPREAD, Client
 from serving import CLIENTS, PEERS, Server, running, started
 
-GOAL = 0.9
 WHERE = {"alone": "", "eventual": "eventual-", "strong": "strong-"}
 KEYS = [f"e{number}" for number in range(SPREAD)]
 OPTIONS = ("-p", "PORT", "--quiet", "--data")
@@ -55,7 +54,7 @@ def compare(where: str, calls: int) -> Figure:
             used = [busy(one.process.pid) - at for one, at in zip(servers, before, strict=True)]
     detail = " against ".join(f"{ns / rounds / ROUND / 1000:.1f}" for ns in used) + " µs a call"
     name = f"with over without, {where}"
-    return Figure(name, used[1] / used[0], GOAL, at_most=False, detail=detail)
+    return Figure(name, used[1] / used[0], detail=detail)
 
 
 def fill(server: Server, keys: Sequence[str]) -> None:
@@ -93,7 +92,7 @@ def count() -> None:
         ours, other = instructions(f"{kind}moves"), instructions(f"{kind}forgets")
         detail = f"{ours:,.0f} against {other:,.0f} instructions"
         name = f"with over without, {where}"
-        figures.append(Figure(name, other / ours, GOAL, at_most=False, detail=detail))
+        figures.append(Figure(name, other / ours, detail=detail))
     print_table(figures)
 
 

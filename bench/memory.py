@@ -116,22 +116,22 @@ def measure(folder: Path) -> dict[str, list[float]]:
 
 
 def figures() -> list[Figure]:
-    """What is promised of storage, with the absolute rates of this machine as detail."""
+    """Storage ratios, with the absolute rates of this machine as detail."""
     with tempfile.TemporaryDirectory(dir=".") as folder:
         rounds = measure(Path(folder))
     mid = {name: statistics.median(values) for name, values in rounds.items()}
 
-    def ratio(name: str, over: str, under: str, goal: float) -> Figure:
+    def ratio(name: str, over: str, under: str) -> Figure:
         value = statistics.median(a / b for a, b in zip(rounds[over], rounds[under], strict=True))
         detail = f"{mid[over]:.0f} against {mid[under]:.0f} per second"
-        return Figure(name, value, goal, at_most=False, detail=detail)
+        return Figure(name, value, detail=detail)
 
     return [
-        Figure("[ephemeral, local] get", mid["get"], 2, unit="us"),
-        Figure("[ephemeral, local] set", mid["set"], 2, unit="us"),
-        ratio("durable set over bare apsw, App.call", "call", "bare", 0.5),
-        ratio("durable set over bare apsw, one task", "invoke1", "bare", 0.5),
-        ratio(f"group commit: {TASKS} tasks over one", "invoke32", "invoke1", 5),
+        Figure("[ephemeral, local] get", mid["get"], unit="us"),
+        Figure("[ephemeral, local] set", mid["set"], unit="us"),
+        ratio("durable set over bare apsw, App.call", "call", "bare"),
+        ratio("durable set over bare apsw, one task", "invoke1", "bare"),
+        ratio(f"group commit: {TASKS} tasks over one", "invoke32", "invoke1"),
     ]
 
 

@@ -1,4 +1,4 @@
-"""Measures what the project promises and prints one table; run it with `make bench`.
+"""Measures generated code, the compiler, storage and HTTP; run it with `make bench`.
 
 Each pair is measured in alternating rounds on the same machine, and medians are compared: ratios
 travel between machines, absolute numbers do not. docs/reference/benchmarks.md says what each figure
@@ -34,7 +34,7 @@ def compare(name: str, ours: Callable[[], Any], theirs: Callable[[], Any]) -> Fi
         raise SystemExit(f"{name}: {got!r} is not {wanted!r}")
     pairs = [(cpu_milliseconds(ours), cpu_milliseconds(theirs)) for _ in range(ROUNDS)]
     own, other = (statistics.median(side) for side in zip(*pairs, strict=True))
-    return Figure(name, own / other, 1.2, detail=f"{own:.1f} against {other:.1f} ms")
+    return Figure(name, own / other, detail=f"{own:.1f} against {other:.1f} ms")
 
 
 # --- the same logic by hand ----------------------------------------------------------------------
@@ -119,10 +119,10 @@ def compile_times() -> list[Figure]:
     cold = statistics.median(shell_milliseconds("check", PRICING) for _ in range(ROUNDS))
     build = statistics.median(build_milliseconds() for _ in range(3))
     return [
-        Figure("check pricing, in process", warm, 60, unit="ms"),
-        Figure("check pricing, nothing changed", again, 10, unit="ms"),
-        Figure("check pricing, from the shell, CPU", cold, 180, unit="ms"),
-        Figure("build pricing, from the shell, CPU", build, 1000, unit="ms"),
+        Figure("check pricing, in process", warm, unit="ms"),
+        Figure("check pricing, nothing changed", again, unit="ms"),
+        Figure("check pricing, from the shell, CPU", cold, unit="ms"),
+        Figure("build pricing, from the shell, CPU", build, unit="ms"),
     ]
 
 

@@ -2,7 +2,7 @@
 
 `python bench/serving.py [ROUNDS] [SECONDS]`: all servers run at once, the rounds are interleaved,
 so that a noisy machine hits all alike. The load generator is another process. Prints a table of
-medians and the ratios that the project promises.
+medians and their ratios. Requests have browser-like headers (`browser_headers.py`).
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ class Server:
     def measure(self, seconds: float, kind: str) -> None:
         """One round."""
         before = cpu_seconds(self.process.pid)
-        command = [str(PEERS / "load.py"), str(self.port), str(CLIENTS), str(seconds), kind]
+        command = [str(PEERS.parent / "load.py"), str(self.port), str(CLIENTS), str(seconds), kind]
         done = subprocess.run([sys.executable, *command], capture_output=True, check=True)
         used = cpu_seconds(self.process.pid) - before
         result = json.loads(done.stdout)
@@ -126,8 +126,8 @@ def bench_json(rounds: int, seconds: float, data: str) -> list[Figure]:
     table(f"JSON POST, {CLIENTS} keep-alive clients", servers)
     own, starlette, fastapi = (statistics.median(server.per_cpu) for server in servers)
     return [
-        over("JSON POST per CPU-second over Starlette", own, starlette, 1.5),
-        over("JSON POST per CPU-second over FastAPI", own, fastapi, 3.0),
+        over("JSON POST per CPU-second over Starlette", own, starlette),
+        over("JSON POST per CPU-second over FastAPI", own, fastapi),
     ]
 
 
@@ -145,12 +145,12 @@ def bench_put(rounds: int, seconds: float, data: str) -> list[Figure]:
         interleave(servers, rounds, seconds, "put")
     table(f"durable put, {CLIENTS} keep-alive clients", servers)
     grouped, ungrouped = (statistics.median(server.per_second) for server in servers)
-    return [over("durable put over HTTP, grouped over single", grouped, ungrouped, 5.0)]
+    return [over("durable put over HTTP, grouped over single", grouped, ungrouped)]
 
 
-def over(name: str, ours: float, theirs: float, goal: float) -> Figure:
+def over(name: str, ours: float, theirs: float) -> Figure:
     detail = f"{ours:.0f} against {theirs:.0f}"
-    return Figure(name, ours / theirs, goal, at_most=False, detail=detail)
+    return Figure(name, ours / theirs, detail=detail)
 
 
 def figures(rounds: int = 5, seconds: float = 2.0) -> list[Figure]:

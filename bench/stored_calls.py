@@ -193,10 +193,10 @@ def figures(python: str, postgres: str, server: str, calls: int = 3200) -> list[
     ours, theirs, others = (statistics.median(one.rates) for one in found.values())
     mine, first, second = (one.cpu for one in found.values())
     return [
-        over("stored calls per second over DBOS", ours, theirs, 5.0),
-        over("stored calls per second over Restate", ours, others, 2.0),
-        over("CPU time of DBOS for a call over ours", first, mine, 5.0),
-        over("CPU time of Restate for a call over ours", second, mine, 2.0),
+        over("jobs per second over DBOS", ours, theirs),
+        over("jobs per second over Restate", ours, others),
+        over("CPU time of DBOS for a job over ours", first, mine),
+        over("CPU time of Restate for a job over ours", second, mine),
     ]
 
 

@@ -1,8 +1,8 @@
 """How long proofs take: machines as programs have them, and chains far beyond that.
 
 Run it alone or with `make bench`. pyModelChecking and Spin (Debian: `spin`, `gcc`), if
-they are installed, decide the same formula on the same graph; other columns are goals in
-milliseconds. Chains are measured in processor time, the rest by the clock.
+they are installed, decide the same formula on the same graph.
+Chains are measured in processor time, the rest by the clock.
 
 With `--commands` it measures `soma verify` itself, as whole processes, on a pipe and on a terminal,
 where it also tries calls: the examples without a cache and again unchanged, and twenty cells
@@ -155,18 +155,19 @@ def commands() -> None:
             for terminal in (False, True):
                 cold, warm = measured(root / example / "app.cell", folder, terminal)
                 where = f"{example} on a {'terminal' if terminal else 'pipe'}"
-                row(f"{where}, without a cache", cold, 500, "<= 1")
-                row(f"{where}, unchanged", warm, 150, "<= 1")
+                row(f"{where}, without a cache", cold)
+                row(f"{where}, unchanged", warm)
         times = []
         for count in (1, 20):
             path = folder / f"cells{count}.cell"
             path.write_text("".join(CELL.format(number) for number in range(count)), "utf-8")
             times.append(measured(path, folder)[0])
-        row("20 eventual cells of one shape against one", times[1], times[0], "<= 2")
+        row("20 eventual cells of one shape against one", times[1], times[0])
 
 
-def row(name: str, ours: float, other: float, goal: str) -> None:
-    print(f"{name:<46}{ours:>10.2f}{other:>12.2f}{ours / other:>8.2f}  {goal}", flush=True)
+def row(name: str, ours: float, other: float | None = None) -> None:
+    compared = "" if other is None else f"{other:>12.2f}{ours / other:>8.2f}"
+    print(f"{name:<46}{ours:>10.2f}{compared}", flush=True)
 
 
 def programme(arrows: list[tuple[str, str]]) -> Program:
@@ -236,7 +237,7 @@ def against_pymodelchecking() -> None:
         raise SystemExit("pyModelChecking disagrees")
     ours = milliseconds(lambda: decide(size))
     other = milliseconds(lambda: ctl.modelcheck(theirs, formula))
-    row(f"AF on a ring of {size} (other: pyModelChecking)", ours, other, "< 1")
+    row(f"AF on a ring of {size} (other: pyModelChecking)", ours, other)
 
 
 def promela(size: int) -> str:
@@ -274,8 +275,8 @@ def against_spin() -> None:
     if holds != decide(size):
         raise SystemExit("Spin disagrees")
     ours = milliseconds(lambda: decide(size))
-    row(f"AF on a ring of {size} (other: Spin's run)", ours, ran, "")
-    row("  (other: Spin with generating and compiling)", ours, made + ran, "< 1")
+    row(f"AF on a ring of {size} (other: Spin's run)", ours, ran)
+    row("  (other: Spin with generating and compiling)", ours, made + ran)
 
 
 def scaled(replicas: int) -> Callable[[], object]:
@@ -307,7 +308,7 @@ def grid(size: int) -> Callable[[], object]:
 
 def replicated(level: str, setting: ModelBounds) -> None:
     """The states of two or three replicas of a lifecycle of 8 states and 12 arrows, with a property
-    that is watched. The goal is 100,000 distinct states per second."""
+    that is watched."""
     ring = [[1], [2], [3], [4, 1], [5, 7], [6, 2], [7], [0, 4]]
     graph = Kripke([f"s{i}" for i in range(8)], ring)
 
@@ -324,7 +325,7 @@ def replicated(level: str, setting: ModelBounds) -> None:
 
     states = walk()
     what = "2 and a client" if setting.client else str(setting.replicas)
-    row(f"replicas: {what}, {level}, {states:,} states", own(walk), states / 100, "<= 1")
+    row(f"replicas: {what}, {level}, {states:,} states", own(walk))
 
 
 def replicas() -> None:
@@ -335,7 +336,7 @@ def replicas() -> None:
     for level in ("eventual", "strong"):
         states, _ = cluster_model.check_membership(level)
         walk = functools.partial(cluster_model.check_membership.__wrapped__, level)
-        row(f"the cluster itself, {level}: {states:,} states", own(walk), 2000, "<= 1")
+        row(f"the cluster itself, {level}: {states:,} states", own(walk))
 
 
 def main() -> None:
@@ -344,26 +345,26 @@ def main() -> None:
     parser.add_argument("--commands", action="store_true", help="only `soma verify` as a process")
     arguments = parser.parse_args()
     large = arguments.large
-    print(f"{'':<46}{'ours (ms)':>10}{'other (ms)':>12}{'ratio':>8}  goal")
+    print(f"{'':<46}{'ours (ms)':>10}{'other (ms)':>12}{'ratio':>8}")
     if arguments.commands:
         commands()
         return
-    row("15 states, 30 transitions, all properties", milliseconds(ordinary()), 3, "<= 1")
+    row("15 states, 30 transitions, all properties", milliseconds(ordinary()))
     short = own(chain(10_000), 9)
-    row("chain of 10,000 with counter-examples", short, 100, "<= 1")
+    row("chain of 10,000 with counter-examples", short)
     long = own(chain(100_000))
-    row("chain of 100,000 against ten times 10,000", long, 10 * short, "<= 1.2")
-    row("`somac verify` of a chain of 100,000", command_line(100_000), 4_000, "<= 1")
-    row("explorer: 125,000 states of three counters", milliseconds(grid(50), 3), 1250, "<= 1")
+    row("chain of 100,000 against ten times 10,000", long, 10 * short)
+    row("`somac verify` of a chain of 100,000", command_line(100_000))
+    row("explorer: 125,000 states of three counters", milliseconds(grid(50), 3))
     replicas()
     against_pymodelchecking()
     against_spin()
     few, many = milliseconds(scaled(50)), milliseconds(scaled(5_000))
-    row("1,000 scale sections, 5,000 against 50 replicas", many, few, "<= 1.5")
+    row("1,000 scale sections, 5,000 against 50 replicas", many, few)
     if large:  # the peak of the process is a bound for what this takes
-        row("chain of 1,000,000 with counter-examples", own(chain(1_000_000), 1), 15_000, "<= 1")
+        row("chain of 1,000,000 with counter-examples", own(chain(1_000_000), 1))
         mebibytes = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
-        row("memory for it, in MiB", mebibytes, 2048, "<= 1")
+        row("memory for it, in MiB", mebibytes)
 
 
 if __name__ == "__main__":

@@ -2,7 +2,8 @@
 
 `load.py PORT CLIENTS SECONDS KIND` prints one JSON object: requests, errors, seconds, p50 and p99
 in milliseconds. KIND is `add`, `put` (durable, ever new values), or `spread`: the same with any of
-100,000 keys.
+100,000 keys. `add` and `put` send browser-like headers; `spread` isolates the cost of storage with
+minimal ones.
 """
 
 from __future__ import annotations
@@ -13,6 +14,8 @@ import select
 import socket
 import sys
 import time
+
+from browser_headers import browser_headers
 
 SPREAD = 100_000
 
@@ -55,10 +58,15 @@ class Client:
         else:
             body = b'{"a": %d, "b": 2}' % self.count
         path = b"add" if self.kind == "add" else b"put"
+        headers = (
+            b"Host: 127.0.0.1\r\n"
+            if self.kind == "spread"
+            else browser_headers(self.number, self.count)
+        )
         self.sent = now
         self.socket.send(
-            b"POST /%b HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
-            b"Content-Length: %d\r\n\r\n%b" % (path, len(body), body)
+            b"POST /%b HTTP/1.1\r\n%bContent-Type: application/json\r\n"
+            b"Content-Length: %d\r\n\r\n%b" % (path, headers, len(body), body)
         )
 
 

@@ -21,6 +21,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from browser_headers import browser_headers
+
 WARM_SHARE = 0.25
 KEYS = 50
 """Each client writes so many keys of its own."""
@@ -75,21 +77,23 @@ def value(client: int, count: int) -> str:
 # --- text protocols on raw sockets ---------------------------------------------------------------
 
 
-def _http(path: str, body: str) -> bytes:
-    head = f"POST /{path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
+def _http(path: str, body: str, client: int, count: int) -> bytes:
+    headers = browser_headers(client, count).decode()
+    head = f"POST /{path} HTTP/1.1\r\n{headers}Content-Type: application/json\r\n"
     return f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode()
 
 
 def http_put(client: int, count: int) -> bytes:
-    return _http("put", f'{{"k": "{key(client, count)}", "v": "{value(client, count)}"}}')
+    body = f'{{"k": "{key(client, count)}", "v": "{value(client, count)}"}}'
+    return _http("put", body, client, count)
 
 
 def http_add(client: int, count: int) -> bytes:
-    return _http("add", f'{{"k": "{key(client, count)}", "v": {count}}}')
+    return _http("add", f'{{"k": "{key(client, count)}", "v": {count}}}', client, count)
 
 
 def http_read(client: int, count: int) -> bytes:
-    return _http("read", f'{{"k": "{key(client, count)}"}}')
+    return _http("read", f'{{"k": "{key(client, count)}"}}', client, count)
 
 
 def redis_set(client: int, count: int) -> bytes:
