@@ -16,12 +16,12 @@ EXAMPLE_CHARACTERS_MAX = 500  # a longer example shows a limit; its text shows n
 HEAD = """\
 # Diagnostics
 
-Every finding of the compiler has a code. `soma explain CODE` prints what stands here. This page is
-written by `python -m somac.check.diagnostics_doc`; a test keeps it current.
+Every compiler diagnostic has a code. `soma explain CODE` prints its entry from this page, which
+`python -m somac.check.diagnostics_doc` generates.
 
-* `E` errors: `check` exits with 1. `E0…` are syntax and files; such a program goes no further.
-* `W` warnings and `N` notes: reported, exit code 0.
-* `A` advice: on stderr, outside the tally of `check`.
+* `E`: an error; `soma check` exits with 1. Syntax and file errors (`E0…`) stop all further checks.
+* `W` and `N`: a warning or a note; the exit code is 0.
+* `A`: advice. It is printed on stderr and is not counted in the summary of `soma check`.
 """
 
 

@@ -1,4 +1,4 @@
-"""The commands, as Typer sees them. Each imports what it needs when it is called."""
+"""Typer declarations of the commands. Each imports its implementation lazily."""
 
 from __future__ import annotations
 
@@ -97,7 +97,9 @@ def run(
         ),
     ] = None,
     signal: Annotated[str | None, typer.Option(help="The handler to call.")] = None,
-    record: Annotated[bool, typer.Option("--record", help="Append each call to a log.")] = False,
+    record: Annotated[
+        bool, typer.Option("--record", help="Record the call for `soma replay`.")
+    ] = False,
     jit: Annotated[bool, typer.Option("--jit", hidden=True)] = False,
 ) -> None:
     """Call a handler and print its result."""
@@ -111,13 +113,14 @@ def run(
 def replay(
     file: File = None,
     log: Annotated[
-        str | None, typer.Option(metavar="LOG", help="The log (default: FILE's, .somalog).")
+        str | None,
+        typer.Option(metavar="LOG", help="The recording (default: FILE with the suffix .somalog)."),
     ] = None,
     at: Annotated[
-        int | None, typer.Option(metavar="MS", help="Only calls up to that Unix time.")
+        int | None, typer.Option(metavar="MS", help="Stop at this Unix time in milliseconds.")
     ] = None,
 ) -> None:
-    """Run recorded calls again on empty memory and compare their results."""
+    """Replay recorded calls on empty memory and compare the results."""
     from .replay import replay_log
 
     _done(replay_log(program_path(file), log, at))
@@ -125,7 +128,7 @@ def replay(
 
 @app.command()
 def check(file: File = None, json: Json = False) -> None:
-    """Report everything that is wrong with a program."""
+    """Check a program and report all errors and warnings."""
     from .check import check_program
 
     _done(check_program(program_path(file), json))
@@ -133,7 +136,7 @@ def check(file: File = None, json: Json = False) -> None:
 
 @app.command()
 def fix(file: File = None, json: Json = False) -> None:
-    """Repair in place what needs no judgement, and check again."""
+    """Apply automatic fixes in place, then check again."""
     from .fix import fix_program
 
     _done(fix_program(program_path(file), json))
@@ -145,17 +148,17 @@ def fmt(
         list[str] | None,
         typer.Argument(
             metavar="[PATH]...",
-            help="Files, folders, or - for standard input (default: this folder).",
+            help="Files, directories, or - for standard input (default: .).",
             show_default=False,
             autocompletion=cell_files,
         ),
     ] = None,
     check: Annotated[
         bool,
-        typer.Option("--check", help="Write nothing; 1 and their names if files would change."),
+        typer.Option("--check", help="Only list unformatted files; exit with 1 if any."),
     ] = False,
 ) -> None:
-    """Lay programs out in the one style."""
+    """Format source files."""
     from .fmt import format_paths
 
     _done(format_paths(paths or ["."], check))
@@ -163,7 +166,7 @@ def fmt(
 
 @app.command()
 def lint(file: File = None, json: Json = False) -> None:
-    """Remark on style and on likely slips."""
+    """Report style problems and likely mistakes."""
     from .lint import lint_program
 
     _done(lint_program(program_path(file), json))
@@ -173,15 +176,15 @@ def lint(file: File = None, json: Json = False) -> None:
 def verify(
     files: Files = None,
     json: Json = False,
-    strict: Annotated[bool, typer.Option("--strict", help="Doubts fail, too.")] = False,
-    explain: Annotated[int | None, typer.Option(metavar="N", help="Tell problem N.")] = None,
-    full: Annotated[bool, typer.Option("--full", help="Show every line.")] = False,
+    strict: Annotated[bool, typer.Option("--strict", help="Fail on warnings, too.")] = False,
+    explain: Annotated[int | None, typer.Option(metavar="N", help="Explain problem N.")] = None,
+    full: Annotated[bool, typer.Option("--full", help="Show the full report.")] = False,
     emit_tests: Annotated[
-        str | None, typer.Option(metavar="DIR", help="Write a test per counter-example.")
+        str | None, typer.Option(metavar="DIR", help="Write a test per counterexample.")
     ] = None,
-    deep: Annotated[bool, typer.Option("--deep", help="Try calls on data all night.")] = False,
+    deep: Annotated[bool, typer.Option("--deep", help="Search for up to 8 hours.")] = False,
 ) -> None:
-    """Prove properties of lifecycles, handlers and distribution."""
+    """Verify properties, or find counterexamples."""
     from .verify import Wanted, verify_files
 
     _done(verify_files(program_paths(files), Wanted(json, strict, full, explain, emit_tests, deep)))
@@ -191,16 +194,16 @@ def verify(
 def test(
     file: File = None,  # noqa: PT028
     seed: Annotated[
-        int | None, typer.Option(help="Repeat the samples of property tests that a run tells of.")
+        int | None, typer.Option(help="Seed for property tests, to reproduce a failure.")
     ] = None,  # noqa: PT028
     only: Annotated[
-        str, typer.Option("--filter", metavar="NAME", help="Only test cells with that in the name.")
+        str, typer.Option("--filter", metavar="NAME", help="Run test cells whose name has NAME.")
     ] = "",  # noqa: PT028
     junit: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Write the results as JUnit XML, too.")
+        Path | None, typer.Option(metavar="FILE", help="Also write a JUnit XML report.")
     ] = None,  # noqa: PT028
     watch: Annotated[
-        bool, typer.Option("-w", "--watch", help="Run again after each change.")
+        bool, typer.Option("-w", "--watch", help="Rerun when a file changes.")
     ] = False,  # noqa: PT028
 ) -> None:
     """Run the test cells of a program."""
@@ -225,23 +228,23 @@ def serve(context: typer.Context) -> None:
 @app.command()
 def simulate(
     file: File = None,
-    nodes: Annotated[int, typer.Option(help="How many nodes.")] = 5,
-    seed: Annotated[int, typer.Option(help="What decides everything in a run.")] = 1,
-    seeds: Annotated[int, typer.Option(help="How many runs, with consecutive seeds.")] = 1,
-    minutes: Annotated[float, typer.Option(help="Virtual minutes of a run.")] = 10.0,
+    nodes: Annotated[int, typer.Option(help="Number of nodes.")] = 5,
+    seed: Annotated[int, typer.Option(help="Random seed; it determines the whole run.")] = 1,
+    seeds: Annotated[int, typer.Option(help="Number of runs, with consecutive seeds.")] = 1,
+    minutes: Annotated[float, typer.Option(help="Virtual minutes per run.")] = 10.0,
     faults: Annotated[
-        str, typer.Option(help="Kinds of faults, with commas; or all, or none.")
+        str, typer.Option(help="Comma-separated fault types, or all, or none.")
     ] = "partition,crash,skew",
-    calls: Annotated[int, typer.Option(help="How many calls clients make in a run.")] = 300,
+    calls: Annotated[int, typer.Option(help="Number of client calls per run.")] = 300,
     only: Annotated[
         str, typer.Option(metavar="PICKS", help="Only these faults and calls: f0,f3,c5-9.")
     ] = "",
-    trace: Annotated[bool, typer.Option("--trace", help="Print all that happens.")] = False,
+    trace: Annotated[bool, typer.Option("--trace", help="Print every event.")] = False,
     history: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Write what clients asked and were told.")
+        Path | None, typer.Option(metavar="FILE", help="Write the history of client calls.")
     ] = None,
 ) -> None:
-    """Run a program on many simulated nodes under faults, and check its promises."""
+    """Run a program on a simulated cluster with injected faults."""
     from .simulate import Wanted, simulate_program
 
     program = program_path(file)
@@ -252,7 +255,7 @@ def simulate(
 @app.command()
 def build(
     file: File = None,
-    out: Annotated[str, typer.Option("-o", "--out", help="The folder to write.")] = "dist",
+    out: Annotated[str, typer.Option("-o", "--out", help="Output directory.")] = "dist",
     package: Annotated[
         str | None, typer.Option(help="Name of the Python package (default: the file's stem).")
     ] = None,
@@ -276,11 +279,11 @@ def deploy(
     kind: Annotated[str, typer.Argument(help="docker, compose, kubernetes or systemd.")],
     file: File = None,
     out: Annotated[
-        str | None, typer.Option("-o", "--out", metavar="DIR", help="Beside the program otherwise.")
+        str | None, typer.Option("-o", "--out", metavar="DIR", help="Default: next to the program.")
     ] = None,
     force: Annotated[bool, typer.Option("--force", help="Replace edited files, too.")] = False,
 ) -> None:
-    """Write the files for Docker, Kubernetes or systemd."""
+    """Generate files for Docker, Kubernetes or systemd."""
     from .deploy import deploy
 
     _done(deploy(kind, program_path(file), out, force))
@@ -290,7 +293,7 @@ def deploy(
 def parse(
     files: Files = None,
 ) -> None:
-    """Say for each file whether it is well-formed."""
+    """Check the syntax of each file."""
     from .check import parse_files
 
     _done(parse_files(program_paths(files)))
@@ -314,7 +317,7 @@ def tokens(file: File = None) -> None:
 
 @app.command()
 def describe(file: File = None) -> None:
-    """Print cells, handlers, slots and machines as JSON."""
+    """Print cells, handlers, slots and state machines as JSON."""
     from .inspect_commands import show_description
 
     _done(show_description(program_path(file)))
@@ -333,12 +336,12 @@ def explain(
     code: Annotated[
         str,
         typer.Argument(
-            help="A diagnostic (E012), a builtin (split), a line that reads slots (app.cell:41).",
+            help="A diagnostic (E012), a builtin (split), or a line with a query (app.cell:41).",
             autocompletion=explain_topics,
         ),
     ],
 ) -> None:
-    """Explain a diagnostic, a builtin, or how a line reads memory."""
+    """Explain a diagnostic, a builtin, or a query plan."""
     from .inspect_commands import explain_code
 
     _done(explain_code(code))
@@ -346,7 +349,7 @@ def explain(
 
 @app.command()
 def init(name: Annotated[str | None, typer.Argument(show_default=False)] = None) -> None:
-    """Start a project: soma.toml and main.cell."""
+    """Create soma.toml and main.cell."""
     from .init import init_project
 
     _done(init_project(name))
@@ -354,7 +357,7 @@ def init(name: Annotated[str | None, typer.Argument(show_default=False)] = None)
 
 @app.command()
 def new(
-    name: Annotated[str, typer.Argument(help="The folder to make.", show_default=False)],
+    name: Annotated[str, typer.Argument(help="Directory to create.", show_default=False)],
     template: Annotated[
         str,
         typer.Option(
@@ -362,7 +365,7 @@ def new(
         ),
     ] = "service",
 ) -> None:
-    """Start a project from a program that works: a service, a queue, a cluster."""
+    """Create a project from a template: service, queue or cluster."""
     from .new import new_project
 
     _done(new_project(name, template))
@@ -370,7 +373,7 @@ def new(
 
 @app.command()
 def repl() -> None:
-    """Try expressions, statements and cells; :help tells more."""
+    """Start an interactive session (:help lists its commands)."""
     from .repl import repl as start
 
     _done(start())
@@ -380,10 +383,10 @@ def repl() -> None:
 def doc(
     file: File = None,
     out: Annotated[
-        Path, typer.Option("-o", "--out", metavar="DIR", help="The folder to write.")
+        Path, typer.Option("-o", "--out", metavar="DIR", help="Output directory.")
     ] = Path("site"),
 ) -> None:
-    """Write a page about a program: handlers, memory, lifecycles, comments."""
+    """Generate HTML documentation for a program."""
     from .doc import document_program
 
     _done(document_program(program_path(file), out))
@@ -391,18 +394,18 @@ def doc(
 
 @app.command()
 def lsp() -> None:
-    """Speak the Language Server Protocol with an editor."""
+    """Run the language server for an editor."""
     from ..lsp.server import serve as start
 
     _done(start())
 
 
-HttpAddress = Annotated[str, typer.Argument(metavar="HOST:PORT", help="A node, by HTTP.")]
+HttpAddress = Annotated[str, typer.Argument(metavar="HOST:PORT", help="A node's HTTP address.")]
 
 
 @app.command()
 def top(address: HttpAddress, json: Json = False) -> None:
-    """Show what a running node does, what is stuck and what fails, until Ctrl-C."""
+    """Monitor a node: calls, errors and stuck entities."""
     from .top_and_show import top
 
     _done(top(address, json))
@@ -411,10 +414,10 @@ def top(address: HttpAddress, json: Json = False) -> None:
 @app.command()
 def show(
     address: HttpAddress,
-    entity: Annotated[str, typer.Argument(metavar="ENTITY", help="Its id.")],
+    entity: Annotated[str, typer.Argument(metavar="ENTITY", help="The entity's id.")],
     json: Json = False,
 ) -> None:
-    """Show where an entity is, how it came there, and where it may go."""
+    """Show an entity's state, history and valid transitions."""
     from .top_and_show import show
 
     _done(show(address, entity, json))
@@ -424,13 +427,13 @@ app.add_typer(bus, name="bus")
 app.add_typer(auth, name="auth")
 app.add_typer(calls, name="calls")
 
-cluster = typer.Typer(no_args_is_help=True, help="Look at a running cluster, and operate it.")
+cluster = typer.Typer(no_args_is_help=True, help="Inspect and manage a running cluster.")
 app.add_typer(cluster, name="cluster")
 
 
 @cluster.callback()
 def cluster_options() -> None:
-    """Look at a running cluster, and operate it."""
+    """Inspect and manage a running cluster."""
 
 
 @cluster.command("status")
@@ -442,7 +445,7 @@ def cluster_status(
     tls_ca: TlsCa = None,
     json: Json = False,
 ) -> None:
-    """Print the members, and how far they are, as one node sees them."""
+    """Show members, leader and replica lag, as one node sees them."""
     from .bus_client import NodeEndpoint
     from .cluster import show_status
 
@@ -452,13 +455,13 @@ def cluster_status(
 @cluster.command("remove")
 def cluster_remove(
     address: BusAddress,
-    member: Annotated[str, typer.Argument(metavar="ID", help="A member that is dead or left.")],
+    member: Annotated[str, typer.Argument(metavar="ID", help="A dead or stopped member.")],
     secret_file: SecretFile = None,
     tls_cert: TlsCert = None,
     tls_key: TlsKey = None,
     tls_ca: TlsCa = None,
 ) -> None:
-    """Take a member that will not come back out of the ring."""
+    """Remove a dead or stopped member from the cluster."""
     from .bus_client import NodeEndpoint
     from .cluster import run_admin_command
 
@@ -473,19 +476,19 @@ def cluster_remove(
 def cluster_recover(
     address: BusAddress,
     lost: Annotated[
-        list[str] | None, typer.Option(metavar="ID", help="A member that is gone for good.")
+        list[str] | None, typer.Option(metavar="ID", help="A permanently lost member.")
     ] = None,
     secret_file: SecretFile = None,
     tls_cert: TlsCert = None,
     tls_key: TlsKey = None,
     tls_ca: TlsCa = None,
 ) -> None:
-    """Go on with one node when the majority is gone for good. Without --lost: say what is lost."""
+    """Recover from permanent loss of quorum (a dry run without --lost)."""
     from .bus_client import NodeEndpoint
     from .cluster import run_admin_command
 
-    door = NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca))
-    _done(run_admin_command(door, "recover", ",".join(lost or [])))
+    endpoint = NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca))
+    _done(run_admin_command(endpoint, "recover", ",".join(lost or [])))
 
 
 @cluster.command("leave")
@@ -496,7 +499,7 @@ def cluster_leave(
     tls_key: TlsKey = None,
     tls_ca: TlsCa = None,
 ) -> None:
-    """Have a node stop, and leave its cluster for good."""
+    """Decommission a node: hand over its data, then stop it."""
     from .bus_client import NodeEndpoint
     from .cluster import run_admin_command
 
@@ -509,14 +512,14 @@ def cluster_leave(
 def backup(
     address: BusAddress,
     output: Annotated[
-        str, typer.Option("-o", "--output", metavar="FILE", help="Where to write it.")
+        str, typer.Option("-o", "--output", metavar="FILE", help="The backup file to write.")
     ],
     secret_file: SecretFile = None,
     tls_cert: TlsCert = None,
     tls_key: TlsKey = None,
     tls_ca: TlsCa = None,
 ) -> None:
-    """Write the memory of a running node, as it is at one commit, to a file."""
+    """Write a consistent backup of a running node."""
     from .backup import back_up
     from .bus_client import NodeEndpoint
 
@@ -525,10 +528,10 @@ def backup(
 
 @app.command()
 def restore(
-    file: Annotated[str, typer.Argument(metavar="FILE", help="What `backup` has written.")],
-    data: Annotated[str, typer.Option(metavar="DIR", help="The folder to make, or an empty one.")],
+    file: Annotated[str, typer.Argument(metavar="FILE", help="A file from `soma backup`.")],
+    data: Annotated[str, typer.Option(metavar="DIR", help="A new or empty data directory.")],
 ) -> None:
-    """Make a fresh data directory of a backup: a node on it founds a cluster."""
+    """Restore a backup into a new data directory."""
     from .backup import restore_data
 
     _done(restore_data(file, data))
@@ -536,12 +539,12 @@ def restore(
 
 @app.command()
 def migrate(
-    old: Annotated[str, typer.Argument(metavar="OLD", help="The .cell file that runs.")],
-    new: Annotated[str, typer.Argument(metavar="NEW", help="The .cell file that shall run.")],
-    check: Annotated[bool, typer.Option("--check", help="Say what would change.")] = False,
+    old: Annotated[str, typer.Argument(metavar="OLD", help="The deployed .cell file.")],
+    new: Annotated[str, typer.Argument(metavar="NEW", help="The new .cell file.")],
+    check: Annotated[bool, typer.Option("--check", help="Report what would change.")] = False,
     json: Json = False,
 ) -> None:
-    """Say what of the data a new version would orphan or read wrongly."""
+    """Check a schema migration against stored data."""
     from .migrate import check_migration
 
     _done(check_migration(old, new, check, json))

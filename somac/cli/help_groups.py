@@ -1,4 +1,4 @@
-"""`soma --help`: the commands by what one wants to do."""
+"""`soma --help`: the commands, grouped by task."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from typing import Any
 from typer.core import TyperGroup
 
 SECTIONS = {
-    "Write a program": "new init check fix fmt lint explain props repl lsp doc",
-    "Run it": "run test serve build",
-    "Know that it is right": "verify simulate replay migrate",
-    "Run it for others": "deploy auth backup restore",
-    "Look after a running node": "top show calls cluster bus recover",
-    "For other programs": "parse tokens ast describe",
+    "Development": "new init check fix fmt lint explain props repl lsp doc",
+    "Running": "run test serve build",
+    "Verification": "verify simulate replay migrate",
+    "Deployment": "deploy auth backup restore",
+    "Operations": "top show calls cluster bus recover",
+    "Tooling": "parse tokens ast describe",
 }
 """Names in the order in which they are shown. Those of commands that do not exist are passed
 over; a test asks each command for its place."""

@@ -1,4 +1,4 @@
-"""The groups of commands that look at one running node: `bus`, `auth`, `calls`."""
+"""Command groups for one running node: `bus`, `auth`, `calls`."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from typing import Annotated
 
 import typer
 
-Json = Annotated[bool, typer.Option("--json", help="Print JSON for machines.")]
-BusAddress = Annotated[str, typer.Argument(metavar="HOST:PORT", help="Its bus or HTTP address.")]
-SecretFile = Annotated[str | None, typer.Option(metavar="FILE", help="The secret of its cluster.")]
+Json = Annotated[bool, typer.Option("--json", help="Print JSON.")]
+BusAddress = Annotated[str, typer.Argument(metavar="HOST:PORT", help="Bus or HTTP address.")]
+SecretFile = Annotated[str | None, typer.Option(metavar="FILE", help="The cluster secret.")]
 TlsCert = Annotated[
-    str | None, typer.Option(metavar="FILE", help="A certificate, when its bus wants one.")
+    str | None, typer.Option(metavar="FILE", help="Client certificate for a bus with TLS.")
 ]
-TlsKey = Annotated[str | None, typer.Option(metavar="FILE", help="The key of that certificate.")]
+TlsKey = Annotated[str | None, typer.Option(metavar="FILE", help="The certificate's private key.")]
 TlsCa = Annotated[
-    str | None, typer.Option(metavar="FILE", help="The authority that signs the nodes'.")
+    str | None, typer.Option(metavar="FILE", help="The cluster's certificate authority.")
 ]
 
 
@@ -23,12 +23,12 @@ def _done(code: int) -> None:
     raise typer.Exit(code)
 
 
-bus = typer.Typer(no_args_is_help=True, help="Look at the bus of a running node.")
+bus = typer.Typer(no_args_is_help=True, help="Inspect the bus of a running node.")
 
 
 @bus.callback()
 def bus_options() -> None:
-    """Look at the bus of a running node."""
+    """Inspect the bus of a running node."""
 
 
 @bus.command("tail")
@@ -40,45 +40,45 @@ def bus_tail(
     tls_ca: TlsCa = None,
     json: Json = False,
 ) -> None:
-    """Print what a node sends and receives, until it ends or Ctrl-C."""
+    """Print the messages that a node sends and receives."""
     from .bus_tail import tail_bus
 
     _done(tail_bus(address, secret_file, (tls_cert, tls_key, tls_ca), json))
 
 
-auth = typer.Typer(no_args_is_help=True, help="Keys for programs that call a node.")
+auth = typer.Typer(no_args_is_help=True, help="Manage API keys.")
 
 
 @auth.callback()
 def auth_commands() -> None:
-    """Keys for programs that call a node."""
+    """Manage API keys."""
 
 
 @auth.command("new")
 def auth_new(
-    user: Annotated[str, typer.Argument(metavar="NAME", help="Who calls with it.")],
+    user: Annotated[
+        str, typer.Argument(metavar="NAME", help="The user that the key authenticates.")
+    ],
     role: Annotated[
-        list[str] | None, typer.Option(metavar="ROLE", help="A role; may be given several times.")
+        list[str] | None, typer.Option(metavar="ROLE", help="A role; may be repeated.")
     ] = None,
     keys: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="The file that [auth] keys names.")
+        Path | None, typer.Option(metavar="FILE", help="The key file named by [auth] keys.")
     ] = None,
 ) -> None:
-    """Make an API key and print it, once."""
+    """Create an API key and print it once."""
     from .api_keys import new_key
 
     _done(new_key(user, role or [], keys))
 
 
-calls = typer.Typer(
-    no_args_is_help=True, help="Look at the stored calls of a node, and mend those that failed."
-)
-CallKey = Annotated[str | None, typer.Argument(metavar="KEY", help="One of `soma calls list`.")]
+calls = typer.Typer(no_args_is_help=True, help="Inspect background jobs and the dead-letter queue.")
+CallKey = Annotated[str | None, typer.Argument(metavar="KEY", help="A key from `soma calls list`.")]
 
 
 @calls.callback()
 def calls_options() -> None:
-    """Look at the stored calls of a node, and mend those that failed."""
+    """Inspect background jobs and the dead-letter queue."""
 
 
 @calls.command("list")
@@ -90,7 +90,7 @@ def calls_list(
     tls_ca: TlsCa = None,
     json: Json = False,
 ) -> None:
-    """Print the calls that are stored, those first that wait for a person."""
+    """List jobs, starting with the dead-letter queue."""
     from .bus_client import NodeEndpoint
     from .jobs import show_jobs
 
@@ -101,33 +101,37 @@ def calls_list(
 def calls_retry(
     address: BusAddress,
     key: CallKey = None,
-    all_of_them: Annotated[bool, typer.Option("--all", help="All that wait for a person.")] = False,
+    all_of_them: Annotated[
+        bool, typer.Option("--all", help="The whole dead-letter queue.")
+    ] = False,
     secret_file: SecretFile = None,
     tls_cert: TlsCert = None,
     tls_key: TlsKey = None,
     tls_ca: TlsCa = None,
 ) -> None:
-    """Have a call tried again that has failed for good."""
+    """Retry a job in the dead-letter queue."""
     from .bus_client import NodeEndpoint
     from .jobs import retry_or_drop
 
-    door = NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca))
-    _done(retry_or_drop(door, "retry", key, all_of_them))
+    endpoint = NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca))
+    _done(retry_or_drop(endpoint, "retry", key, all_of_them))
 
 
 @calls.command("drop")
 def calls_drop(
     address: BusAddress,
     key: CallKey = None,
-    all_of_them: Annotated[bool, typer.Option("--all", help="All that wait for a person.")] = False,
+    all_of_them: Annotated[
+        bool, typer.Option("--all", help="The whole dead-letter queue.")
+    ] = False,
     secret_file: SecretFile = None,
     tls_cert: TlsCert = None,
     tls_key: TlsKey = None,
     tls_ca: TlsCa = None,
 ) -> None:
-    """Give up a call that has failed for good."""
+    """Delete a job from the dead-letter queue."""
     from .bus_client import NodeEndpoint
     from .jobs import retry_or_drop
 
-    door = NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca))
-    _done(retry_or_drop(door, "drop", key, all_of_them))
+    endpoint = NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca))
+    _done(retry_or_drop(endpoint, "drop", key, all_of_them))

@@ -53,7 +53,7 @@ def show(address: str, entity: str, as_json: bool) -> int:
     elif found:
         print_stdout("\n\n".join("\n".join(entity_lines(one)) for one in found))
     else:
-        print_error(f"nobody knows '{entity}'")
+        print_error(f"no entity has the id '{entity}'")
     return 0 if found else 1
 
 
@@ -92,7 +92,7 @@ def state_lines(state: Json) -> Iterator[str]:
         yield "\nneeds attention"
         yield from (f"  {_format_alert(item)}" for item in state["attention"][:_SHOWN])
     calls = sorted(state["calls"], key=lambda one: (-one["failed"], -one["rate"]))
-    rows = [("calls", "per s", "p50", "p99", "refused", "failed"), *map(_call, calls[:_SHOWN])]
+    rows = [("calls", "per s", "p50", "p99", "rejected", "failed"), *map(_call, calls[:_SHOWN])]
     yield ""
     yield from _table(rows)
     if state["lifecycles"]:
@@ -118,7 +118,7 @@ def _format_alert(item: Json) -> str:
         case kind:
             at = f" at {item['at']}" if item.get("at") else ""
             at += f" on {', '.join(item['nodes'])}" if item.get("nodes") else ""
-            what = "stored call " if kind == "call" else ""
+            what = "job " if kind == "call" else ""
             name = f"{what}{item['cell']}.{item['handler']}{at}"
             return f"{name}: {_errors(item['count'])}, {since}: {item['message']}"
 
@@ -167,7 +167,7 @@ def entity_lines(found: Json) -> Iterator[str]:
         since = f" since {_format_time(found['since'])}" if found["since"] else ""
         yield f"{found['id']}: {found['lifecycle']} '{found['state']}'{since}"
         if found["may_go"]:
-            yield f"  may go to {', '.join(found['may_go'])}"
+            yield f"  valid transitions: {', '.join(found['may_go'])}"
         for step in found["history"]:
             by = f" for {step['by']}" if step["by"] else ""
             node = f" on {step['node']}" if step["node"] else ""

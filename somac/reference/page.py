@@ -20,25 +20,19 @@ let rows = list(map("item", "pen", "kind", "desk", "price", 3),
 _HEAD = """\
 # Builtins
 
-All functions of the language, each with an example and its result as JSON. `soma explain split`
-shows one of them. This page is written by `python -m somac.reference`, from the compiler's
-catalogue; a test keeps it current, and runs the examples.
+This page lists every builtin function, with a tested example and its result as JSON.
+`soma explain split` prints one entry. `python -m somac.reference` generates the page.
 
-`xs |> f(a)` is `f(xs, a)`. A call finds a builtin before a handler of the same name, but for
-{late}: these leave their names to handlers and variables.
+`xs |> f(a)` is `f(xs, a)`. A builtin takes precedence over a handler of the same name, except
+for these, which a handler or variable may shadow: {late}.
 
-The examples stand in handlers of this cell, beside a variable `rows`:
+The examples run in a handler of this cell, with the variable `rows`:
 
 ```text
 {setting}}}
 
 {rows}
 ```
-"""
-_LEFT_OUT = """\
-## Not there yet
-
-`check` knows these names, and a call fails: {names}.
 """
 _TITLES = {
     "core": "Values",
@@ -57,8 +51,6 @@ def page() -> str:
         title = _TITLES.get(family, family[0].upper() + family[1:])
         rows = [_row(entries()[builtin.name]) for builtin in members]
         parts.append("\n".join([f"## {title}\n", "| | |", "|---|---|", *rows, ""]))
-    names = ", ".join(f"`{name}`" for name, one in BUILTINS.items() if not one.supported)
-    parts.append(_LEFT_OUT.format(names=names))
     return "\n".join(parts)
 
 

@@ -82,21 +82,21 @@ def make_parser(prog: str | None = None, description: str | None = None) -> argp
         type=Path,
         default=Path(DEFAULT_DATA),
         metavar="DIR",
-        help=f"where persistent slots are kept (default {DEFAULT_DATA})",
+        help=f"data directory for persistent slots (default {DEFAULT_DATA})",
     )
     add(
         "--cache",
         type=_cache,
         metavar="SIZE",
-        help="memory for persistent slots; larger ones are read from the disk when they are asked "
-        f"for (default {limits.CACHE_BYTES >> 20}MiB)",
+        help="memory for persistent slots; larger ones are read from disk on demand "
+        f"(default {limits.CACHE_BYTES >> 20}MiB)",
     )
     add("--node-id", metavar="ID", help="the name of this node")
-    add("--verbose", action="store_true", help="log arguments and answers of each request")
+    add("--verbose", action="store_true", help="log the arguments and response of each request")
     add(
         "--dashboard-everywhere",
         action="store_true",
-        help="show the status page under /__soma/ to other machines, too",
+        help="allow other machines to view the dashboard at /__soma/",
     )
     logs = parser.add_mutually_exclusive_group()
     logs.add_argument(
@@ -107,14 +107,14 @@ def make_parser(prog: str | None = None, description: str | None = None) -> argp
         help="one line per request on stderr (the default)",
     )
     logs.add_argument(
-        "--quiet", action="store_false", dest="log_requests", help="no line per request"
+        "--quiet", action="store_false", dest="log_requests", help="do not log requests"
     )
-    add("--log-format", choices=FORMATS, help=f"lines for people, or for machines (default {TEXT})")
+    add("--log-format", choices=FORMATS, help=f"log format (default {TEXT})")
     add(
         "--log-file",
         type=Path,
         metavar="FILE",
-        help="where the log goes instead of stderr; SIGHUP and SIGUSR1 open it anew",
+        help="log to FILE instead of stderr; SIGHUP and SIGUSR1 reopen it",
     )
     add_cluster_arguments(parser)
     return parser

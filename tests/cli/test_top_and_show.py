@@ -57,12 +57,12 @@ def test_top_begins_with_what_matters() -> None:
         "needs attention",
         "  2 in order 'paid' for longer than usual, for some time: 4711, 4712",
         "  Shop.pay at app.cell:81: 5 errors, for some time: division by zero",
-        "  stored call Shop.bill: 1 error, for some time: no answer",
+        "  job Shop.bill: 1 error, for some time: no answer",
         "  node n2: dead, for some time",
         "",
-        "calls       per s     p50    p99  refused  failed",
-        "  Shop.pay   12.1  0.4 ms  1.2 s        3       5",
-        "  Shop.add   12.1  0.4 ms  1.2 s        3       0",
+        "calls       per s     p50    p99  rejected  failed",
+        "  Shop.pay   12.1  0.4 ms  1.2 s         3       5",
+        "  Shop.add   12.1  0.4 ms  1.2 s         3       0",
         "",
         "Shop.order: paid 1,200",
         "",
@@ -83,7 +83,7 @@ def test_an_entity_with_its_history() -> None:
         "data": {"orders": "1"},
     }
     first, may_go, past, data = entity_lines(found)
-    assert (first, may_go, data) == ("4711: order 'paid'", "  may go to sent", "  orders = 1")
+    assert (first, may_go, data) == ("4711: order 'paid'", "  valid transitions: sent", "  orders = 1")
     assert past.endswith("  paid  Shop.pay for ann")
 
 

@@ -44,7 +44,7 @@ def proofs_line(spec: ProgramSpec) -> dict[str, str]:
     except (OSError, ValueError, KeyError, AttributeError):
         found, checks = {}, {}
     if not found:
-        text = "Nothing was proven of this program when it was started: `soma verify` does that."
+        text = "This program was started without verification results. Run `soma verify`."
         return {"level": "warn", "text": text}
     failed = [str(one["property"]) for one in found.get("properties", ()) if not one["passed"]]
     counts = ", ".join(f"{count} {name}" for name, count in checks.items())

@@ -123,7 +123,9 @@ class Dashboard:
     def _authorize(self, name: str, request: Request, local: bool, sender: str) -> None:
         """Raises Refused for those who may not look, and for pages of elsewhere."""
         if name != PAGE and _SAME_HOST.is_cross_origin(request):
-            raise RequestRejected(403, "pages of elsewhere may not look at this node", closes=False)
+            raise RequestRejected(
+                403, "cross-origin requests to the dashboard are forbidden", closes=False
+            )
         near = local and not is_forwarded(request) and _is_local_host(request)
         if near or self._everywhere or OPERATOR in self._caller(request, sender).roles:
             return
@@ -139,7 +141,7 @@ class Dashboard:
 
     def _events(self) -> Response:
         if self._watchers >= _WATCHERS:
-            raise RequestRejected(503, "too many look at this node", closes=False)
+            raise RequestRejected(503, "too many dashboard connections", closes=False)
         return Response(application=self._stream(self.state()))
 
     def _stream(self, first: str) -> Any:
@@ -170,7 +172,7 @@ class Dashboard:
     async def _handle_action(self, request: Request, sender: str) -> Response:
         """Does what an operator asks for. Raises Refused for everybody else."""
         if _SAME_HOST.is_cross_origin(request):
-            raise RequestRejected(403, "pages of elsewhere may not steer this node", closes=False)
+            raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
         caller = self._gate.admit(_STEERS, request, sender)
         try:
             deed = json.loads(request.body)

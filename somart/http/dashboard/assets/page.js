@@ -88,7 +88,7 @@ async function steer(deed, question) {
     const answer = await fetch("act", { method: "POST", headers, body: JSON.stringify(deed) });
     const said = await answer.json();
     told = answer.ok ? said.done : said.error;
-  } catch { told = "The node does not answer."; }
+  } catch { told = "The node is not responding."; }
   put("told", told);
   clearTimeout(fading);
   fading = setTimeout(() => put("told"), 15000);
@@ -100,8 +100,8 @@ const button = (word, deed, question) =>
 
 // The button that pauses a timer, or the stored calls of a handler, or lets them go on.
 function brake(cell, kind, what) {
-  const name = kind === "timer" ? `${title(what)} of ${cell}` : `the stored calls of ${what}`;
-  return isPaused(cell, kind, what) ? button("Go on", { do: "resume", cell, kind, what }, `Let ${name} go on?`)
+  const name = kind === "timer" ? `${title(what)} of ${cell}` : `the jobs of ${what}`;
+  return isPaused(cell, kind, what) ? button("Resume", { do: "resume", cell, kind, what }, `Resume ${name}?`)
     : button("Pause", { do: "pause", cell, kind, what }, `Pause ${name}?`);
 }
 
@@ -120,8 +120,8 @@ function problem(one) {
         ` ${span(state.now - late.since)}`])), dim(since)];
   }
   if (one.kind === "node") {
-    const waiting = one.count ? `; ${number(one.count)} writes wait for it` : "";
-    const how = one.level === "bad" ? " cannot be reached" : one.unready ? ` does not serve: ${one.unready}` : " is behind";
+    const waiting = one.count ? `; ${number(one.count)} writes waiting` : "";
+    const how = one.level === "bad" ? " cannot be reached" : one.unready ? ` is not ready: ${one.unready}` : " is lagging";
     return [tag(one.level, "node"), h("span", null, h("b", null, one.node), how + waiting), dim(since)];
   }
   if (one.kind === "paused") {
@@ -130,16 +130,16 @@ function problem(one) {
       brake(one.cell, one.of, one.what)), dim(since)];
   }
   if (one.kind === "call") {
-    const name = `${one.cell}.${one.handler}`, what = one.stopped ? " was given up: " : " fails, and is tried again: ";
-    const steps = one.stopped ? one.calls.map(call => h("span", { class: "row" }, dim(`stored ${clock(call.made)}`),
-      button("Try again", { do: "retry", key: call.key }, `Try the call ${name} again?`),
-      button("Cancel", { do: "drop", key: call.key }, `Cancel the call ${name} for good?`)))
+    const name = `${one.cell}.${one.handler}`, what = one.stopped ? " is in the dead-letter queue: " : " failed and will be retried: ";
+    const steps = one.stopped ? one.calls.map(call => h("span", { class: "row" }, dim(`enqueued ${clock(call.made)}`),
+      button("Retry", { do: "retry", key: call.key }, `Retry the job ${name}?`),
+      button("Delete", { do: "drop", key: call.key }, `Delete the job ${name} permanently?`)))
       : [" ", brake(one.stored_by, "calls", name)];
-    return [tag(one.level, "call"), h("span", null, code(name), what, h("b", null, one.message), steps),
-      dim(`${number(one.count)} ${one.count === 1 ? "call" : "calls"} ${since}`)];
+    return [tag(one.level, "job"), h("span", null, code(name), what, h("b", null, one.message), steps),
+      dim(`${number(one.count)} ${one.count === 1 ? "job" : "jobs"} ${since}`)];
   }
   const word = one.kind === "timer" ? "timer" : "errors";
-  const said = one.level === "bad" ? " fails: " : " refuses: ";
+  const said = one.level === "bad" ? " fails: " : " rejects calls: ";
   return [tag(one.level, word), h("span", null, code(`${one.cell}.${title(one.handler)}`), said,
     h("b", null, one.message), place, one.nodes.length ? ` on ${one.nodes.join(", ")}` : "",
     one.kind === "timer" ? [" ", brake(one.cell, "timer", one.handler)] : ""),
@@ -200,10 +200,10 @@ function lifecycle(life) {
   const name = `${life.cell}, ${life.name}`;
   const any = life.arrows.filter(([from]) => from === "*").map(([, to]) => to);
   return h("section", { "aria-label": `States: ${name}` },
-    h("h2", null, `${name} `, dim(`${number(life.total)} in all`)),
+    h("h2", null, `${name} `, dim(`${number(life.total)} total`)),
     h("ul", { class: "states" }, life.states.map(one => h("li", null,
       one.late ? tag("warn", counted(one)) : counted(one)))),
-    h("div", { class: "wide drawn", tabindex: 0, role: "region", "aria-label": `${name}, drawn` }, drawing(life)),
+    h("div", { class: "wide drawn", tabindex: 0, role: "region", "aria-label": `${name}, diagram` }, drawing(life)),
     any.length ? h("p", { class: "dim" }, "From any state: ", any.join(", ")) : null);
 }
 
@@ -234,10 +234,10 @@ function portrait(one) {
     dim(` in ${one.cell}`)),
   steps.length ? h("ol", { class: "line" }, [...steps].reverse().map((step, at) => h("li", null,
     at ? step.state : h("b", null, step.state), ` ${clock(step.at)} `,
-    dim(step.handler === "by hand" ? "by hand" : step.handler ? ["by ", code(title(step.handler))] : "", step.by ? ` for ${step.by}` : "",
+    dim(step.handler === "by hand" ? "manual transition" : step.handler ? ["by ", code(title(step.handler))] : "", step.by ? ` for ${step.by}` : "",
       step.node ? ` on ${step.node}` : ""))))
-    : one.state ? h("p", { class: "dim" }, "How it came there was not kept.") : null,
-  (one.may_go || []).length ? h("p", { class: "row" }, "May go to: ", one.may_go.map(to => button(to,
+    : one.state ? h("p", { class: "dim" }, "No history is stored.") : null,
+  (one.may_go || []).length ? h("p", { class: "row" }, "Transition to: ", one.may_go.map(to => button(to,
     { do: "move", cell: one.cell, lifecycle: one.lifecycle, entity: one.id, to },
     `Move ${one.id} from ${one.state} to ${to}?`))) : null,
   Object.entries(one.data || {}).map(([name, value]) => [h("h3", null, name), h("pre", null, value)]));
@@ -254,23 +254,23 @@ function draw() {
   put("todo", h("h2", null, `Needs attention (${count})`), count
     ? h("ul", { class: "todo" }, attention.map(one => h("li", null, problem(one))))
     : h("p", { class: "dim" }, "Nothing."),
-  state.unheard.length ? h("p", { class: "dim" }, `Errors on ${state.unheard.join(", ")} are not known here.`) : null);
+  state.unheard.length ? h("p", { class: "dim" }, `Errors on ${state.unheard.join(", ")} are unavailable.`) : null);
   put("lives", state.lifecycles.map(lifecycle));
-  const columns = ["handler", "per s", "p50", "p99", "refused", "failed"];
+  const columns = ["handler", "per s", "p50", "p99", "rejected", "failed"];
   put("calls", h("h2", null, "Calls, last 5 min", state.nodes.length > 1 ? dim(` on ${state.node}`) : ""), h("div", { class: "wide", tabindex: 0, role: "region",
     "aria-label": "Calls by handler" }, h("table", null, h("thead", null, h("tr", null, columns.map((word, at) =>
     h("th", { class: at === 4 ? "n hide" : at ? "n" : null }, word)))),
   h("tbody", null, [...state.calls].sort((a, b) => b.rate - a.rate).map(call)))),
-  state.queues.map(one => h("p", { class: "row" }, "Stored calls of ", code(one.what),
+  state.queues.map(one => h("p", { class: "row" }, "Jobs of ", code(one.what),
     isPaused(one.cell, "calls", one.what) ? " paused" : "", brake(one.cell, "calls", one.what))),
-  state.stored.waiting ? h("p", null, state.stored.waiting === 1 ? "1 stored call waits." : `${number(state.stored.waiting)} stored calls wait.`) : null);
+  state.stored.waiting ? h("p", null, state.stored.waiting === 1 ? "1 job pending." : `${number(state.stored.waiting)} jobs pending.`) : null);
   put("nodes", h("h2", null, "Nodes ", dim(state.phase || "")), h("table", null, h("thead", null, h("tr", null,
     h("th", null, "node"), h("th", null, "state"), h("th", { class: "n" }, "unsent"),
-    h("th", { class: "hide" }, "behind"))), h("tbody", null, state.nodes.map(node))));
-  put("changes", h("h2", null, "What changed"), h("ol", { class: "line" }, state.changes.map(one =>
+    h("th", { class: "hide" }, "lag"))), h("tbody", null, state.nodes.map(node))));
+  put("changes", h("h2", null, "Recent changes"), h("ol", { class: "line" }, state.changes.map(one =>
     h("li", null, h("b", null, clock(one.at)), ` ${one.what.replace(/\b(every|after) \d+ms/, title)}`))));
   put("proofs", h("span", { class: `tag ${state.proofs.level}` }, SIGNS[state.proofs.level]), ` ${state.proofs.text}`);
-  if (entity) put("entity", entity.length ? entity.map(portrait) : h("p", null, "Nobody knows ", code(asked), "."));
+  if (entity) put("entity", entity.length ? entity.map(portrait) : h("p", null, "No entity has the id ", code(asked), "."));
 }
 
 // Shows an entity. `moves`: the reader is taken there. `live`: nobody has asked, it is only kept fresh.
@@ -285,7 +285,7 @@ async function show(id, moves = true, live = false) {
     if (asked !== id || (live && (held || marked()))) return;
     entity = answer.ok ? found.found : [];
     put("unknown", answer.ok ? "" : found.error);
-  } catch { put("unknown", "The node does not answer."); return; }
+  } catch { put("unknown", "The node is not responding."); return; }
   draw();
   if (moves) { history.replaceState(null, "", `#${encodeURIComponent(id)}`); $("one").scrollIntoView({ block: "nearest" }); }
 }
@@ -305,10 +305,10 @@ function tick() {
   const age = Math.round((Date.now() - heard) / 1000), gone = age > 3;
   const live = $("live");
   live.className = gone ? "live old" : "live";
-  $("age").textContent = held ? `held, ${span(Date.now() - heard)} old` : gone
-    ? `no answer, ${span(age * 1000)} old` : "live";
-  if (gone && !held) document.title = `✖ no answer · ${state.program}`;
-  else if (document.title.startsWith("✖ no answer")) draw();
+  $("age").textContent = held ? `frozen, ${span(Date.now() - heard)} old` : gone
+    ? `no response, ${span(age * 1000)} old` : "live";
+  if (gone && !held) document.title = `✖ no response · ${state.program}`;
+  else if (document.title.startsWith("✖ no response")) draw();
 }
 
 function listen() {
@@ -328,7 +328,7 @@ function listen() {
 $("hold").onclick = () => {
   held = !held;
   $("hold").setAttribute("aria-pressed", held);
-  $("hold").textContent = held ? "Go on" : "Hold";
+  $("hold").textContent = held ? "Unfreeze" : "Freeze";
   tick();
 };
 $("login").onsubmit = event => { event.preventDefault(); if (asked) show(asked, false); };
