@@ -2,9 +2,9 @@
 
 In Markdown, a block ```soma NAME.cell``` or ```python NAME.py``` is written to a file, and a block
 ```console``` holds commands after `$ ` with all that they print, where `…` stands for anything. A
-command that ends in ` &` is a server: it runs until the page ends, or until `kill -9 %1` kills the
-first of them. `cd` and `export` hold for the commands after them. A block ```terminal``` is the
-same on a terminal of 80 columns, where some commands say less.
+command that ends in ` &` is a server: it runs until the page ends, or until `kill [-9] %1`
+ends it by its job number. `cd` and `export` hold for the commands after them. A block
+```terminal``` is the same on a terminal of 80 columns, where some commands say less.
 
 The ports in `SHOWN_PORTS` become free ones, in files too, and so do the two that follow each.
 """
@@ -15,6 +15,7 @@ import fcntl
 import os
 import pty
 import re
+import signal
 import socket
 import struct
 import subprocess
@@ -30,7 +31,7 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = [
-    ROOT / "README.md",
+    *sorted(ROOT.glob("*.md")),
     *sorted((ROOT / "docs").rglob("*.md")),
     *sorted((ROOT / "examples").glob("*/README.md")),
 ]
@@ -38,6 +39,7 @@ FENCE = re.compile(r"^```(\w*)([^\n]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COMMAND_SECONDS = 60
 SHOWN_PORTS = (8080, 8090, 8100, 8110, 8120)
 SERVER_PORT = re.compile(r"(?:-p |--port |--bind localhost:)(\d+)")
+KILL = re.compile(r"kill (-9 )?%(\d+)")
 EXPORT = re.compile(r"export (\w+)=(\S+)")
 SHOWN_PORT = re.compile(r"\b(?:808|809|81[012])[012]\b")
 
@@ -89,7 +91,7 @@ class Shell:
 
     folder: Path
     ports: dict[int, int] = field(default_factory=lambda: {n: free_port() for n in SHOWN_PORTS})
-    servers: list[subprocess.Popen[bytes]] = field(default_factory=list)
+    servers: dict[int, subprocess.Popen[bytes]] = field(default_factory=dict)  # by job number
     place: Path = Path()
 
     def __post_init__(self) -> None:
@@ -118,8 +120,10 @@ class Shell:
         if command.startswith("cd "):
             self.place = self.place / command[3:]
             return ""
-        if command.startswith("kill -9 %"):
-            self.servers[int(command[9:]) - 1].kill()
+        if (killed := KILL.fullmatch(command)) is not None:
+            server = self.servers.pop(int(killed[2]))
+            server.send_signal(signal.SIGKILL if killed[1] else signal.SIGTERM)
+            server.wait(timeout=COMMAND_SECONDS)
             return ""
         if terminal:
             return on_terminal(command, self.folder / self.place, self.environment)
@@ -134,7 +138,8 @@ class Shell:
         return done.stdout.decode()
 
     def serve(self, command: str) -> None:
-        log = (self.folder / f"server-{len(self.servers)}.log").open("wb")
+        job = max(self.servers, default=0) + 1  # as a shell numbers them
+        log = (self.folder / f"server-{job}.log").open("wb")
         with log:
             server = subprocess.Popen(
                 ["bash", "-c", f"exec env {command}"],  # which takes NAME=VALUE before it
@@ -143,7 +148,7 @@ class Shell:
                 stdout=log,
                 stderr=log,
             )
-        self.servers.append(server)
+        self.servers[job] = server
         port = int(SERVER_PORT.findall(command)[0])
         deadline = time.monotonic() + COMMAND_SECONDS
         while time.monotonic() < deadline and server.poll() is None:
@@ -155,7 +160,7 @@ class Shell:
         raise AssertionError(f"no server came up: {command}\n{Path(log.name).read_text()}")
 
     def stop(self) -> None:
-        for server in self.servers:
+        for server in self.servers.values():
             server.terminate()
             server.wait(timeout=COMMAND_SECONDS)
 
@@ -208,11 +213,22 @@ CONSOLE_PAGES = [page for page in PAGES if any(f.kind in SHELLS for f in fences(
 @pytest.mark.slow
 @pytest.mark.parametrize("page", CONSOLE_PAGES, ids=lambda page: page.relative_to(ROOT).as_posix())
 def test_commands_print_what_the_page_says(page: Path, tmp_path: Path) -> None:
-    shell = Shell(tmp_path)
+    type_pages([page], tmp_path)
+
+
+@pytest.mark.slow
+def test_the_tutorial_works_after_the_readme(tmp_path: Path) -> None:
+    """Typed in one shell and directory, they share no folder, data, port or job number."""
+    type_pages([ROOT / "README.md", ROOT / "docs" / "tutorial" / "getting-started.md"], tmp_path)
+
+
+def type_pages(pages: list[Path], folder: Path) -> None:
+    """Save the files and run the commands of these pages in one shell, checking all output."""
+    shell = Shell(folder)
     try:
-        for block in fences(page):
+        for page, block in ((one, fence) for one in pages for fence in fences(one)):
             if block.kind in ("soma", "python") and block.title:
-                (tmp_path / block.title).write_text(shell.ported(block.body), "utf-8")
+                (folder / block.title).write_text(shell.ported(block.body), "utf-8")
             if block.kind in SHELLS:
                 for command, expected in steps(block.body):
                     printed = shell.run(command, block.kind == "terminal")

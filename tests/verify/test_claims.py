@@ -7,7 +7,6 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-import pytest
 from verify_programs import PARCEL, PARCEL_TOML, report_on
 
 from somac.frontend.load import load
@@ -42,9 +41,8 @@ def patterns() -> list[re.Pattern[str]]:
     ]
 
 
-@pytest.mark.parametrize("page", ["contributing/claims.md", "guides/verification.md"])
-def test_the_pages_name_tests_that_exist(page: str) -> None:
-    named = NAMED.findall((ROOT / "docs" / page).read_text("utf-8"))
+def test_the_page_names_tests_that_exist() -> None:
+    named = NAMED.findall(CLAIMS)
     assert len(named) >= 10
     for path, function in named:
         text = (ROOT / path).read_text("utf-8")

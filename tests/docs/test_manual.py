@@ -1,0 +1,85 @@
+"""The manual can be searched by the field's terms, and its tables agree with the code."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from test_docs import FENCE, LINK, ROOT
+
+from somac.frontend import limits as compiler
+from somart.base import limits as runtime
+from somart.http.limits import DEFAULT_LIMITS as SERVER
+from somart.protocols.wire.cluster_config import ClusterConfig
+
+DOCS = ROOT / "docs"
+USER_PAGES = [
+    page for part in ("tutorial", "guides", "reference") for page in (DOCS / part).glob("*.md")
+]
+SECTION = re.compile(r"^#+ ([^\n]+)\n(.*?)(?=^#|\Z)", re.MULTILINE | re.DOTALL)
+TOPICS = {
+    "authentication": "API keys",
+    "retries and backoff": "pause",
+    "dead-letter queue": "soma calls retry",
+    "rate limit": "`rate`",
+    "cron": "every day at",
+    "idempotency": "Idempotency-Key",
+    "pagination": "keyset",
+    "migration": "soma migrate --check",
+    "rollback": "previous version",
+    "failover": "election",
+    "replica lag": "Soma-Token",
+    "isolation": "serializable",
+}
+"""What users search for, and something that a section about it must mention."""
+
+
+@pytest.mark.parametrize("topic", TOPICS)
+def test_a_topic_has_a_section(topic: str) -> None:
+    bodies = [
+        body
+        for page in USER_PAGES
+        for heading, body in SECTION.findall(FENCE.sub("", page.read_text("utf-8")))
+        if topic in heading.lower()
+    ]
+    assert any(TOPICS[topic] in body and len(body.split()) >= 40 for body in bodies)
+
+
+def test_the_index_lists_every_page() -> None:
+    index = DOCS / "README.md"
+    listed = {DOCS / target for target in LINK.findall(index.read_text("utf-8"))}
+    pages = {page for page in DOCS.rglob("*.md") if page.parent.name != "decisions"}
+    assert pages - listed == {index}
+
+
+def test_page_names_are_unique() -> None:
+    """The generated site has no folders."""
+    names = [page.name for page in DOCS.rglob("*.md") if page.name != "README.md"]
+    assert len(names) == len(set(names))
+
+
+def test_the_code_tour_names_files_that_exist() -> None:
+    text = (ROOT / "CONTRIBUTING.md").read_text("utf-8")
+    paths = re.findall(r"`((?:somac|somart|tests)/[\w/.]*)`", text)
+    assert paths
+    assert not [path for path in paths if not (ROOT / path).exists()]
+
+
+@pytest.mark.parametrize(
+    ("limit", "value"),
+    [
+        ("URL", f"{SERVER.target_bytes >> 10} KiB"),
+        ("URL and headers", f"{SERVER.head_bytes >> 10} KiB, {SERVER.header_count} headers"),
+        ("Request body", f"{SERVER.body_bytes >> 20} MiB"),
+        ("Open connections", f"{SERVER.connections}"),
+        ("`strong` transaction", f"{runtime.STRONG_ROWS:,} rows; {runtime.STRONG_BYTES >> 20} MiB"),
+        ("`eventual` or `causal` transaction", f"{runtime.REPLICATED_BYTES >> 20} MiB"),
+        ("Cache for persistent slots", f"{runtime.CACHE_BYTES >> 20} MiB"),
+        ("Pending jobs per cell", f"{runtime.STORED_CALLS:,}"),
+        ("Running jobs per node", f"{runtime.CALLS_AT_ONCE}"),
+        ("Frame", f"{ClusterConfig().frame_bytes >> 20} MiB"),
+        ("Source file", f"{compiler.FILE_CHARACTERS:,} characters"),
+    ],
+)
+def test_a_documented_limit_is_that_of_the_code(limit: str, value: str) -> None:
+    assert f"| {limit} | {value}" in (DOCS / "reference" / "limits.md").read_text("utf-8")
