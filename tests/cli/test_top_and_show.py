@@ -83,7 +83,11 @@ def test_an_entity_with_its_history() -> None:
         "data": {"orders": "1"},
     }
     first, may_go, past, data = entity_lines(found)
-    assert (first, may_go, data) == ("4711: order 'paid'", "  valid transitions: sent", "  orders = 1")
+    assert (first, may_go, data) == (
+        "4711: order 'paid'",
+        "  valid transitions: sent",
+        "  orders = 1",
+    )
     assert past.endswith("  paid  Shop.pay for ann")
 
 
