@@ -11,8 +11,8 @@ from .. import ops
 from ..base import limits
 from ..errors import (
     FAILURES,
-    UNDEFINED_FUNCTION,
-    UNDEFINED_VARIABLE,
+    REQUIRE_FAILED,
+    TYPE,
     as_soma_error,
     require_failed,
 )
@@ -475,9 +475,11 @@ class Slot:
             try:
                 holds = drive(invariant(self.len(), self.name, key))
             except FAILURES as error:
-                if as_soma_error(error).kind in (UNDEFINED_VARIABLE, UNDEFINED_FUNCTION):
-                    raise  # it can never hold, and guards nothing
-                continue  # else only an outcome of `false` is a violation
+                # An invariant does not apply to values of another type, such as the `()` of a
+                # missing key. Any other error leaves it unchecked, so the write must fail.
+                if as_soma_error(error).kind not in (TYPE, REQUIRE_FAILED):
+                    raise
+                continue
             if holds is False:
                 raise require_failed(f"memory invariant violated on '{self.name}' after {what}")
 
