@@ -14,8 +14,12 @@ CONFLICT_PAUSE_SECONDS = 0.05
 NESTED_RUNS = 100
 """Runs of a handler on its caller's turn, which cannot run alone; somebody else has won each."""
 
-EVENT_QUEUE = 256
-"""Events that wait for one subscriber; a slower one is dropped, so that memory stays bounded."""
+EVENT_QUEUE = 100_000
+"""Unread events at which a subscriber is dropped. Subscribers share the events themselves."""
+
+EVENT_BACKLOG = 256
+EVENT_BACKLOG_SECONDS = 30.0
+"""A subscriber that has more unread events than that for this long is dropped, too."""
 
 EVENT_HISTORY = 1_000
 """The last events, kept for clients that lost their connection and come back."""

@@ -5,9 +5,11 @@ Events reach subscribers after the transaction that emitted them is durable (spe
 
 from __future__ import annotations
 
+import math
 import secrets
+import time
 from collections import deque
-from collections.abc import AsyncIterator, Iterable, Iterator
+from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Protocol
@@ -44,23 +46,41 @@ class Subscription:
 
         self.names = names
         self.dropped = False
+        self._queue = queue
+        self._behind_since: float | None = None
         self._send: trio.MemorySendChannel[Event]
         self._receive: trio.MemoryReceiveChannel[Event]
-        self._send, self._receive = trio.open_memory_channel(queue)
+        self._send, self._receive = trio.open_memory_channel(math.inf)
 
-    def offer(self, event: Event) -> bool:
-        """Hands over an event without waiting; False when the subscriber is to be dropped."""
+    def offer(self, events: Sequence[Event]) -> bool:
+        """Queue the events of one transaction; return False if the subscriber is to be dropped.
+
+        Only the backlog of earlier transactions counts: the subscriber has had no chance to read
+        these.
+        """
         import trio
 
-        if self.names is not None and event.name not in self.names:
-            return True
-        try:
-            self._send.send_nowait(event)
-        except trio.WouldBlock:
+        if self.names is not None:
+            events = [event for event in events if event.name in self.names]
+        if events and self._is_too_slow():
             self.dropped = True
+            return False
+        try:
+            for event in events:
+                self._send.send_nowait(event)
         except (trio.BrokenResourceError, trio.ClosedResourceError):
             return False
-        return not self.dropped
+        return True
+
+    def _is_too_slow(self) -> bool:
+        backlog, now = self._send.statistics().current_buffer_used, time.monotonic()
+        if backlog <= limits.EVENT_BACKLOG:
+            self._behind_since = None
+        elif self._behind_since is None:
+            self._behind_since = now
+        elif now - self._behind_since > limits.EVENT_BACKLOG_SECONDS:
+            return True
+        return backlog >= self._queue
 
     def close(self) -> None:
         """Ends the feed after the events that already wait."""
@@ -155,15 +175,14 @@ class EventHub:
         """Events for subscribers only, such as those of other nodes."""
         if not self._subscribers and self._recent is None:
             return
-        for shown in events:
-            self._count += 1
-            event = replace(shown, number=self._count)
-            if self._recent is not None:
-                self._recent.append(event)
-            for subscription in list(self._subscribers):
-                if not subscription.offer(event):
-                    self.dropped += subscription.dropped
-                    self._remove(subscription)
+        numbered = [replace(e, number=n) for n, e in enumerate(events, self._count + 1)]
+        self._count += len(numbered)
+        if self._recent is not None:
+            self._recent.extend(numbered)
+        for subscription in list(self._subscribers):
+            if not subscription.offer(numbered):
+                self.dropped += subscription.dropped
+                self._remove(subscription)
 
     def close(self) -> None:
         """Ends all feeds."""
