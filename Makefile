@@ -14,7 +14,7 @@ KEYS ?= 1000000
 MINUTES ?= 10
 
 .DEFAULT_GOAL := help
-.PHONY: help venv demo test lint bench soak docs clean
+.PHONY: help venv demo quick test lint bench soak docs clean
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  make %-7s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -29,6 +29,9 @@ $(READY): pyproject.toml
 
 demo: $(READY) ## check, verify, build, kill -9, and the paper's six phases on three nodes: nothing is lost
 	PATH="$(abspath $(BIN)):$$PATH" $(BIN)/python examples/demo.py
+
+quick: $(READY) ## run the tests that are not marked slow: the inner loop
+	$(BIN)/python -m pytest -n auto --dist worksteal -m 'not slow'
 
 test: $(READY) ## run all tests
 	$(BIN)/python -m pytest -n auto --dist worksteal
@@ -45,6 +48,7 @@ bench: $(READY) ## measure code, storage, serving, proofs and clusters against t
 	$(BIN)/python bench/exploring.py
 	$(BIN)/python bench/histories.py
 	$(BIN)/python bench/crowd.py
+	$(BIN)/python bench/request_work.py
 	$(BIN)/python bench/bus.py 3
 	$(BIN)/python bench/cluster.py
 

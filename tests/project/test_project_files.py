@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-TARGETS = ["help", "venv", "demo", "test", "lint", "bench", "soak", "docs"]
+TARGETS = ["help", "venv", "demo", "quick", "test", "lint", "bench", "soak", "docs"]
 
 
 def test_make_help_lists_every_target() -> None:

@@ -15,11 +15,21 @@ import pytest
 
 HERE = Path(__file__).resolve().parent
 SOMA = Path(sys.executable).with_name("soma")
-DATA = HERE / "data" / "open-released.sh"
-PROGRAMS = HERE / "programs" / "run.sh"
+VERSIONS = {"preview": HERE, "0.1.0": HERE / "v0.1.0"}
 CASE_SECONDS = 300
 
-STAGES = re.findall(r"[\w-]+", re.findall(r"^STAGES=\((.*)\)$", DATA.read_text("utf-8"), re.M)[0])
+
+def stages_of(folder: Path) -> list[str]:
+    script = (folder / "data" / "open-released.sh").read_text("utf-8")
+    return re.findall(r"[\w-]+", re.findall(r"^STAGES=\((.*)\)$", script, re.M)[0])
+
+
+STAGES = [(version, stage) for version, folder in VERSIONS.items() for stage in stages_of(folder)]
+PROGRAMS = [
+    (version, path.name)
+    for version, folder in VERSIONS.items()
+    for path in sorted((folder / "programs").glob("*.cell"))
+]
 
 
 def succeeds(folder: Path, *command: str | Path) -> None:
@@ -40,17 +50,16 @@ def succeeds(folder: Path, *command: str | Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("stage", STAGES)
-def test_data_are_opened_whole(stage: str, tmp_path: Path) -> None:
-    succeeds(tmp_path, DATA, stage)
+@pytest.mark.parametrize(("version", "stage"), STAGES)
+def test_data_are_opened_whole(version: str, stage: str, tmp_path: Path) -> None:
+    succeeds(tmp_path, VERSIONS[version] / "data" / "open-released.sh", stage)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("program", sorted(path.stem for path in PROGRAMS.parent.glob("*.cell")))
-def test_programs_print_what_they_printed(program: str, tmp_path: Path) -> None:
-    succeeds(tmp_path, PROGRAMS, f"{program}.cell")
+@pytest.mark.parametrize(("version", "program"), PROGRAMS)
+def test_programs_print_what_they_printed(version: str, program: str, tmp_path: Path) -> None:
+    succeeds(tmp_path, VERSIONS[version] / "programs" / "run.sh", program)
 
 
 def test_there_are_data_and_programs() -> None:
-    assert len(STAGES) == 11
-    assert len(list(PROGRAMS.parent.glob("*.cell"))) == 30
+    assert (len(STAGES), len(PROGRAMS)) == (11 + 10, 30 + 16)

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 from surface import PARTS, part_of
 
-RELEASED = Path(__file__).with_name("surface.txt").read_text("utf-8").splitlines()
+LISTS = sorted(Path(__file__).parent.rglob("surface.txt"))
+RELEASED = [line for file in LISTS for line in file.read_text("utf-8").splitlines()]
 CORRECTED = {
     "route GET /fails -> 500 application/json {error}": (
         "route GET /fails -> 409 application/json {error}"
