@@ -68,6 +68,7 @@ class AuthSection(Frozen):
     secret: str | None = None
     keys: str | None = None
     session_hours: float | None = None
+    session_max_hours: float | None = None
 
 
 class HistorySection(Frozen):
@@ -181,7 +182,7 @@ _SERVE = "cors max_body timeout static host port types grace docs trusted_proxie
 KEYS: dict[str, frozenset[str]] = {
     "package": frozenset({"name", "version", "description", "author", "authors", "entry"}),
     "serve": frozenset(_SERVE.split()),
-    "auth": frozenset({"secret", "keys", "session_hours"}),
+    "auth": frozenset({"secret", "keys", "session_hours", "session_max_hours"}),
     "cluster": frozenset({"seeds", "node_id", "engine", "profile", *ETCD_KEYS, *INTERVALS}),
     "compute": frozenset({"backend", "threads", "parallel"}),
     "agent": frozenset({"provider", "model", "url", "key", "retries", "mock", "capabilities"}),
@@ -388,6 +389,7 @@ class _ManifestReader:
             secret=self._reference("auth", table, "secret"),
             keys=self._reference("auth", table, "keys"),
             session_hours=self._positive("auth", table, "session_hours"),
+            session_max_hours=self._positive("auth", table, "session_max_hours"),
         )
 
     def _webhooks(self) -> dict[str, WebhookSection]:

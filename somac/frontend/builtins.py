@@ -126,13 +126,13 @@ _NATIVE = """
 # The most arguments that a builtin makes use of, the piped value included; the rest of the
 # catalogue takes any number of them.
 _MOST: dict[int, str] = {
-    0: "now now_ms today next_id sign_out call_key uuid",
+    0: "now now_ms today next_id call_key uuid",
     1: """
         to_string to_int to_float to_json from_json type_of abs round floor ceil sqrt log ln log10
         exp bnot bit_len sqrt_int len lowercase uppercase trim escape_html str_len reverse flatten
         enumerate format_date sleep word_count par_word_count redirect get_status
         valid_transitions link subscribe ws_connect ws_send hash_password markup base64_decode
-        env first last""",
+        env first last sign_out""",
     2: """
         is_type is_a pow min max idiv band bor bxor shl shr bit_test bit_set bit_clr bit_next
         gcd concat split contains starts_with ends_with index_of str_at str_eq nth range sort

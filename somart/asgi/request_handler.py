@@ -50,6 +50,7 @@ class AsgiExchange:
             response = await self._portal.acall(self._site.respond, request, local, sender)
         except RequestRejected as refusal:
             response = rejection_reply(refusal.status, refusal.reason)
+            self._site.allow_origin(Request("GET", "/", dict(self._scope["headers"])), response)
         self._log(response)
         if response.application is not None:
             await response.application(self._scope, receive, self._send_with_headers(response))

@@ -31,7 +31,7 @@ class _HostLog(ServerLog):
 
 def _credentials_of(spec: ProgramSpec, engine: StandaloneEngine) -> Credentials:
     try:
-        return credentials_of(spec, engine.data_dir)
+        return credentials_of(spec, engine.data_dir, log=_HostLog().line)
     except MissingSecret as error:
         raise SomaError(str(error)) from error
 

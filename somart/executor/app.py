@@ -27,6 +27,7 @@ from ..txn.call_context import CAUSE, PYTHON, CallContext, call_scope
 from ..txn.call_metrics import CallMetrics
 from ..txn.event_hub import EventHub
 from ..txn.job_outbox import OUTBOX, FailedJobs
+from ..txn.sessions import SessionRegistry
 from ..txn.slot import drive
 from ..txn.slot_properties import SlotRules, rules_of
 from ..txn.state_machine import Machine
@@ -81,6 +82,7 @@ class App:
         self.events = EventHub()
         self.tallies = CallMetrics(self.engine.clock, spec.source_map)
         self.steering = OperatorActions(self)
+        self.sessions = SessionRegistry(spec, self.engine)
         self.calls = ReentrantCalls()
         self.links: Links | None = None
         self.signal_log: list[tuple[str, int, int]] | None = None

@@ -149,9 +149,9 @@ class ServerLog:
         shown = {"method": method, "path": target, "status": status, "ms": round(seconds * 1e3, 3)}
         self.record(level, text, {**shown, "error": error, **(fields or {})})
 
-    def place(self, place: str) -> None:
+    def place(self, place: str, status: int = 500) -> None:
         """Where in the source the failure just logged came from."""
-        self.record(ERROR, f"  at {printable(place)}")
+        self.record(ERROR if status >= 500 else INFO, f"  at {printable(place)}")
 
     def fault(self, error: BaseException) -> None:
         """A failure of the server itself, with its traceback."""

@@ -18,7 +18,8 @@ from ..model.program_spec import HandlerInfo
 from ..model.program_spec import served_cell as served_cell
 from ..txn import trace_context
 from ..txn.call_context import call_scope
-from ..txn.transaction import CURRENT
+from ..txn.sessions import CURRENT_SESSION, Session
+from ..txn.transaction import CURRENT, Transaction
 from ..validation.handler_signature import CATCH_ALL, ContractRegistry, ValidationError
 from ..validation.request_type import WEBSOCKET, with_request
 from ..values import Value, text
@@ -29,7 +30,7 @@ from .auth.credentials import Credentials, credentials_of
 from .authenticator import NOBODY, Authenticator, Caller
 from .cors import CROSS_SITE, SITE, CorsPolicy, is_forwarded
 from .dashboard.routes import Dashboard
-from .idempotency import HEADER, IdempotencyStore
+from .idempotency import HEADER, IdempotencyStore, RequestIdentity, identify_request
 from .limits import DEFAULT_LIMITS, ServeLimits
 from .message import Request, RequestRejected, Response
 from .prometheus import MetricFamily, metrics, metrics_response
@@ -58,7 +59,6 @@ from .trusted_proxies import TrustedProxies
 if TYPE_CHECKING:
     from ..executor.app import App, Ended
     from ..model.cell import Cell
-    from ..txn.transaction import Transaction
 
 
 _PLAIN = frozenset({"health", "ready", "cluster", "metrics", DOCUMENT, DOCS})
@@ -152,7 +152,10 @@ class Site:
         self._document: dict[str, Any] | None = None
         credentials = options.credentials or credentials_of(app.spec)
         proxies = TrustedProxies(app.spec.manifest.serve.proxies)
-        self.gate = Authenticator(app.spec.name, credentials, self.origins, proxies)
+        self.gate = Authenticator(
+            app.spec.name, credentials, self.origins, proxies, self._is_revoked
+        )
+        self._secret = credentials.secret
         self._static = StaticFolder(options.static_root)
         self.console = Dashboard(
             app,
@@ -174,7 +177,8 @@ class Site:
         own = [info.given for (cell, _), info in infos.items() if cell == self.cell]
         others = [(cell, info.given) for (cell, _), info in infos.items()]
         records, loose = self._contracts.records, self._contracts.loose
-        return Router(self.cell, own, records, loose, others, guarded)
+        signed = {place for place, info in infos.items() if info.access and info.access.signed}
+        return Router(self.cell, own, records, loose, others, guarded, signed)
 
     def open(self) -> None:
         """Lets requests through: `on init` has run."""
@@ -220,8 +224,7 @@ class Site:
             response = rejection_reply(508, "too many calls of this server wait for this one")
         except Exception as error:  # of the program or of the runtime: the client gets its text
             response = self._error_response(error)
-        if self._cors:
-            self._allow_origin(request, response)
+        self.allow_origin(request, response)
         return response
 
     def _trace(self, request: Request) -> None:
@@ -253,16 +256,40 @@ class Site:
         info = self._handlers[route.cell or self.cell, route.handler]
         return info.name if info.changes and info.name != CATCH_ALL else ""
 
+    async def _confirm_session(self, request: Request, sender: str) -> None:
+        """Wait until this node knows of every committed revocation of the request's session.
+
+        Where revocations are strong memory, this is a linearizable read, so a logout through
+        another node counts at once.
+        """
+        table = self.app.sessions.table
+        token = (
+            self.gate.session_token(request, sender) if table is not None and table.agreed else None
+        )
+        if token is None:
+            return
+
+        async def lookup() -> bool:
+            return self.app.sessions.is_revoked(CURRENT.get(), token.session)
+
+        await self._wait_until_open()
+        await self.app.run(self.app.top_level[0], True, lookup)
+
+    def _is_revoked(self, session: Session) -> bool:
+        """Return whether this node knows of a revocation of the session."""
+        return self.app.sessions.is_revoked(Transaction(self.app), session)
+
     async def _call_guarded(self, route: GuardedRoute, request: Request, sender: str) -> Response:
-        """Calls a handler that asks who calls, or for the request itself."""
+        """Call a handler that has an access policy or takes the request."""
         info = self._handlers[route.cell or self.cell, route.handler]
+        await self._confirm_session(request, sender)
         caller = self.gate.admit(info, request, sender)
         call = route.call()
         call.cell = route.cell
         if info.requests:
             whole = self.gate.value(caller, request, path_of(request), sender)
             call.args = with_request(info, call.args, whole)
-        response = await self._call(call, request, sender, caller.user)
+        response = await self._call(call, request, sender, caller)
         if response.stream is not None and info.access is not None:
             response.lasts = partial(self._is_authorized, info, request, sender)
         return self.gate.renew_session(response, caller, request, sender)
@@ -276,47 +303,59 @@ class Site:
         return True
 
     async def _call(
-        self, call: HandlerCall, request: Request, sender: str, user: str | None = None
+        self, call: HandlerCall, request: Request, sender: str, caller: Caller | None = None
     ) -> Response:
         node = self._causal
         if node is None:
-            return await self._run(call, request, sender, user)
+            return await self._run(call, request, sender, caller)
         if (token := request.headers.get(_TOKEN)) is not None:
             await _wait_for_token(node, token.decode("latin-1"))
-        return _with_token(await self._run(call, request, sender, user), node)
+        return _with_token(await self._run(call, request, sender, caller), node)
 
     async def _run(
-        self, call: HandlerCall, request: Request, sender: str, user: str | None
+        self, call: HandlerCall, request: Request, sender: str, caller: Caller | None
     ) -> Response:
+        """Run the handler. `caller` is None for a handler that anybody may call."""
         await self._wait_and_log(call.handler, call.args, call.cell)
         info, body = self.app.lookup(call.cell or self.cell, call.handler)
         owner: Cell = body.__self__  # type: ignore[attr-defined]
-        by = user or self.gate.address(request, sender)
-        with call_scope(owner.soma_path, info.name, by):
-            transaction, value = await self._run_to_completion(
-                owner, info, body, call, request, user
-            )
+        is_async = info.is_async
+        if request.method == "HEAD":
+            is_async, body = True, _with_rollback(body)
+        elif self._answers is not None and HEADER in request.headers:
+            identity = self._identify_request(info, request, sender, caller)
+            is_async, body = True, self._answers.idempotent(body, identity)
+        by = (caller and caller.user) or self.gate.address(request, sender)
+        token = self.gate.session_token(request, sender)
+        previous = CURRENT_SESSION.set(token and token.session)
+        try:
+            with call_scope(owner.soma_path, info.name, by):
+                transaction, value = await self._run_to_completion(
+                    owner, is_async, body, call, request
+                )
+        finally:
+            CURRENT_SESSION.reset(previous)
         return self._reply(request, transaction, value, sender)
+
+    def _identify_request(
+        self, info: HandlerInfo, request: Request, sender: str, caller: Caller | None
+    ) -> RequestIdentity:
+        if info.steps:
+            raise RequestRejected(400, _NOT_ONE)
+        cookies = self.gate.other_cookies(request, sender)
+        caller = caller or self.gate.identify(info, request, sender)
+        return identify_request(request, info, caller, cookies, self._secret)
 
     async def _run_to_completion(
         self,
         owner: Cell,
-        info: HandlerInfo,
+        is_async: bool,
         body: Callable[..., Any],
         call: HandlerCall,
         request: Request,
-        user: str | None,
     ) -> tuple[Transaction, Value]:
-        """A run of a handler, durable and whole, with its result."""
-        if request.method == "HEAD":
-            ended = await self.app.settled(owner, True, _with_rollback(body), call.args)
-        elif self._answers is None or HEADER not in request.headers:
-            ended = await self.app.settled(owner, info.is_async, body, call.args)
-        elif info.steps:
-            raise RequestRejected(400, _NOT_ONE)
-        else:
-            keeping = self._answers.keeping(request, body, user)
-            ended = await self.app.settled(owner, True, keeping, call.args)
+        """Run a handler until it is durable and its `each` steps are done."""
+        ended = await self.app.settled(owner, is_async, body, call.args)
         transaction = ended[0]
         request.entity = transaction.entity
         try:
@@ -378,6 +417,7 @@ class Site:
                 or _CALL_HEADER in headers
                 or HEADER in headers
                 or b"origin" in headers
+                or self.gate.may_have_session(request)
                 or (self._causal is not None and _TOKEN in headers)
             )
             shortcut.is_traced = _TRACE_HEADER in headers
@@ -405,8 +445,7 @@ class Site:
                 _with_token(response, self._causal)
         except Exception as error:  # of the program or of the runtime: the client gets its text
             response = self._error_response(error)
-        if self._cors:
-            self._allow_origin(request, response)
+        self.allow_origin(request, response)
         return response
 
     def _serve_page(
@@ -463,18 +502,17 @@ class Site:
 
     async def _wait_and_log(self, handler: str, args: Sequence[Value], cell: str) -> None:
         """Waits until the site is open, and logs what is called."""
-        if not self._opened.is_set() and self.app.calls.caller() is None:
-            await self._join()
+        await self._wait_until_open()
         if self.log.verbose:
             self.log.detail("signal", handler)
             self.log.detail(
                 "args", ", ".join(_loggable_args(self._handlers[cell or self.cell, handler], args))
             )
 
-    async def _join(self) -> None:
+    async def _wait_until_open(self) -> None:
         """Waits until the site is open. Raises SomaError when the node does not get into its
         cluster: what it answered alone would be nobody's."""
-        while not self._opened.is_set():
+        while not self._opened.is_set() and self.app.calls.caller() is None:
             with trio.move_on_after(JOIN_SECONDS):
                 await self._opened.wait()
             outside = "" if self._node is None else self._node.outside()
@@ -519,11 +557,10 @@ class Site:
         reason = "" if self._node is None else self._node.unready()
         return reason if reason or not self.ready else None
 
-    def _allow_origin(self, request: Request, response: Response) -> None:
-        """CORS headers, where `[serve] cors` allows the origin (mend 15)."""
-        exposed = () if self._causal is None else (TOKEN_HEADER,)
-        given = [h for h in response.headers if h[0].lower() != "access-control-allow-origin"]
-        response.headers = (*given, *self.origins.answer(request, exposed))
+    def allow_origin(self, request: Request, response: Response) -> None:
+        """Add the CORS headers, if `[serve] cors` lists any origin."""
+        if self._cors:
+            response.headers = self.origins.headers_for(request, response)
 
 
 def _with_rollback(body: Callable[..., Any]) -> Callable[..., Any]:

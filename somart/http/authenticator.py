@@ -1,23 +1,25 @@
-"""Who calls, and whether that one may: decided on the headers and the raw body, before anything
-else of a request is read. No I/O.
+"""Authentication and authorization, decided on the headers and the raw body before the rest of a
+request is parsed. No I/O.
 
-A caller shows a key (`Authorization: Bearer …`, `X-API-Key`), the cookie of a session, or signs the
-body. A cookie comes along with whatever a page of elsewhere makes a browser send, so it counts only
-for requests that no such page can have made.
+A caller sends an API key (`Authorization: Bearer …`, `X-API-Key`) or a session cookie, or signs the
+body. Browsers attach cookies to requests that other sites trigger, so a cookie counts only for
+requests that no such site can have made.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from ..model.program_spec import AccessPolicy, HandlerInfo
 from ..storage.table import TableEntry
+from ..txn.sessions import Session
 from ..txn.transaction import SESSION
 from ..validation.request_type import HTTP
 from ..values import Value
 from .auth.credentials import Credentials
+from .auth.sessions import SessionToken
 from .cors import CorsPolicy
 from .message import Headers, Request, RequestRejected, Response
 from .request_value import cookies_of, value_of
@@ -25,44 +27,54 @@ from .trusted_proxies import TrustedProxies
 
 _READING = frozenset({"GET", "HEAD"})
 _OWN_PAGES = frozenset({b"same-origin", b"none"})
-"""`Sec-Fetch-Site` of what a page of this host sends, or somebody who types an address."""
+"""`Sec-Fetch-Site` of requests from a page of this host, or from the address bar."""
 
 _BEARER = re.compile(r"bearer +(\S+)", re.IGNORECASE)
 _KEY_HEADER = b"x-api-key"
 _UPGRADE = b"upgrade"
-"""A WebSocket begins with a GET, and then changes what it likes."""
+"""A WebSocket starts with a GET, but its messages may write."""
 
 
 class Caller(NamedTuple):
-    """Who calls, as far as it is known. `proof` are the headers that say so; `stale`: the session
-    of the caller is to be renewed."""
+    """What authentication has verified about a request.
+
+    `proof` names the headers that carried the API key; `token` is the session cookie, if that
+    identified the user.
+    """
 
     user: str | None = None
     roles: tuple[str, ...] = ()
     proof: frozenset[bytes] = frozenset()
-    stale: bool = False
+    token: SessionToken | None = None
     refusal: str = ""
-    """Why a session that is valid does not count for this request."""
+    """Why a valid session does not count for this request."""
 
 
 NOBODY = Caller()
 
 
 class Authenticator:
-    """Decides for the handlers of one program."""
+    """Authenticates the callers of one program and checks the access policy of each handler."""
 
     def __init__(
-        self, program: str, credentials: Credentials, origins: CorsPolicy, proxies: TrustedProxies
+        self,
+        program: str,
+        credentials: Credentials,
+        origins: CorsPolicy,
+        proxies: TrustedProxies,
+        is_revoked: Callable[[Session], bool],
     ) -> None:
         self._program = re.sub(r"[^A-Za-z0-9_-]", "_", program)
+        self._cookie_name = f"{self._program}_session"
         self._credentials = credentials
         self._origins = origins
         self._proxies = proxies
         self._proxied = bool(proxies)
+        self._is_revoked = is_revoked
 
     def admit(self, info: HandlerInfo, request: Request, sender: str) -> Caller:
-        """Who calls. Raises Refused: 401 when nobody is known, 403 when the role is missing."""
-        caller = self._caller(info, request, sender)
+        """Return the caller. Raises RequestRejected: 401 if unknown, 403 without the role."""
+        caller = self.identify(info, request, sender)
         access = info.access
         if access is None:
             return caller
@@ -72,48 +84,52 @@ class Authenticator:
         if (access.user or access.roles) and caller.user is None:
             if caller.refusal:
                 raise RequestRejected(403, caller.refusal, closes=False)
-            raise self._unauthorized("log in first, or send a key: Authorization: Bearer …")
+            reason = "log in first, or send a key: Authorization: Bearer …"
+            raise self._unauthorized(reason, invalid=_key_of(request.headers) is not None)
         if access.roles and not set(access.roles) & set(caller.roles):
             wanted = " or ".join(access.roles)
             raise RequestRejected(403, f"this takes the role {wanted}", closes=False)
         return caller
 
-    def _unauthorized(self, reason: str) -> RequestRejected:
-        challenge = (("WWW-Authenticate", f'Bearer realm="{self._program}"'),)
+    def _unauthorized(self, reason: str, invalid: bool = False) -> RequestRejected:
+        """Return a 401 with its challenge (RFC 6750 §3.1)."""
+        error = ', error="invalid_token"' if invalid else ""
+        challenge = (("WWW-Authenticate", f'Bearer realm="{self._program}"{error}'),)
         return RequestRejected(401, reason, closes=False, headers=challenge)
 
     def _is_signed(self, access: AccessPolicy, request: Request) -> bool:
+        if request.headers.get(_UPGRADE, b"").lower() == b"websocket":
+            return False  # a signature of the handshake says nothing about the messages
         headers = {n.decode("latin-1"): v.decode("latin-1") for n, v in request.headers.items()}
         webhooks = self._credentials.webhooks
         known = [webhooks[name] for name in access.signed if name in webhooks]
         return True in [webhook.signed(headers, request.body) for webhook in known]
 
     def address(self, request: Request, sender: str) -> str:
-        """Where a client is: what a trusted proxy says, else the other end of the connection."""
+        """Return the client's address: the one a trusted proxy reports, else the peer's."""
         return self._proxies.caller(request, sender) if self._proxied else sender
 
-    # --- who calls -------------------------------------------------------------------------------
+    # --- identifying the caller ------------------------------------------------------------------
 
-    def _caller(self, info: HandlerInfo, request: Request, sender: str) -> Caller:
-        shown = _key_of(request.headers)
+    def identify(self, info: HandlerInfo, request: Request, sender: str) -> Caller:
+        """Return the user that an API key or a session cookie proves, or nobody."""
+        sent = _key_of(request.headers)
         keys = self._credentials.keys
-        if shown is not None and keys is not None:
-            name, text = shown
+        if sent is not None and keys is not None:
+            name, text = sent
             found = keys.find(text)
             if found is not None:
                 return Caller(found.user, found.roles, frozenset({name}))
-        token = cookies_of(request).get(self.cookie_name(request, sender))
-        session = None if token is None else self._credentials.sessions.read(str(token))
-        if session is None:
+        token = self.session_token(request, sender)
+        if token is None or self._is_revoked(token.session):
             return NOBODY
         reason = self._csrf_reason(info, request)
         if reason:
             return Caller(refusal=reason)
-        return Caller(session.user, session.roles, stale=session.stale)
+        return Caller(token.session.user, token.session.roles, token=token)
 
     def _csrf_reason(self, info: HandlerInfo, request: Request) -> str:
-        """Why a session does not count for a request that a page of elsewhere may have made; empty
-        when none can have."""
+        """Return why another site may have triggered this request, or "" if none can have."""
         site = request.headers.get(b"sec-fetch-site")
         if site in _OWN_PAGES:
             return ""
@@ -128,10 +144,28 @@ class Authenticator:
     # --- sessions --------------------------------------------------------------------------------
 
     def cookie_name(self, request: Request, sender: str) -> str:
-        """Programs on other ports of a host get the same cookies, so each has a name of its own.
-        Over HTTPS the browser itself keeps other hosts of the domain from setting it."""
-        prefix = "__Host-" if self._proxies.secure(request, sender) else ""
-        return f"{prefix}{self._program}_session"
+        """Return the name of the session cookie.
+
+        Cookies are shared by all ports of a host, so the name includes the program's. Over HTTPS
+        the `__Host-` prefix keeps other hosts of the domain from setting it.
+        """
+        return ("__Host-" if self._proxies.secure(request, sender) else "") + self._cookie_name
+
+    def may_have_session(self, request: Request) -> bool:
+        """Return whether the request has a session cookie, without verifying it."""
+        return self._cookie_name.encode() in request.headers.get(b"cookie", b"")
+
+    def session_token(self, request: Request, sender: str) -> SessionToken | None:
+        """Return the request's signed and unexpired session, whether revoked or not."""
+        if not self.may_have_session(request):
+            return None
+        token = cookies_of(request).get(self.cookie_name(request, sender))
+        return None if token is None else self._credentials.sessions.read(token)
+
+    def other_cookies(self, request: Request, sender: str) -> dict[str, str]:
+        """Return the cookies of a request without the session cookie."""
+        own = self.cookie_name(request, sender)
+        return {name: value for name, value in cookies_of(request).items() if name != own}
 
     def sign(
         self,
@@ -140,33 +174,38 @@ class Authenticator:
         request: Request,
         sender: str,
     ) -> None:
-        """Lets an answer begin or end a session, as the handler has `signed` somebody in or out."""
+        """Set or clear the session cookie, if the handler has signed somebody in or out."""
         if SESSION in signed:
             entry = signed[SESSION]
-            user, roles = (None, ()) if entry is None else entry.value
-            response.headers += self._cookie(request, sender, user, roles)
+            response.headers += self._cookie(
+                request, sender, None if entry is None else entry.value
+            )
 
     def renew_session(
         self, response: Response, caller: Caller, request: Request, sender: str
     ) -> Response:
-        """The answer to a known caller, which no cache may give to others. A session that is in use
-        goes on."""
+        """Keep shared caches from storing a user's response, and renew a stale session cookie."""
         if caller.user is None:
             return response
         given = {name.lower() for name, _ in response.headers}
-        if caller.stale and "set-cookie" not in given:
-            response.headers += self._cookie(request, sender, caller.user, caller.roles)
+        token = caller.token
+        # The session may have been revoked while the handler ran.
+        if (
+            token
+            and token.stale
+            and "set-cookie" not in given
+            and not self._is_revoked(token.session)
+        ):
+            response.headers += self._cookie(request, sender, token.session)
         if "cache-control" not in given:
             response.headers += (("Cache-Control", "private, no-cache"),)
         return response
 
-    def _cookie(
-        self, request: Request, sender: str, user: str | None, roles: tuple[str, ...]
-    ) -> Headers:
-        sessions = self._credentials.sessions
+    def _cookie(self, request: Request, sender: str, session: Session | None) -> Headers:
+        signer = self._credentials.sessions
         name = self.cookie_name(request, sender)
-        token = "" if user is None else sessions.token(user, roles)
-        age = 0 if user is None else int(sessions.lifetime)
+        token = "" if session is None else signer.token(session)
+        age = 0 if session is None else max(0, round(signer.seconds_left(session)))
         secure = "; Secure" if name.startswith("__Host-") else ""
         cookie = f"{name}={token}; Path=/; Max-Age={age}; HttpOnly; SameSite=Lax{secure}"
         return (("Set-Cookie", cookie),)
@@ -176,17 +215,16 @@ class Authenticator:
     def value(
         self, caller: Caller, request: Request, path: str, sender: str, via: str = HTTP
     ) -> dict[str, Value]:
-        """What a parameter `req: Request` holds."""
-        own = self.cookie_name(request, sender)
+        """Return the value of a parameter `req: Request`."""
         found = value_of(request, path, via, caller.proof)
-        found["cookies"] = {k: v for k, v in found["cookies"].items() if k != own}
+        found["cookies"] = self.other_cookies(request, sender)
         found["ip"] = self._proxies.caller(request, sender)
         found["user"], found["roles"] = caller.user, list(caller.roles)
         return found
 
 
 def _key_of(headers: Mapping[bytes, bytes]) -> tuple[bytes, str] | None:
-    """The key that a caller shows, and the header that it is in."""
+    """Return the header that carries an API key, and the key."""
     bearer = _BEARER.fullmatch(headers.get(b"authorization", b"").decode("latin-1").strip())
     if bearer is not None:
         return b"authorization", bearer[1]

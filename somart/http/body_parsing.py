@@ -2,18 +2,34 @@
 
 from __future__ import annotations
 
+import binascii
 import re
 from codecs import BOM_UTF8
-from collections.abc import Callable
-from urllib.parse import unquote, unquote_plus
 
 import msgspec
 
+from ..base.text_decoding import TextDecodingError, decode_text
 from ..validation.handler_signature import Form, form_of
 from ..values import Value
 from ..values.json_codec import MAX_DEPTH, TOO_DEEP, InvalidJSON, parse_json
 from .message import Request, RequestRejected
 
+FORM = "application/x-www-form-urlencoded"
+MULTIPART = "multipart/form-data"
+GENERIC_TYPES = frozenset({"text/plain", "application/octet-stream"})
+"""Content types that HTTP clients choose on their own, whatever the body is."""
+
+MAX_FIELDS = 10_000
+"""Fields in one form: each costs far more work than its bytes."""
+
+_QUICK_JSON_BYTES = 256 * 1024
+"""Larger bodies go to the parser that checks its limits first."""
+
+_UNESCAPED_SIGNS = 32
+"""How many `%` that start no escape a field may have, as people type them for curl."""
+
+_UNESCAPED = re.compile(rb"%(?![0-9a-fA-F]{2})")
+_HEX_ALIKE = bytes.maketrans(b"123456789abcdefABCDEF", b"0" * 21)
 _NUMBERS_ALIKE = bytes.maketrans(b"123456789E", b"000000000e")
 _LONG_NUMBER = b"0" * 16
 _CHARSET = re.compile(rb"""\bcharset\s*=\s*["']?([^\s"';]+)""", re.IGNORECASE)
@@ -23,7 +39,7 @@ _BLANKS = b" \t\r\n"
 _decode = msgspec.json.Decoder().decode
 
 
-def decode_text(raw: bytes) -> str:
+def _utf8(raw: bytes) -> str:
     """UTF-8, or Refused with 400."""
     try:
         return raw.decode("utf-8")
@@ -31,16 +47,17 @@ def decode_text(raw: bytes) -> str:
         raise RequestRejected(400, "request body is not valid UTF-8") from error
 
 
-def _text(request: Request, raw: bytes) -> str:
-    """A body that is text, in the encoding that its type names (RFC 9110 §8.3.2)."""
-    kind, _, parameters = request.headers.get(b"content-type", b"").partition(b";")
-    found = _CHARSET.search(parameters) if kind.strip().lower().startswith(b"text/") else None
-    if found is None:
-        return decode_text(raw)
-    name = found[1].decode("latin-1")
+def text_of(request: Request) -> str:
+    """Return the body as text, in the encoding that its type or byte-order mark names."""
+    if b"content-encoding" in request.headers:
+        _check_coding(request)
+    found = _CHARSET.search(request.headers.get(b"content-type", b""))
+    name = None if found is None else found[1].decode("latin-1")
     try:
-        return raw.decode(name)
-    except (LookupError, ValueError) as error:  # LookupError: also a codec of bytes, like `hex`
+        return decode_text(request.body, name, keep_line_ends=True)
+    except TextDecodingError as error:
+        if name is None:
+            raise RequestRejected(400, f"request body is not valid UTF-8: {error}") from error
         raise RequestRejected(400, f"the body is no text in '{name}'", closes=False) from error
 
 
@@ -57,10 +74,10 @@ def _check_coding(request: Request) -> None:
 
 
 def content_of(request: Request) -> Value | Form | None:
-    """The body of a request: JSON, a form, or a String; None without one.
+    """Return the body of a request: JSON, a Form, a String, or None. Raises RequestRejected.
 
-    What says that it is JSON, or begins like it, has to be JSON. Clients that name no type of their
-    own (`curl -d`) call everything a form, so that alone makes none. Raises Refused.
+    The content type decides. Only where it says nothing, as with the form type of `curl -d`, does
+    the body's first character tell JSON from a form.
     """
     raw = request.body
     if not raw:
@@ -68,21 +85,22 @@ def content_of(request: Request) -> Value | Form | None:
     if raw[:1] not in _OPENINGS:
         raw = raw.removeprefix(BOM_UTF8)
         kind = media_type(request)
-        if kind == "multipart/form-data":
+        if kind == MULTIPART:
             from .multipart import parse_multipart  # few programs get files
 
             return parse_multipart(request)
         if b"content-encoding" in request.headers:
             _check_coding(request)
         if raw.lstrip(_BLANKS)[:1] not in _OPENINGS and not is_json(kind):
-            if b"=" in raw and kind != "text/plain":
-                return form_of(parse_query(decode_text(raw)))
-            return _text(request, raw)
+            if b"=" in raw and kind in ("", FORM):
+                return form_of(parse_query(_utf8(raw)))
+            return text_of(request)
     try:
         return parse_json_body(raw)
     except InvalidJSON as error:
-        if media_type(request) == "text/plain":
-            return _text(request, raw)
+        kind = media_type(request)
+        if kind not in ("", FORM) and not is_json(kind) and type(error) is InvalidJSON:
+            return text_of(request)
         raise RequestRejected(400, f"the body is no valid JSON: {error}", closes=False) from error
 
 
@@ -99,12 +117,12 @@ def is_json(kind: str) -> bool:
 def parse_json_body(raw: bytes) -> Value:
     """The value of JSON, keys in ascending order. Raises InvalidJSON, and Refused for what is no
     UTF-8."""
-    if not _needs_strict_parser(raw):
+    if len(raw) <= _QUICK_JSON_BYTES and not _needs_strict_parser(raw):
         try:
             return _sorted(_decode(raw), MAX_DEPTH)
         except (msgspec.DecodeError, UnicodeDecodeError, InvalidJSON, RecursionError):
             pass  # the other parser says what is wrong, and where
-    return parse_json(decode_text(raw), exact=True)
+    return parse_json(_utf8(raw), exact=True, request=True)
 
 
 def _needs_strict_parser(raw: bytes) -> bool:
@@ -129,29 +147,30 @@ def _sorted(value: Value, depth: int) -> Value:
 
 
 def parse_query(query: str) -> list[tuple[str, str]]:
-    """The pairs of a query in their order; a name without `=` has the value `""`."""
+    """Return the pairs of a query or form in order; a name without `=` has the value `""`."""
+    parts = query.split("&", MAX_FIELDS)
+    if len(parts) > MAX_FIELDS:
+        raise RequestRejected(413, f"a form of more than {MAX_FIELDS} fields", closes=False)
     pairs = []
-    for part in query.split("&"):
+    for part in parts:
         if part:
-            name, _, value = part.partition("=")
-            pairs.append((decode_plus(name), decode_plus(value)))
+            name, _, value = part.replace("+", " ").partition("=")
+            pairs.append((decode_percent(name), decode_percent(value)))
     return pairs
 
 
-def decode_plus(text: str) -> str:
-    """Decodes `+` and `%xx` of queries and forms."""
-    if "%" not in text:
-        return text.replace("+", " ")
-    return _decode_strict(unquote_plus, text)
-
-
 def decode_percent(text: str) -> str:
-    """Decodes `%xx` of a path segment."""
-    return text if "%" not in text else _decode_strict(unquote, text)
-
-
-def _decode_strict(decoder: Callable[[str, str, str], str], text: str) -> str:
+    """Decode the `%xx` escapes of a path segment or a field. Raises RequestRejected."""
+    if "%" not in text:
+        return text
+    raw = text.encode("utf-8", "surrogatepass")
+    if unescaped := raw.count(b"%") - raw.translate(_HEX_ALIKE).count(b"%00"):
+        if unescaped > _UNESCAPED_SIGNS:
+            raise RequestRejected(400, "a `%` in a URL or form must be written `%25`", closes=False)
+        raw = _UNESCAPED.sub(b"%25", raw)
+    # Quoted-printable has the same escapes and a decoder in C, whereas `unquote` loops in Python.
+    raw = binascii.a2b_qp(raw.replace(b"=", b"%3D").replace(b"%", b"="))
     try:
-        return decoder(text, "utf-8", "strict")
+        return raw.decode("utf-8")
     except UnicodeDecodeError as error:
         raise RequestRejected(400, "URL is not valid UTF-8") from error

@@ -287,6 +287,7 @@ class HttpConnection:
     async def _reject(self, status: int, reason: str, silent: bool = False) -> None:
         """Says why, and ends. What else the client sends is thrown away for a moment."""
         response = rejection_reply(status, reason)
+        self._server.site.allow_origin(self._parser.unfinished(), response)
         if not silent:
             self._server.site.log.request(_UNREAD, _UNREAD, status, 0.0, None)
         with trio.move_on_after(self._server.limits.reap_seconds * 4):

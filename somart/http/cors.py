@@ -8,15 +8,18 @@ its handler: pictures and links of elsewhere send one without an `Origin`.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from urllib.parse import urlsplit
 
-from .message import METHODS, Headers, Request, RequestRejected
+from .message import METHODS, Headers, Request, RequestRejected, Response
 
 _SAFE = frozenset({"GET", "HEAD", "OPTIONS"})
 SITE = b"sec-fetch-site"
 CROSS_SITE = b"cross-site"
 _FORWARDED = (b"forwarded", b"x-forwarded-for", b"x-real-ip")
+_SET_BY_POLICY = frozenset({"access-control-allow-origin", "access-control-allow-credentials"})
+_NEVER_EXPOSED = re.compile("set-cookie|access-control-", re.IGNORECASE)
 
 
 def is_forwarded(request: Request) -> bool:
@@ -74,20 +77,30 @@ class CorsPolicy:
             reason = f"pages of {page} may not call this node: [serve] cors does not list them"
         raise RequestRejected(403, reason, closes=False)
 
-    def answer(self, request: Request, exposed: Sequence[str]) -> Headers:
-        """The headers that let a page of an allowed origin read the answer, `exposed` ones too."""
+    def headers_for(self, request: Request, response: Response) -> Headers:
+        """Return the response's headers with those that let an allowed origin read all of it.
+
+        Only an origin that is listed by name may send and receive cookies.
+        """
+        given = tuple(h for h in response.headers if h[0].lower() not in _SET_BY_POLICY)
         origin = request.headers.get(b"origin", b"").decode("latin-1")
-        if "*" in self._allowed:
-            found: Headers = (("Access-Control-Allow-Origin", "*"),)
-        elif origin in self._allowed:
-            found = (("Access-Control-Allow-Origin", origin), ("Vary", "Origin"))
+        added: Headers = () if self._allowed == {"*"} else (("Vary", "Origin"),)
+        if origin in self._allowed and origin != "*":
+            added = (
+                ("Access-Control-Allow-Origin", origin),
+                ("Access-Control-Allow-Credentials", "true"),
+                *added,
+            )
+        elif "*" in self._allowed:
+            added = (("Access-Control-Allow-Origin", "*"), *added)
         else:
-            return (("Vary", "Origin"),)
+            return given + added
         if request.method == "OPTIONS":
-            return found + _preflight(request)
+            return given + added + _preflight(request)
+        exposed = [name for name, _ in given if not _NEVER_EXPOSED.match(name)]
         if exposed:
-            found += (("Access-Control-Expose-Headers", ", ".join(exposed)),)
-        return found
+            added += (("Access-Control-Expose-Headers", ", ".join(dict.fromkeys(exposed))),)
+        return given + added
 
 
 def _host_of(request: Request) -> str:

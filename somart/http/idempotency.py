@@ -1,31 +1,32 @@
-"""Answers that are kept under the `Idempotency-Key` of their request, so that a repetition is safe.
+"""Responses stored under the `Idempotency-Key` of their request, so that a retry is safe.
 
-The answer lies in a table of the runtime's own, written in the transaction of the handler: a client
-that heard nothing sends the same request again, and either the handler has never happened, or it
-gets what it would have heard (the header is that of the IETF's httpapi working group,
-draft-ietf-httpapi-idempotency-key-header).
+The record is written in the handler's transaction: either the handler has had no effect, or a retry
+gets its response (draft-ietf-httpapi-idempotency-key-header). A failed handler leaves no record.
 
-`#answers` is strong memory, in programs that have any: its rows travel with the proposals, and the
-key is part of what a proposal has read, so that of two requests with one key, on whatever nodes,
-one runs. What touches no strong memory is kept in `#answers.near`, which is the node's own.
-A handler that fails leaves nothing behind, no answer either: it may be repeated anyway.
+`#answers` is strong memory in programs that have any, so of two requests with one key only one
+runs, on whichever nodes they arrive. Handlers that write no strong memory use the node's own
+`#answers.near`.
 """
 
 from __future__ import annotations
 
 import hashlib
+import hmac
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from inspect import isawaitable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..errors import SomaError
+from ..model.program_spec import HandlerInfo
 from ..protocols.replica.placement import ANSWERS, strong_tables_of
 from ..storage.table import Table, TableEntry
+from ..txn.sessions import Session
 from ..txn.slot_properties import SlotRules, rules_of
 from ..txn.transaction import CURRENT, SESSION, Transaction
 from ..values import Value
 from ..values.json_codec import to_json
+from .authenticator import Caller
 from .message import Request, RequestRejected, Response
 from .response_builder import reply
 
@@ -37,18 +38,80 @@ HEADER = b"idempotency-key"
 NEAR = f"{ANSWERS}.near"
 
 KEPT_MS = 24 * 3_600_000
-"""How long an answer is kept; a client gives up long before."""
+"""How long a response is stored; clients give up long before."""
 
 LONGEST_KEY = 255
 LARGEST_ANSWER = 256 * 1024
-"""Bytes: an answer is part of a log entry, which all nodes store."""
+"""In bytes: a response is part of a log entry, which every node stores."""
 
 _KEY = re.compile(r"[\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?")
 _REUSED = "this Idempotency-Key was used for another request: choose a new one for each request"
+_STANDARD_CREDENTIALS = frozenset({b"authorization", b"x-api-key"})
+_CREDENTIAL_NAME = re.compile(
+    "auth|token|key|secret|passw|credential|sess|sid|jwt|login|user|tenant|account|client-id", re.I
+)
+"""Headers and cookies by which a handler that reads the request may authenticate its caller."""
+_NOT_CREDENTIALS = frozenset({HEADER, b"user-agent", b"soma-token"})
+
+
+class RequestIdentity(NamedTuple):
+    """Where the response to a request is stored, and what a retry must have in common with it.
+
+    `row` and `fingerprint` are HMACs under the Idempotency-Key, which is not stored, so that
+    nobody can test guesses of a password against the data or a backup.
+    """
+
+    row: str
+    fingerprint: str
+    legacy_row: str
+    legacy_fingerprint: str
+
+
+def identify_request(
+    request: Request, info: HandlerInfo, caller: Caller, cookies: Mapping[str, str], secret: bytes
+) -> RequestIdentity:
+    """Scope the request's key to its caller and credentials. Raises RequestRejected.
+
+    `cookies` are those besides the session cookie; `secret` is `[auth] secret`, if there is one.
+    """
+    key = request.headers.get(HEADER, b"").decode("latin-1").strip()
+    if len(key) > LONGEST_KEY or _KEY.fullmatch(key) is None:
+        raise RequestRejected(
+            400, f"Idempotency-Key: 1 to {LONGEST_KEY} printable ASCII characters"
+        )
+    headers = sorted(
+        (name, value)
+        for name, value in request.headers.items()
+        if name not in caller.proof and _is_credential(name, bool(info.requests))
+    )
+    # Only a handler that reads the request can tell anonymous callers apart by their cookies. One
+    # that is not named like a credential still must not change: a 422 neither leaks nor repeats.
+    visible = sorted(cookies.items()) if info.requests and caller.user is None else []
+    named = [cookie for cookie in visible if _CREDENTIAL_NAME.search(cookie[0])]
+    scope = ascii((caller.user, info.access.signed if info.access else (), headers, named))
+    content = b"\n".join(
+        [request.method.encode(), request.target.encode("utf-8", "surrogatepass"), request.body]
+    )
+    row = hmac.digest(key.encode(), scope.encode(), "sha256").hex()
+    keyed = hmac.digest(secret, key.encode(), "sha256")
+    fingerprint = hmac.digest(keyed, ascii(visible).encode() + content, "sha256").hex()
+    # Version 0.1.0 stored records under the bare key. They are honored until they expire.
+    user = (
+        b"" if caller.user is None else repr(caller.user).encode("utf-8", "surrogatepass") + b"\n"
+    )
+    return RequestIdentity(f"\t{row}", fingerprint, key, hashlib.sha256(user + content).hexdigest())
+
+
+def _is_credential(header: bytes, handler_reads_headers: bool) -> bool:
+    if not handler_reads_headers:
+        return header in _STANDARD_CREDENTIALS
+    return header not in _NOT_CREDENTIALS and bool(
+        _CREDENTIAL_NAME.search(header.decode("latin-1"))
+    )
 
 
 class IdempotencyStore:
-    """The kept answers of a program. To be made before the engine opens its data."""
+    """The stored responses of a program. Create it before the engine opens its data."""
 
     def __init__(self, spec: ProgramSpec, engine: Engine) -> None:
         slots = (slot for cell in spec.all_cells for slot in cell.soma_slots.values())
@@ -61,64 +124,55 @@ class IdempotencyStore:
         if ANSWERS in self._strong_names:
             self._strong = engine.table(ANSWERS, rules)
 
-    def keeping(
-        self, request: Request, body: Callable[..., Any], user: str | None = None
-    ) -> Callable[..., Any]:
-        """The handler `body` as one that gives the Response of the request, kept or new. What was
-        answered to one `user` is nothing for another. Raises Refused for what cannot be a key."""
-        key = request.headers.get(HEADER, b"").decode("latin-1").strip()
-        if len(key) > LONGEST_KEY or _KEY.fullmatch(key) is None:
-            raise RequestRejected(
-                400, f"Idempotency-Key: 1 to {LONGEST_KEY} printable ASCII characters"
-            )
-        mark = _fingerprint(request, user)
+    def idempotent(self, body: Callable[..., Any], identity: RequestIdentity) -> Callable[..., Any]:
+        """Wrap a handler so that it returns the stored Response, or stores a new one."""
 
         async def run(*args: Value) -> Response:
             transaction = CURRENT.get()
-            found = await self._find(transaction, key)
+            found = self._find(transaction, identity.row)
             if found is not None:
-                return _replay_response(transaction, found, mark)
+                return _replay(transaction, found, identity.fingerprint)
+            found = self._find(transaction, identity.legacy_row)
+            if found is not None:
+                return _replay(transaction, found, identity.legacy_fingerprint)
             value = body(*args)
             response = reply(await value if isawaitable(value) else value)
             if response.stream is None:
-                self._store(transaction, key, mark, response)
+                self._store(transaction, identity, response)
             return response
 
         return run
 
-    async def _find(self, transaction: Transaction, key: str) -> Sequence[Any] | None:
+    def _find(self, transaction: Transaction, row: str) -> Sequence[Any] | None:
         for table in (self._near, self._strong):
-            if table is None:
-                continue
-            if self._engine.sharded(table):
-                await self._engine.fetch(transaction, table, key)
-            entry = transaction.read(table, key)
+            entry = None if table is None else transaction.read(table, row)
             if entry is not None and entry.expires > self._engine.clock():
-                kept: Sequence[Any] = entry.value
-                return kept
+                record: Sequence[Any] = entry.value
+                return record
         return None
 
-    def _store(self, transaction: Transaction, key: str, mark: str, response: Response) -> None:
+    def _store(
+        self, transaction: Transaction, identity: RequestIdentity, response: Response
+    ) -> None:
         if len(response.body) > LARGEST_ANSWER:
             raise SomaError(
                 f"an answer of {len(response.body)} bytes is too large for an Idempotency-Key: "
                 f"at most {LARGEST_ANSWER}"
             )
-        headers = [[name, value] for name, value in response.headers]
-        body = _text_or_bytes(response.body)
-        row = [
-            mark,
+        record = [
+            identity.fingerprint,
             response.status,
             response.content_type,
-            headers,
-            body,
+            [[name, value] for name, value in response.headers],
+            _text_or_bytes(response.body),
             *_session_change(transaction),
         ]
         now = self._engine.clock()
-        transaction.write(self._table_for(transaction), key, TableEntry(row, now, now + KEPT_MS))
+        entry = TableEntry(record, now, now + KEPT_MS)
+        transaction.write(self._table_for(transaction), identity.row, entry)
 
     def _table_for(self, transaction: Transaction) -> Table:
-        """Where the commit of all other writes is, too."""
+        """Return the table that commits together with the handler's other writes."""
         strong, wrote = self._strong, transaction.writes
         if strong is None or (wrote and not any(t.name in self._strong_names for t in wrote)):
             return self._near
@@ -126,36 +180,38 @@ class IdempotencyStore:
 
 
 def _text_or_bytes(body: bytes) -> str | bytes:
-    """A text is stored as one: it is shorter, and all versions read it."""
+    """Store text as a string, which is shorter."""
     try:
         return body.decode("utf-8")
     except UnicodeDecodeError:
         return body
 
 
-def _fingerprint(request: Request, user: str | None) -> str:
-    """What makes two requests the same: method, target, body, and who is known to have sent it."""
-    parts = [request.method.encode(), request.target.encode("utf-8", "surrogatepass"), request.body]
-    if user is not None:  # no method looks like this
-        parts.insert(0, repr(user).encode("utf-8", "surrogatepass"))
-    return hashlib.sha256(b"\n".join(parts)).hexdigest()
-
-
 def _session_change(transaction: Transaction) -> list[Any]:
-    """Whom the answer signs in, if it does, or None for out; never the cookie: that is a secret."""
+    """Return the session that the response starts, or None for a logout; never the signed token.
+
+    A replay sets a cookie for the same session, so it cannot undo a revocation.
+    """
     if transaction.session is None or SESSION not in transaction.session.data:
         return []
     entry = transaction.session.data[SESSION]
-    return [None if entry is None else list(entry.value)]
+    if entry is None:
+        return [None]
+    user, roles, *fields = entry.value
+    return [[user, list(roles), *fields]]
 
 
-def _replay_response(transaction: Transaction, kept: Sequence[Any], mark: str) -> Response:
-    first, status, content_type, headers, body, *signed = kept
-    if first != mark:
+def _replay(transaction: Transaction, record: Sequence[Any], fingerprint: str) -> Response:
+    stored, status, content_type, headers, body, *signed = record
+    if not hmac.compare_digest(stored, fingerprint):
         error = to_json(_REUSED)
         return Response(422, f'{{"error": {error}, "definite": true}}'.encode(), error=_REUSED)
     for session in signed:
-        transaction.sign(None if session is None else TableEntry(session))
+        if session is None:
+            transaction.sign(None)
+        else:
+            user, roles, *fields = session
+            transaction.sign(TableEntry(Session(user, tuple(roles), *fields)))
     named = tuple((name, value) for name, value in headers)
     content = body if isinstance(body, bytes) else body.encode()
     return Response(status, content, content_type, (*named, ("Idempotent-Replayed", "true")))

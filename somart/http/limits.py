@@ -45,6 +45,15 @@ class ServeLimits:
     connections: int = 960
     """Open at a time (else 503): below the usual 1024 files of a process."""
 
+    probe_connections: int = 16
+    """Reserved beyond `connections` for health, readiness and metrics probes."""
+
+    probe_seconds: float = 2.0
+    """For a request on a reserved connection to arrive."""
+
+    body_chunks: int = 100_000
+    """Pieces in which one body may arrive (else 400): each costs more work than its bytes."""
+
     grace_seconds: float = 30.0
     """For requests in flight when the server stops: as long as a handler may wait for another
     server (`http_get`). `[serve] grace` sets it."""

@@ -8,8 +8,9 @@ from ..validation.handler_signature import Form
 from ..values import Value
 from .message import Request, RequestRejected
 
-MAX_FIELDS = 1_000
-"""Of one form: each is an object in memory."""
+MAX_PARTS = 2_000
+MAX_HEADER_BYTES = 256 * 1024
+"""Of all parts of one form together: the library parses their headers byte by byte."""
 
 
 def parse_multipart(request: Request) -> Form:
@@ -22,21 +23,19 @@ def parse_multipart(request: Request) -> Form:
         raise RequestRejected(400, "multipart/form-data without a boundary", closes=False)
     if b"--%b--" % boundary not in request.body:
         raise RequestRejected(400, "the form ends before its last boundary", closes=False)
+    _check_limits(request.body, boundary)
     form = Form()
 
-    def take(name: bytes | None, value: Value) -> None:
-        if len(form) >= MAX_FIELDS:
-            raise RequestRejected(413, f"a form of more than {MAX_FIELDS} fields", closes=False)
-        form.setdefault((name or b"").decode("utf-8", "replace"), []).append(value)
-
     def on_field(field: Field) -> None:
-        take(field.field_name, (field.value or b"").decode("utf-8", "replace"))
+        name = _decode(field.field_name, "the name of a field")
+        form.setdefault(name, []).append(_decode(field.value, f"the field '{name[:100]}'"))
 
     def on_file(file: File) -> None:
         file.file_object.seek(0)
-        take(
-            file.field_name, file_value(file.file_name, file.content_type, file.file_object.read())
-        )
+        content = file.file_object.read()
+        if file.file_name or content:  # browsers send an empty part when no file was chosen
+            value = file_value(file.file_name, file.content_type, content)
+            form.setdefault(_decode(file.field_name, "the name of a field"), []).append(value)
 
     in_memory = {"MAX_MEMORY_FILE_SIZE": len(request.body) + 1}
     parser = FormParser(
@@ -48,6 +47,22 @@ def parse_multipart(request: Request) -> Form:
     except FormParserError as error:
         raise RequestRejected(400, f"the form cannot be read: {error}", closes=False) from error
     return form
+
+
+def _check_limits(body: bytes, boundary: bytes) -> None:
+    parts = (b"\r\n" + body).split(b"\r\n--%b\r\n" % boundary, MAX_PARTS + 1)[1:]
+    if len(parts) > MAX_PARTS:
+        raise RequestRejected(413, f"a form of more than {MAX_PARTS} fields", closes=False)
+    if sum(len(part.partition(b"\r\n\r\n")[0]) for part in parts) > MAX_HEADER_BYTES:
+        reason = f"the headers of a form's fields have more than {MAX_HEADER_BYTES} bytes"
+        raise RequestRejected(413, reason, closes=False)
+
+
+def _decode(raw: bytes | None, what: str) -> str:
+    try:
+        return (raw or b"").decode("utf-8")
+    except UnicodeDecodeError:
+        raise RequestRejected(400, f"{what} is not valid UTF-8", closes=False) from None
 
 
 def file_value(name: bytes | None, kind: str | None, content: bytes) -> dict[str, Value]:

@@ -22,6 +22,7 @@ from ..validation.declared_types import (
     OptionalType,
     RecordType,
     Type,
+    required,
     type_of,
 )
 from ..validation.declared_types import StringType as String
@@ -78,7 +79,7 @@ def _path(path: str, info: HandlerInfo, contracts: ContractRegistry) -> Json:
     if reading and info.params:
         operation["parameters"] = [_field(contract, at) for at in range(len(info.params))]
     elif info.params:
-        operation["requestBody"] = _body(contract)
+        operation["requestBody"] = _body(contract, bool(info.access and info.access.signed))
     operation |= _access(info)
     operation["responses"] = _responses(info, contracts, reading)
     return {"get" if reading else "post": operation}
@@ -131,9 +132,22 @@ def _field(contract: HandlerContract, at: int) -> Json:
     return {"name": name, "in": "query", "required": needed, "schema": schema or {"type": "string"}}
 
 
-def _body(contract: HandlerContract) -> Json:
+def _is_sent_whole(contract: HandlerContract, signed: bool) -> bool:
+    """Return whether to describe the body as the value of the only parameter.
+
+    A Map with a key of the parameter's name could be mistaken for the argument passed by name, so
+    clients are asked for the form by name, which is never ambiguous. Webhook senders have no
+    choice.
+    """
+    if len(contract.params) != 1 or not takes_maps(contract.types[0]):
+        return False
+    kind = required(contract.types[0])
+    return signed or (isinstance(kind, RecordType) and contract.params[0] not in kind.fields)
+
+
+def _body(contract: HandlerContract, signed: bool) -> Json:
     names = contract.params
-    if len(names) == 1 and takes_maps(contract.types[0]):
+    if _is_sent_whole(contract, signed):
         schema, needed = _schema(contract, 0), [names[0]] if _is_required(contract, 0) else []
     else:
         needed = [name for at, name in enumerate(names) if _is_required(contract, at)]

@@ -95,6 +95,10 @@ class RequestParser:
             elif fresh and len(self.requests) == 1:
                 self._remember(data, self.requests[0])
 
+    def unfinished(self) -> Request:
+        """Return the headers that have arrived of a request that is being rejected."""
+        return Request("GET", "/", self._headers)
+
     def _ignore_upgrade(self, rest: bytes) -> None:
         """Goes on in HTTP/1.1 with a request that offers another protocol (RFC 9110 §7.8).
 
@@ -234,6 +238,8 @@ class RequestParser:
         if self._body_bytes > self._limits.body_bytes:
             raise RequestRejected(413, "request body too large")
         self._body.append(part)
+        if len(self._body) > self._limits.body_chunks:
+            raise RequestRejected(400, "too much framing for the body")
 
     def on_message_complete(self) -> None:
         parser = self._parser

@@ -41,11 +41,12 @@ def value_of(
     )
 
 
-def cookies_of(request: Request) -> dict[str, Value]:
-    """The cookies of a request (RFC 6265 §5.4); of two with one name the first is closer."""
-    found: dict[str, Value] = {}
-    for pair in request.headers.get(b"cookie", b"").decode("latin-1").split(";"):
-        name, equals, value = pair.partition("=")
+def cookies_of(request: Request) -> dict[str, str]:
+    """Return the cookies of a request (RFC 6265 §5.4); of two with one name the first counts."""
+    found: dict[str, str] = {}
+    for raw in request.headers.get(b"cookie", b"").split(b";"):
+        # Responses set cookies in UTF-8; other applications on the host may use anything.
+        name, equals, value = (body_text(raw) or raw.decode("latin-1")).partition("=")
         if equals and name.strip():
             found.setdefault(name.strip(), value.strip().strip('"'))
     return found

@@ -20,7 +20,7 @@ from ..values import Value, text
 from ..values.byte_strings import TYPE as BINARY
 from ..values.json_codec import json_bytes, to_json
 from ..values.markup import is_markup, with_htmx
-from ..values.response_marker import STATUS, STREAM, has_marker
+from ..values.response_marker import SET_COOKIE, STATUS, STREAM, has_marker
 from .message import (
     HTML_TYPE,
     JSON_TYPE,
@@ -93,12 +93,17 @@ def stream_reply(value: dict[str, Value]) -> Response:
 
 def _explicit(value: dict[str, Value]) -> Response:
     """A Map with `_status`, as `response`, `html` and `redirect` make it."""
-    given = {k: text(v) for k, v in value.items() if not k.startswith("_")}
+    given = [
+        (name, text(one))
+        for name, values in value.items()
+        if not name.startswith("_")
+        for one in (values if type(values) is list and name.lower() == SET_COOKIE else [values])
+    ]
     body = value.get("_body")
     usual = HTML_TYPE if is_markup(body) else BINARY if type(body) is bytes else JSON_TYPE
-    named = next((v for k, v in given.items() if k.lower() == "content-type"), usual)
+    named = next((v for k, v in given if k.lower() == "content-type"), usual)
     content_type = text(value.get("_content_type", named))
-    headers = tuple((k, v) for k, v in given.items() if k.lower() != "content-type")
+    headers = tuple((k, v) for k, v in given if k.lower() != "content-type")
     try:
         for name, header in (*headers, ("Content-Type", content_type)):
             check_header(name, header)
@@ -118,10 +123,10 @@ def _is_text(body: Value) -> bool:
 
 
 def _status(value: Value) -> int:
-    """The status code; what is no Int means 200 (builtins §12.1)."""
-    if type(value) is not int:
-        return 200
-    if not 200 <= value <= 599:
+    """Return the status code. Raises SomaError rather than report a failure as 200."""
+    if type(value) is str and len(value) == 3 and value.isascii() and value.isdigit():
+        value = int(value)
+    if type(value) is not int or not 200 <= value <= 599:
         raise type_error(f"response status must be an Int from 200 to 599, got {text(value)}")
     return value
 

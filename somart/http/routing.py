@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
 from ..errors import no_handler, wrong_arity
-from ..validation.declared_types import Records, is_bytes
+from ..validation.declared_types import Records, is_bytes, is_string
 from ..validation.handler_signature import (
     CATCH_ALL,
     Form,
@@ -17,9 +17,20 @@ from ..validation.handler_signature import (
     last_values,
     takes_maps,
 )
+from ..validation.work_budget import TooMuchWork, bounded_work
 from ..values import Value
 from ..values.json_codec import to_json
-from .body_parsing import content_of, decode_percent, is_json, media_type, parse_query
+from .body_parsing import (
+    FORM,
+    GENERIC_TYPES,
+    MULTIPART,
+    content_of,
+    decode_percent,
+    is_json,
+    media_type,
+    parse_query,
+    text_of,
+)
 from .message import METHODS, TEXT_TYPE, Request, RequestRejected, Response
 from .request_value import body_text
 
@@ -29,6 +40,8 @@ if TYPE_CHECKING:
 Pairs = Sequence[tuple[str, str]]
 
 _WITH_CONTENT = frozenset({"POST", "PUT", "PATCH", "DELETE"})
+_SMALL_BODY = 4096
+"""Bytes. A smaller body cannot use up the work budget, so it is spared the bookkeeping."""
 _HOOKS = ("init", "start")
 """The runtime calls the first of these that there is, once at the start (spec 3 §8.1)."""
 DOCUMENT, DOCS = "openapi.json", "docs"
@@ -86,7 +99,7 @@ class Router:
     are the handlers of all other cells, each with the name of its cell: they lie below that,
     `/Cell/handler`, as do those of the served cell once more. Those in `guarded`, by the names of
     cell and handler, are not called before somebody has looked at the request; those with True get
-    the request itself, too.
+    the request itself, too. Those in `signed` take their arguments from the body alone.
     """
 
     def __init__(
@@ -97,8 +110,10 @@ class Router:
         loose: bool = False,
         others: Iterable[tuple[str, HandlerLike]] = (),
         guarded: Mapping[tuple[str, str], bool] | None = None,
+        signed: Container[tuple[str, str]] = (),
     ) -> None:
         self._cell = cell
+        self._signed = signed
         self._below_watched = guarded or {}
         self._watched = {n: whole for (c, n), whole in self._below_watched.items() if c == cell}
         by_name = {info.name: info for info in handlers}
@@ -168,8 +183,8 @@ class Router:
         handler = self._guarded.get(name)
         if handler is not None:
             words = [decode_percent(s) for s in segments[1:]]
-            fill = self._call_with_request if self._watched[handler.name] else self._call_handler
-            return GuardedRoute(handler.name, partial(fill, handler, words, request))
+            call = partial(self._call_guarded, self._cell, handler, words, request)
+            return GuardedRoute(handler.name, call)
         if self._request is not None:
             call = partial(self._call_request, path, request, self._request)
             return GuardedRoute(CATCH_ALL, call) if CATCH_ALL in self._watched else call()
@@ -196,6 +211,8 @@ class Router:
             raise no_handler(name, self._cell)
         if name not in self._watched:
             return HandlerCall(name, handler.arguments((), parse_query(request.query), None))
+        if (self._cell, name) in self._signed:
+            return GuardedRoute(name, partial(self._call_guarded, self._cell, handler, [], request))
         query = _own_query(handler, request) if self._watched[name] else parse_query(request.query)
         return GuardedRoute(name, lambda: HandlerCall(name, handler.arguments((), query, None)))
 
@@ -212,9 +229,9 @@ class Router:
         query = parse_query(request.query) if request.query else ()
         content: Value | Form | None = None
         if request.method in _WITH_CONTENT:
-            raw = handler.takes_bytes and _is_raw(handler, words, query, request)
-            content = request.body if raw else content_of(request)
-        return handler.arguments(words, query, content)
+            left = _unbound_params(handler, words, query) if handler.takes_raw_body else ()
+            content = _content(handler, left, request)
+        return _bind(handler, words, query, content, request)
 
     def _call_qualified(
         self, segments: list[str], request: Request
@@ -226,13 +243,23 @@ class Router:
         handler = self._below.get((cell, name))
         if handler is None:
             return None
-        whole = self._below_watched.get((cell, name))
-        if whole is not None:
-            fill = self._call_with_request if whole else self._call_handler
-            return GuardedRoute(name, partial(fill, handler, words, request), cell)
+        if (cell, name) in self._below_watched:
+            return GuardedRoute(
+                name, partial(self._call_guarded, cell, handler, words, request), cell
+            )
         call = self._call_handler(handler, words, request)
         call.cell = cell
         return call
+
+    def _call_guarded(
+        self, cell: str, handler: HandlerContract, words: list[str], request: Request
+    ) -> HandlerCall:
+        if (cell, handler.name) in self._signed:
+            _reject_unsigned(words or _own_query(handler, request))
+            request = _signed_part(request)
+        if self._below_watched[cell, handler.name]:
+            return self._call_with_request(handler, words, request)
+        return self._call_handler(handler, words, request)
 
     def _call_with_request(
         self, handler: HandlerContract, words: list[str], request: Request
@@ -243,12 +270,15 @@ class Router:
         named = {name for name, _ in query}
         left = [name for name in handler.params[len(words) :] if name not in named]
         content = _content_for(handler, left, request) if request.method in _WITH_CONTENT else None
-        return HandlerCall(handler.name, handler.arguments(words, query, content))
+        return HandlerCall(handler.name, _bind(handler, words, query, content, request))
 
     def _call_request(self, path: str, request: Request, handler: HandlerLike) -> HandlerCall:
         if self._watched.get(CATCH_ALL) and not handler.params:
             return HandlerCall(handler.name, [])  # all that there is to say is in the request
         method = "GET" if request.method == "HEAD" else request.method
+        if (self._cell, CATCH_ALL) in self._signed:
+            _reject_unsigned(request.query if len(handler.params) == 4 else "")
+            request = _signed_part(request)
         content = content_of(request)
         if isinstance(content, Form):
             content = last_values(content)
@@ -260,22 +290,74 @@ class Router:
         return HandlerCall(handler.name, args)
 
 
-def _is_raw(handler: HandlerContract, words: Sequence[str], query: Pairs, request: Request) -> bool:
-    """Whether the body itself is the last parameter that is open."""
+def _bind(
+    handler: HandlerContract,
+    words: Sequence[str],
+    query: Pairs,
+    content: Value | Form | None,
+    request: Request,
+) -> list[Value]:
+    """Validate the arguments of a request, with bounded work."""
+    if len(request.body) < _SMALL_BODY:
+        return handler.arguments(words, query, content)
+    try:
+        with bounded_work():
+            return handler.arguments(words, query, content)
+    except TooMuchWork:
+        reason = "the body has too many values to validate: send them in several requests"
+        raise RequestRejected(413, reason, closes=False) from None
+
+
+def _reject_unsigned(arguments: Sequence[object]) -> None:
+    if arguments:
+        reason = "a signed handler takes its arguments from the signed body, not from the URL"
+        raise RequestRejected(422, reason, closes=False)
+
+
+def _signed_part(request: Request) -> Request:
+    """Return the request without what a signature does not cover: the query, the method, and a
+    character set that could give the same bytes another meaning."""
+    kind = media_type(request)
+    named = request.headers[b"content-type"] if kind == MULTIPART else kind.encode("latin-1")
+    return Request("POST", request.path, {b"content-type": named}, request.body)
+
+
+def _unbound_params(handler: HandlerContract, words: Sequence[str], query: Pairs) -> Sequence[str]:
+    """Return the parameters that neither the path nor the query fills."""
     left = handler.params[len(words) :]
     named = {name for name, _ in query}
     if named.isdisjoint(left):
-        left = left[len(query) :]
-    left = tuple(name for name in left if name not in named)
-    return len(left) == 1 and _takes_raw(handler, left[0], request)
+        return left[len(query) :]
+    return [name for name in left if name not in named]
 
 
-def _takes_raw(handler: HandlerContract, name: str, request: Request) -> bool:
-    """A parameter for Bytes gets any body that is no form with files and does not say that it is
-    JSON."""
+def _content(
+    handler: HandlerContract, left: Sequence[str], request: Request
+) -> Value | Form | None:
+    """Return the body as the parameters that are `left` take it. Raises RequestRejected."""
+    if not request.body:
+        # This is how a browser submits a form whose checkboxes are all unticked.
+        return Form() if handler.has_checkboxes and media_type(request) == FORM else None
+    raw = _raw_argument(handler, left, request) if left else None
+    return content_of(request) if raw is None else raw
+
+
+def _raw_argument(handler: HandlerContract, left: Sequence[str], request: Request) -> Value:
+    """Return the unparsed body if the only unbound parameter takes its content type, else None."""
     kind = media_type(request)
-    plain = kind != "multipart/form-data" and not is_json(kind)
-    return plain and bool(request.body) and is_bytes(handler.types[handler.params.index(name)])
+    if len(left) != 1 or not request.body or kind == MULTIPART or is_json(kind):
+        return None
+    declared = handler.types[handler.params.index(left[0])]
+    if is_bytes(declared):
+        return request.body
+    if not is_string(declared) or kind in ("", FORM):
+        return None
+    # `fetch` labels any string text/plain, also the JSON that passes the argument by name.
+    if kind in GENERIC_TYPES and request.body.lstrip()[:1] == b"{":
+        content = content_of(request)
+        if type(content) is dict and left[0] in content and content.keys() <= set(handler.params):
+            return None
+    return text_of(request)
 
 
 def _own_query(handler: HandlerContract, request: Request) -> list[tuple[str, str]]:
@@ -291,16 +373,12 @@ def _content_for(
     read. Raises Refused."""
     if not left:
         return None
-    if len(left) == 1 and _takes_raw(handler, left[0], request):
-        return request.body
+    if (raw := _raw_argument(handler, left, request)) is not None:
+        return raw
     needed = any(map(handler.waits_for, left))
-    if (
-        not needed
-        and body_text(request.body) is None
-        and media_type(request) != "multipart/form-data"
-    ):
+    if not needed and body_text(request.body) is None and media_type(request) != MULTIPART:
         return None
-    content = content_of(request)
+    content = _content(handler, (), request)
     if isinstance(content, Form):
         content = _without_files(handler, content)
     if needed or (isinstance(content, dict) and not content.keys().isdisjoint(left)):

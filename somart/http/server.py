@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
 
 import trio
 
@@ -14,10 +16,12 @@ from .connection import HttpConnection
 from .limits import ServeLimits
 from .listener_drain import block_new_connections
 from .message import Request, Response, encode
+from .request_parser import RequestParser
 from .response_builder import rejection_reply
 from .socket_poller import Poller, make_poller, pipe_for
 from .socket_streams import Disconnected, Pipe
 
+_PROBES = frozenset({"/__soma/health", "/__soma/ready", "/__soma/metrics"})
 _TURN_AWAY_SECONDS = 1.0
 _LATE_SECONDS = 1.0
 _LAST_SECONDS = 0.1
@@ -47,6 +51,7 @@ class HttpServer:
         self.settler = CommitWaiter(site.app.engine)
         self._poller: Poller | None = None
         self._connections: set[HttpConnection] = set()
+        self._reserved: dict[trio.CancelScope, None] = {}
         self._accepting = trio.CancelScope()
         self._all_gone = trio.Event()
 
@@ -61,7 +66,7 @@ class HttpServer:
             status, error = response.status, response.error
             log.request(request.method, request.target, status, seconds, error, fields)
             if response.place is not None and not log.structured:
-                log.place(response.place)
+                log.place(response.place, status)
         if log.verbose:
             log.detail("response body", response.body.decode("utf-8", "replace"))
 
@@ -147,7 +152,7 @@ class HttpServer:
         connection = HttpConnection(self, pipe)
         try:
             if len(self._connections) >= self.limits.connections:
-                await _reject_overload(pipe)
+                await self._serve_probe(pipe)
                 return
             self._connections.add(connection)
             await connection.run()
@@ -158,6 +163,38 @@ class HttpServer:
             if self.stopping and not self._connections:
                 self._all_gone.set()
             await pipe.close()
+
+    async def _serve_probe(self, pipe: Pipe) -> None:
+        """Serve one request beyond the connection limit: a probe gets its response, others 503."""
+        request = await self._receive_reserved(pipe)
+        if request is not None and request.path in _PROBES:
+            response = await self.site.respond(request, pipe.local, pipe.address)
+        else:
+            response = rejection_reply(503, "too many connections")
+            if request is not None:
+                self.site.allow_origin(request, response)
+        with suppress(Disconnected), trio.move_on_after(_TURN_AWAY_SECONDS):
+            await pipe.send(encode(response, request, False))
+
+    async def _receive_reserved(self, pipe: Pipe) -> Request | None:
+        """Read a request on a reserved connection. The oldest silent client makes room for a new
+        one, so that idle connections cannot keep probes out."""
+        if len(self._reserved) >= self.limits.probe_connections:
+            oldest = next(iter(self._reserved))
+            del self._reserved[oldest]
+            oldest.cancel()
+        parser = RequestParser(replace(self.limits, body_bytes=0))
+        with suppress(Disconnected), trio.move_on_after(self.limits.probe_seconds) as scope:
+            self._reserved[scope] = None
+            try:
+                parser.feed(pipe.try_receive(self.limits.receive_bytes))
+                while not parser.requests and parser.refusal is None:
+                    if not (data := await pipe.receive(self.limits.receive_bytes)):
+                        break
+                    parser.feed(data)
+            finally:
+                self._reserved.pop(scope, None)
+        return parser.requests[0] if parser.requests else None
 
     async def _reap(self) -> None:
         """Cancels connections whose deadline is over."""
@@ -171,13 +208,3 @@ class HttpServer:
                     connection.deadline += late
                 if connection.deadline < now:
                     connection.scope.cancel()
-
-
-async def _reject_overload(pipe: Pipe) -> None:
-    """503 for a client too many, as cheaply as possible."""
-    response = rejection_reply(503, "too many connections")
-    try:
-        with trio.move_on_after(_TURN_AWAY_SECONDS):
-            await pipe.send(encode(response, None, False))
-    except Disconnected:
-        return

@@ -220,7 +220,8 @@ class SocketSession:
             raise _SocketClosed
 
     async def _text(self, event: Message[str]) -> None:
-        self._parts.append(event.data)
+        if event.data:  # empty fragments would grow the list without limit
+            self._parts.append(event.data)
         self._size += len(event.data)
         if self._size > self._limits.message_bytes:
             await self._close(CloseReason.MESSAGE_TOO_BIG)

@@ -364,7 +364,9 @@ class ServerNode:
     def _credentials(self) -> Credentials:
         """What callers are checked with; nodes of a cluster know each other's sessions."""
         try:
-            return credentials_of(self._spec, self._options.data, self._options.cluster.secret)
+            return credentials_of(
+                self._spec, self._options.data, self._options.cluster.secret, log=self._log.line
+            )
         except MissingSecret as error:
             raise StartupError(str(error)) from error
 

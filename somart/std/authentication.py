@@ -1,8 +1,7 @@
-"""Who is signed in, and passwords (`sign_in`, `sign_out`, `hash_password`, `check_password`).
+"""Sessions and passwords: `sign_in`, `sign_out`, `hash_password` and `check_password`.
 
-A session begins with the answer to a request: without one, in a test or on the command line,
-signing in has nobody to tell. Hashes take a while on purpose, and take it in a thread: meanwhile
-the node goes on with everything else.
+A session starts with the response to a request, so `sign_in` has no effect in a test or on the
+command line. Password hashes are slow on purpose and run in a thread.
 """
 
 from __future__ import annotations
@@ -16,6 +15,7 @@ from ..errors import type_error
 from ..http.auth import passwords
 from ..storage.table import TableEntry
 from ..txn.replay_recording import observe
+from ..txn.sessions import CURRENT_SESSION
 from ..txn.transaction import CURRENT, current_app
 from ..values.value_types import Value
 from .randomness import generator
@@ -31,12 +31,22 @@ def sign_in(*args: Value) -> None:
     roles = [] if roles is None else [roles] if type(roles) is str else roles
     if type(roles) is not list or any(type(role) is not str for role in roles):
         raise type_error("sign_in(user, roles) takes the roles as a List of Strings")
-    CURRENT.get().sign(TableEntry((user, tuple(roles))))
+    transaction = CURRENT.get()
+    transaction.sign(TableEntry(transaction.app.sessions.start(transaction, user, tuple(roles))))
 
 
-def sign_out(*_: Value) -> None:
-    """Whoever gets the answer is nobody from now on."""
-    CURRENT.get().sign(None)
+def sign_out(*args: Value) -> None:
+    """`sign_out()` revokes the caller's session, `sign_out(user)` all sessions of that user."""
+    transaction, session = CURRENT.get(), CURRENT_SESSION.get()
+    if args:
+        if type(args[0]) is not str or not args[0]:
+            raise type_error("sign_out(user) takes the name of a user as a String")
+        transaction.app.sessions.revoke_user(transaction, args[0])
+        if session is None or session.user != args[0]:
+            return
+    elif session is not None:
+        transaction.app.sessions.revoke(transaction, session)
+    transaction.sign(None)
 
 
 async def hash_password(password: Value, *_: Value) -> str:

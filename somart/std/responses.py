@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..values.markup import with_htmx
-from ..values.response_marker import STATUS, STREAM
+from ..values.response_marker import SET_COOKIE, STATUS, STREAM
 from ..values.string_format import text
 from ..values.value_types import Value
 
@@ -15,7 +15,11 @@ def response(*args: Value) -> dict[str, Value]:
         "_body": args[1] if len(args) > 1 else None,
     }
     for i in range(2, len(args) - 1, 2):
-        made[text(args[i])] = args[i + 1]
+        name, value = text(args[i]), args[i + 1]
+        if name.lower() == SET_COOKIE and name in made:
+            earlier = made[name]
+            value = [*earlier, value] if type(earlier) is list else [earlier, value]
+        made[name] = value
     return made
 
 

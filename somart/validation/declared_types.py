@@ -7,20 +7,23 @@ that are no types of data (`T`, `Money`, a sum type) are documentation, and let 
 
 from __future__ import annotations
 
+import math
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import takewhile
 from typing import Any
 
 from ..values import Value, text
 from ..values.byte_strings import bytes_of
 from ..values.json_codec import InvalidJSON, parse_json, to_json
+from .work_budget import spend
 
 Place = tuple[str | int, ...]
 Schema = dict[str, Any]
 Fields = tuple[tuple[str, str], ...]
 
-_INTEGER = re.compile(r"[+-]?[0-9]{1,4000}")
-_NUMBER = re.compile(r"[+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]{1,3})?")
+_INTEGER = re.compile(r"([+-]?[0-9]{1,4000}+)(?:\.0++)?")
+_NUMBER = re.compile(r"[+-]?(?:[0-9]++\.?+[0-9]*+|\.[0-9]++)(?:[eE][+-]?[0-9]{1,3})?")
 _TRUTH = {"true": True, "1": True, "on": True, "yes": True}
 _TRUTH |= {"false": False, "0": False, "off": False, "no": False}
 _SHOWN_CHARS = 40
@@ -45,8 +48,19 @@ class TypeMismatch(ValueError):
 
 def preview_value(value: Value) -> str:
     """A value for a message: JSON, cut short."""
-    found = to_json(value)
+    found = to_json(_beginning(value, [_SHOWN_CHARS]))
     return found if len(found) <= _SHOWN_CHARS else f"{found[: _SHOWN_CHARS - 1]}…"
+
+
+def _beginning(value: Value, budget: list[int]) -> Value:
+    """Return enough of a value to fill a preview; `budget` counts the items that are left."""
+    budget[0] -= 1
+    if type(value) is list:
+        return [_beginning(item, budget) for item in takewhile(lambda _: budget[0] > 0, value)]
+    if type(value) is dict:
+        items = takewhile(lambda _: budget[0] > 0, value.items())
+        return {key[:_SHOWN_CHARS]: _beginning(item, budget) for key, item in items}
+    return value[:_SHOWN_CHARS] if type(value) in (str, bytes) else value
 
 
 class Type:
@@ -92,6 +106,7 @@ class StringType(Type):
         if type(value) is str:
             return value
         if type(value) in (int, float):  # nothing is lost, and many clients send ids so
+            spend(10 if type(value) is float else 1 + value.bit_length() // 16)
             return text(value)
         raise TypeMismatch(self.name, preview_value(value))
 
@@ -108,8 +123,9 @@ class IntType(Type):
             return value
         if type(value) is float and value.is_integer() and abs(value) <= _EXACT:
             return int(value)
-        if type(value) is str and _INTEGER.fullmatch(value):
-            return int(value)
+        if type(value) is str and (digits := _INTEGER.fullmatch(value)):
+            spend(1 + len(value) // 16)
+            return int(digits[1])
         raise TypeMismatch(self.name, preview_value(value))
 
     def read(self, word: str) -> Value:
@@ -128,8 +144,12 @@ class FloatType(Type):
             return value
         if type(value) is int:
             return _exact_float(value, self.name)
-        if type(value) is str and _NUMBER.fullmatch(value):
-            return float(value)
+        if (
+            type(value) is str
+            and _NUMBER.fullmatch(value)
+            and math.isfinite(number := float(value))
+        ):
+            return number
         raise TypeMismatch(self.name, preview_value(value))
 
     def read(self, word: str) -> Value:
@@ -182,8 +202,18 @@ class BytesType(Type):
 
 
 def is_bytes(kind: Type) -> bool:
-    """Whether a type is that of Bytes, which may be missing or not."""
-    return isinstance(kind.inner if isinstance(kind, OptionalType) else kind, BytesType)
+    """Return whether a type is `Bytes` or `Bytes?`."""
+    return isinstance(required(kind), BytesType)
+
+
+def is_string(kind: Type) -> bool:
+    """Return whether a type is `String` or `String?`."""
+    return isinstance(required(kind), StringType)
+
+
+def required(kind: Type) -> Type:
+    """Return a type without its `?`."""
+    return kind.inner if isinstance(kind, OptionalType) else kind
 
 
 class ListType(Type):
@@ -200,6 +230,8 @@ class ListType(Type):
     def accept(self, value: Value) -> Value:
         if type(value) is not list:
             raise TypeMismatch(self.name, preview_value(value))
+        if _all_accepted(self.item, value):
+            return value
         return [_accept_nested(self.item, at, item) for at, item in enumerate(value)]
 
     def read(self, word: str) -> Value:
@@ -227,7 +259,7 @@ class MapType(Type):
     def accept(self, value: Value) -> Value:
         if type(value) is not dict:
             raise TypeMismatch(self.name, preview_value(value))
-        if type(self.item) is Type:
+        if _all_accepted(self.item, value.values()):
             return value
         return {key: _accept_nested(self.item, key, item) for key, item in value.items()}
 
@@ -271,10 +303,14 @@ class RecordType(Type):
                 raise TypeMismatch(
                     f"a field of {self.name} ({', '.join(self.fields)})", preview_value(key), (key,)
                 )
+        spend(1 + len(self.fields) // 8)
         found = {}
         for key, wanted in self.fields.items():
             if key in value:
-                found[key] = _accept_nested(wanted, key, value[key])
+                item = value[key]
+                found[key] = (
+                    item if type(item) is wanted.exact else _accept_nested(wanted, key, item)
+                )
             elif wanted.optional:
                 found[key] = None
             else:
@@ -292,6 +328,7 @@ class OptionalType(Type):
         super().__init__(f"{inner.name}?")
         self.inner = inner
         self.plain = inner.plain
+        self.exact = inner.exact
 
     def schema(self) -> Schema:
         found = self.inner.schema()
@@ -369,7 +406,13 @@ def _named(name: str, items: list[Type], records: Records) -> Type:
     return records.get(name) or Type(whole)
 
 
+def _all_accepted(wanted: Type, values: Iterable[Value]) -> bool:
+    """Return whether all values pass unchanged, which takes no Python call for each."""
+    return type(wanted) is Type or set(map(type, values)) <= {wanted.exact}
+
+
 def _accept_nested(wanted: Type, key: str | int, value: Value) -> Value:
+    spend(1)
     try:
         return wanted.accept(value)
     except TypeMismatch as mismatch:
@@ -388,6 +431,6 @@ def _exact_float(number: int, name: str) -> float:
 
 def _json(word: str, name: str) -> Value:
     try:
-        return parse_json(word, exact=True)
+        return parse_json(word, exact=True, request=True)
     except InvalidJSON:
         raise TypeMismatch(name, preview_value(word)) from None

@@ -10,19 +10,24 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from difflib import get_close_matches
+from itertools import islice
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ..errors import wrong_arity
 from ..values import I64_MAX, I64_MIN, Value
 from .declared_types import (
     ANYTHING,
+    BoolType,
     ListType,
     OptionalType,
     Records,
+    RecordType,
     Type,
     TypeMismatch,
     is_bytes,
+    is_string,
     records_of,
+    required,
     type_of,
 )
 
@@ -30,6 +35,9 @@ if TYPE_CHECKING:
     from ..model.program_spec import HandlerInfo, ProgramSpec
 
 _DECIMAL = re.compile(r"[+-]?[0-9]{1,30}")
+MAX_UNKNOWN_FIELDS = 20
+"""Unknown fields that one error names: looking for a similar name is slow."""
+_LONGEST_NAME = 100
 NOTHING = "nothing"
 LOOSE = "loose"
 """`[serve] types`: what comes in is passed on as it is."""
@@ -92,6 +100,8 @@ class HandlerContract:
         self.types = tuple(known) or (ANYTHING,) * len(self.params)
         self.strict = bool(declared)
         self.takes_bytes = any(map(is_bytes, self.types))
+        self.takes_raw_body = self.takes_bytes or any(map(is_string, self.types))
+        self.has_checkboxes = any(isinstance(kind, BoolType) for kind in self.types)
         self._accepts: tuple[tuple[str, type | None, Callable[[Value], Value]], ...] = tuple(
             (name, kind.exact, kind.accept)
             for name, kind in zip(self.params, self.types, strict=True)
@@ -201,7 +211,7 @@ class _ArgumentBinder:
             return
         fields = form_of(pairs)
         for name, kind in waiting.items():
-            if name in fields:
+            if name in fields and not self._is_left_blank(name, kind, fields[name]):
                 self._bind_param(name, kind, _field, fields[name])
         self._reject_unknown(name for name in fields if name not in waiting)
 
@@ -210,15 +220,48 @@ class _ArgumentBinder:
         if not isinstance(body, dict):
             self._bind_next(_accept, body)
             return
-        if len(waiting) == 1 and waiting[0][0] not in body and takes_maps(waiting[0][1]):
-            self._bind_next(_accept, last_values(body) if isinstance(body, Form) else body)
+        if len(waiting) == 1 and self._is_whole_argument(*waiting[0], body):
+            self._bind_next(_whole_form if isinstance(body, Form) else _accept, body)
             return
-        convert = _field if isinstance(body, Form) else _accept
         for name, kind in waiting:
-            if name in body:
-                self._bind_param(name, kind, convert, body[name])
+            if isinstance(body, Form):
+                self._bind_form_field(name, kind, body)
+            elif name in body:
+                self._bind_param(name, kind, _accept, body[name])
         if waiting:
             self._reject_unknown(name for name in body if name not in self._contract.params)
+
+    def _is_whole_argument(self, name: str, kind: Type, body: dict[str, Any]) -> bool:
+        """Return whether the body is the value of the only unbound parameter.
+
+        It is if the parameter takes a Map or a record. The exception is a body that only names
+        parameters, as typed clients send it.
+        """
+        if not takes_maps(kind):
+            return False
+        if name not in body:
+            return True
+        declared = required(kind)
+        if isinstance(declared, RecordType) and name not in declared.fields:
+            return False
+        if isinstance(body, Form) or not self._contract.strict:
+            return False
+        if any(key not in self._contract.params for key in body):
+            return True
+        named = body[name]
+        return not (
+            type(declared) is Type or type(named) is dict or (named is None and kind.optional)
+        )
+
+    def _bind_form_field(self, name: str, kind: Type, form: Form) -> None:
+        if name in form:
+            if not self._is_left_blank(name, kind, form[name]):
+                self._bind_param(name, kind, _field, form[name])
+        elif name not in self._contract.defaults:
+            self._given.update(_unsent_controls({name: kind}))
+
+    def _is_left_blank(self, name: str, kind: Type, values: list[Value]) -> bool:
+        return not self._contract.waits_for(name) and _is_blank(kind, values)
 
     # --- judging ---------------------------------------------------------------------------------
 
@@ -234,7 +277,8 @@ class _ArgumentBinder:
 
     def _reject_unknown(self, names: Iterable[str]) -> None:
         params = self._contract.params
-        for name in names if self._contract.strict else ():
+        for name in islice(names, MAX_UNKNOWN_FIELDS if self._contract.strict else 0):
+            name = name[:_LONGEST_NAME]
             meant = get_close_matches(name, params, 1) or [f"one of {', '.join(params)}"]
             self._problems.append(FieldError(name, "an unknown field", meant[0]))
 
@@ -280,6 +324,36 @@ def _field(kind: Type, values: list[Value]) -> Value:
     if all(type(value) is str for value in values):
         return kind.read_all(values)
     return kind.accept(values if isinstance(kind, ListType) else values[-1])
+
+
+def _is_blank(kind: Type, values: list[Value]) -> bool:
+    """Return whether a field was left empty. For a String, that is the value `""`."""
+    return values == [""] and not is_string(kind) and type(required(kind)) is not Type
+
+
+def _unsent_controls(fields: Mapping[str, Type]) -> dict[str, Value]:
+    """Return the values of controls that browsers omit: unticked boxes and empty selections."""
+    return {
+        name: False if isinstance(kind, BoolType) else []
+        for name, kind in fields.items()
+        if isinstance(kind, BoolType | ListType)
+    }
+
+
+def _whole_form(kind: Type, form: Form) -> Value:
+    """Convert a form to a record field by field, or to a Map."""
+    record = required(kind)
+    if not isinstance(record, RecordType):
+        return kind.accept(last_values(form))
+    found = _unsent_controls(record.fields)
+    for name, values in form.items():
+        wanted = record.fields.get(name, ANYTHING)
+        try:
+            if not (wanted.optional and _is_blank(wanted, values)):
+                found[name] = _field(wanted, values)
+        except TypeMismatch as mismatch:
+            raise mismatch.inside(name) from None
+    return record.accept(found)
 
 
 def takes_maps(kind: Type) -> bool:

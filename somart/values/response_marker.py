@@ -12,6 +12,8 @@ from typing import Any
 
 STATUS = "_status"
 STREAM = "_sse"
+SET_COOKIE = "set-cookie"
+"""The header that may be repeated: its value is then a List."""
 
 
 def has_marker(value: dict[str, Any], mark: str) -> bool:

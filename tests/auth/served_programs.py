@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import trio
@@ -17,6 +18,7 @@ from somart.executor.app import App
 from somart.http.access_log import ServerLog
 from somart.http.application import Site, SiteOptions, served_cell
 from somart.http.auth.credentials import credentials_of
+from somart.http.idempotency import IdempotencyStore
 from somart.http.message import Request
 
 
@@ -39,17 +41,20 @@ class Served:
         manifest: Manifest | None = None,
         environment: Mapping[str, str] | None = None,
         cors: tuple[str, ...] = (),
+        data: Path | None = None,
     ) -> None:
         program = load_text(text).program
         assert program is not None
         self.spec = load_in_memory(generate(program, manifest or Manifest(), runtime="somart"))
-        self.app = App(self.spec, StandaloneEngine(None))
+        engine = StandaloneEngine(data)
+        self.answers = IdempotencyStore(self.spec, engine)
+        self.app = App(self.spec, engine)
         cell = served_cell(self.spec)
         assert cell is not None
         options = SiteOptions(
-            cors=cors, credentials=credentials_of(self.spec, environment=environment or {})
+            cors=cors, credentials=credentials_of(self.spec, data, environment=environment or {})
         )
-        self.site = Site(self.app, cell, options, ServerLog(requests=False))
+        self.site = Site(self.app, cell, options, ServerLog(requests=False), answers=self.answers)
         self.site.open()
 
     def ask(

@@ -75,7 +75,8 @@ def test_unauthenticated_clients_get_401_and_are_told_how(shop: Served) -> None:
     for headers in ({}, {"Authorization": "Bearer soma_wrong"}, {"Cookie": "app_session=x.y"}):
         answer = shop.ask("POST", "/order/pen", headers=headers)
         assert answer.status == 401
-        assert answer.headers["www-authenticate"] == 'Bearer realm="app"'
+        error = ', error="invalid_token"' if "Authorization" in headers else ""
+        assert answer.headers["www-authenticate"] == f'Bearer realm="app"{error}'
     assert shop.ask("GET", "/signal/mine").status == 401
     assert shop.ask("POST", "/order", "no { json").status == 401, "who calls comes first"
 

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 import os
+import time
+from base64 import b64encode, urlsafe_b64decode, urlsafe_b64encode
 from pathlib import Path
 
 import pytest
@@ -10,10 +14,12 @@ from served_programs import Served
 
 from somac.cli import run_command
 from somac.manifest import AuthSection, Manifest
-from somart.http.auth.api_keys import keys_in_file, parse_keys
+from somart.http.auth.api_keys import keys_in_file, new_key, parse_keys
 from somart.http.auth.credentials import SESSION_KEY, credentials_of
 from somart.http.auth.passwords import QUICK, make_password_hash, verify_password
-from somart.http.auth.sessions import Session, SessionSigner
+from somart.http.auth.secrets import secret_of
+from somart.http.auth.sessions import SessionSigner
+from somart.txn.sessions import Session
 
 DAY = 86_400.0
 HALL = "cell Hall { on mine(req: Request) [user] { req.user } }"
@@ -54,32 +60,105 @@ def test_an_invalid_key_is_not_echoed(tmp_path: Path, capsys: pytest.CaptureFixt
     assert file.read_text() == "my password is hunter2\n"
 
 
+def signer(clock, program="hall"):
+    return SessionSigner(b"s" * 32, program, 14 * DAY, 30 * DAY, clock)
+
+
 def test_an_active_session_is_renewed_and_an_old_one_expires() -> None:
     now = 0.0
-    sessions = SessionSigner(b"s" * 32, "hall", 14 * DAY, lambda: now)
-    token = sessions.token("ann", ("clerk",))
-    assert sessions.read(token) == Session("ann", ("clerk",), stale=False)
+    sessions = signer(lambda: now)
+    session = Session("ann", ("clerk",), id=7, started=0, generation=3)
+    token = sessions.token(session)
+    assert sessions.read(token) == (session, False)
     now = 4 * DAY
-    assert sessions.read(token) == Session("ann", ("clerk",), stale=True)
+    assert sessions.read(token) == (session, True)
     now = 14 * DAY
     assert sessions.read(token) is None
-    assert SessionSigner(b"s" * 32, "other", clock=lambda: 0.0).read(token) is None
+    assert signer(lambda: 0.0, "other").read(token) is None
     for nonsense in ("", ".", "a.b", token[:-1], f"{token}=", "é.é"):
         assert sessions.read(nonsense) is None
     with pytest.raises(ValueError, match="too long"):
-        sessions.token("a" * 4_000, ())
+        sessions.token(session._replace(user="a" * 4_000))
+
+
+def test_renewal_ends_at_the_absolute_lifetime():
+    now = 0.0
+    sessions = signer(lambda: now)
+    token = sessions.token(Session("ann", (), id=7, started=0))
+    for day in range(1, 30):
+        now = day * DAY
+        token = sessions.token(sessions.read(token).session)
+    now = 30 * DAY
+    assert sessions.read(token) is None
+
+
+def test_tokens_are_compatible_with_version_0_1_0():
+    sessions = signer(lambda: 20 * DAY)
+    body = urlsafe_b64encode(json.dumps(["ann", ["clerk"], int(33 * DAY)]).encode()).rstrip(b"=")
+    old = sessions.read((body + b"." + sessions._signature(body)).decode()).session
+    assert (old.user, old.roles, old.started) == ("ann", ("clerk",), 19 * DAY * 1000)
+    renewed = sessions.token(old)
+    assert sessions.read(renewed).session == old
+    user, roles, end = json.loads(urlsafe_b64decode(renewed.partition(".")[0] + "=="))
+    assert (user, roles, int(end)) == ("ann", ["clerk"], 34 * DAY)
+
+
+def test_a_comment_ends_with_its_line_and_semicolons_separate_keys():
+    first, second = new_key("ann", [])[1], new_key("bob", ["clerk"])[1]
+    text = f"# for the till; ask first\n{first.line()};{second.line()} # two; of them\n"
+    assert parse_keys(text, "") == (first, second)
+    with pytest.raises(ValueError, match="keys, line 3"):
+        parse_keys(text + "nonsense", "keys")
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_keys_and_secrets_are_read_as_editors_save_them(tmp_path, encoding):
+    key = new_key("till", [])[1]
+    file = tmp_path / "api.keys"
+    file.write_bytes(f"{key.line()}\r\n".encode(encoding))
+    assert keys_in_file(file)() == (key,)
+    assert secret_of(f"file:{file}", "[auth] secret") == key.line()
+
+
+def test_a_key_file_that_breaks_is_logged_once(tmp_path):
+    file, log = tmp_path / "api.keys", []
+    file.write_text(new_key("till", [])[1].line())
+    read = keys_in_file(file, log.append)
+    file.write_text("nonsense")
+    assert read() == read() == ()
+    assert len(log) == 1
+    assert f"{file}, line 1" in log[0]
+
+
+def test_a_password_matches_in_either_unicode_form():
+    composed, decomposed = "caf\u00e9", "cafe\u0301"
+
+    def stored(password, cost):
+        key = hashlib.scrypt(password.encode(), salt=b"salt", n=cost, r=8, p=1, maxmem=2**28)
+        return f"scrypt${cost}$8$1$c2FsdA==${b64encode(key).decode()}"
+
+    quick = QUICK.set(True)
+    try:
+        assert verify_password(composed, make_password_hash(decomposed, b"s"))
+        assert verify_password(decomposed, make_password_hash(composed, b"s"))
+    finally:
+        QUICK.reset(quick)
+    assert verify_password(decomposed, stored(decomposed, 2))  # hashed by 0.1.0
+    assert not verify_password("cafe", stored(composed, 2))
+    assert verify_password("tea", stored("tea", 2**16))
 
 
 def test_nodes_know_each_others_sessions(tmp_path: Path) -> None:
     spec = Served(HALL).spec
     one, again = (credentials_of(spec, tmp_path / "one", environment={}) for _ in range(2))
     other = credentials_of(spec, tmp_path / "two", environment={})
-    token = one.sessions.token("ann", ())
+    ann = Session("ann", (), id=1, started=time.time_ns() // 10**6)
+    token = one.sessions.token(ann)
     assert again.sessions.read(token) is not None, "after a restart"
     assert other.sessions.read(token) is None, "nodes that share nothing"
     assert (tmp_path / "one" / SESSION_KEY).stat().st_mode & 0o077 == 0
     shared = [credentials_of(spec, tmp_path / name, b"cluster" * 3) for name in ("three", "four")]
-    assert shared[0].sessions.read(shared[1].sessions.token("ann", ())) is not None
+    assert shared[0].sessions.read(shared[1].sessions.token(ann)) is not None
     assert not (tmp_path / "three").exists()
 
 

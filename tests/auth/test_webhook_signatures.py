@@ -77,3 +77,14 @@ def test_invalid_input_is_rejected(scheme: str, secret: str) -> None:
     with pytest.raises(ValueError, match=r".") as raised:
         WebhookVerifier(scheme, secret)
     assert "no base64" not in str(raised.value)
+
+
+@pytest.mark.parametrize("scheme", ["standard", "svix"])
+@pytest.mark.parametrize("prefix", ["webhook", "svix"])
+def test_svix_headers_and_secrets_without_padding(scheme, prefix):
+    key = b"0123456789abcdef"
+    hook = at(5, scheme, "whsec_" + b64encode(key).decode().rstrip("="))
+    signature = "v1," + b64encode(hmac.digest(key, b"m1.5.{}", "sha256")).decode()
+    headers = {f"{prefix}-id": "m1", f"{prefix}-timestamp": "5", f"{prefix}-signature": signature}
+    assert hook.signed(headers, b"{}")
+    assert not hook.signed(headers, b"[]")

@@ -232,6 +232,19 @@ def test_one_client_too_many_is_turned_away() -> None:
     run(test)
 
 
+def test_probes_are_served_beyond_the_connection_limit():
+    async def test():
+        async with serving(limits=ServeLimits(connections=1, probe_connections=2)) as server:
+            await server.client().ask("GET", "/add/1/2")
+            silent = [server.client() for _ in range(5)]
+            for probe in ("health", "ready"):
+                assert (await server.client().ask("GET", f"/__soma/{probe}"))[0] == 200
+            assert (await server.client().ask("GET", "/add/1/2"))[0] == 503
+            assert (await silent[0].answer())[0] == 503
+
+    run(test)
+
+
 def test_handlers_cannot_inject_headers() -> None:
     async def test() -> None:
         async with serving() as server:

@@ -80,9 +80,14 @@ def test_unusable_status(status: Any) -> None:
         reply({"_status": status})
 
 
-@pytest.mark.parametrize("status", ["x", "404", None, 2.5, True, {"error": "no"}])
-def test_a_status_that_is_no_int_means_200(status: Any) -> None:
-    assert reply({"_status": status, "_body": ()}).status == 200
+@pytest.mark.parametrize("status", ["x", None, 2.5, True, {"error": "no"}])
+def test_a_status_that_is_no_number_is_an_error(status: Any) -> None:
+    with pytest.raises(SomaError, match="status must be an Int"):
+        reply({"_status": status, "_body": ()})
+
+
+def test_a_status_may_be_a_string_of_digits() -> None:
+    assert reply({"_status": "404", "_body": ()}).status == 404
 
 
 @pytest.mark.parametrize(

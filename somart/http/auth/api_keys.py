@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from ...base.atomic_files import write_atomic
+from ...base.text_decoding import TextDecodingError, decode_text
 
 PREFIX = "soma_"
 """Lets scanners of repositories recognise a key that got there by mistake."""
@@ -46,15 +47,13 @@ def parse_keys(text: str, place: str) -> tuple[ApiKey, ...]:
     """The keys of a text, which may hold comments. Raises ValueError with the line's number: the
     line itself may hold a secret."""
     found = []
-    for number, line in enumerate(re.split(r"[\n;]", text), 1):
-        line = line.partition("#")[0].strip()
-        if not line:
-            continue
-        parts = _LINE.fullmatch(line)
-        if parts is None:
-            raise ValueError(f"{place}, line {number}: no key as `soma auth new` writes it")
-        roles = () if parts[2] == "-" else tuple(parts[2].split(","))
-        found.append(ApiKey(parts[1], roles, parts[3]))
+    for number, line in enumerate(text.split("\n"), 1):
+        for entry in filter(None, map(str.strip, line.partition("#")[0].split(";"))):
+            parts = _LINE.fullmatch(entry)
+            if parts is None:
+                raise ValueError(f"{place}, line {number}: no key as `soma auth new` writes it")
+            roles = () if parts[2] == "-" else tuple(parts[2].split(","))
+            found.append(ApiKey(parts[1], roles, parts[3]))
     return tuple(found)
 
 
@@ -74,18 +73,28 @@ class ApiKeyStore:
         return found
 
 
-def keys_in_file(path: Path) -> Callable[[], tuple[ApiKey, ...]]:
-    """Reads a file again whenever it has changed, so that a key that was taken out is void at once.
-    A file that cannot be read any more holds none. Raises OSError and ValueError now."""
+def keys_in_file(
+    path: Path, log: Callable[[str], None] | None = None
+) -> Callable[[], tuple[ApiKey, ...]]:
+    """Return a function that gives the file's current keys, so that a deleted key is void at once.
+
+    Raises OSError or ValueError now. If the file becomes unreadable later, it holds no keys, and
+    `log` is told once.
+    """
     known = _parse_file(path)
+    problem = ""
 
     def read() -> tuple[ApiKey, ...]:
-        nonlocal known
+        nonlocal known, problem
         try:
             if _file_signature(path) != known[0]:
                 known = _parse_file(path)
-        except (OSError, ValueError):
+        except (OSError, ValueError) as error:
+            if log is not None and str(error) != problem:
+                log(f"error: all API keys are rejected until this is fixed: {error}")
+            problem = str(error)
             return ()
+        problem = ""
         return known[1]
 
     return read
@@ -94,7 +103,7 @@ def keys_in_file(path: Path) -> Callable[[], tuple[ApiKey, ...]]:
 def add_to_file(path: Path, key: ApiKey) -> None:
     """Adds a key to a file, which is made for its owner only. Raises OSError, and ValueError for a
     file that holds something else."""
-    before = path.read_text("utf-8") if path.exists() else ""
+    before = _read_file(path) if path.exists() else ""
     parse_keys(before, str(path))
     separator = "\n" if before and not before.endswith("\n") else ""
     write_atomic(path, f"{before}{separator}{key.line()}\n".encode())
@@ -102,7 +111,14 @@ def add_to_file(path: Path, key: ApiKey) -> None:
 
 def _parse_file(path: Path) -> tuple[tuple[int, int], tuple[ApiKey, ...]]:
     state = _file_signature(path)
-    return state, parse_keys(path.read_text("utf-8"), str(path))
+    return state, parse_keys(_read_file(path), str(path))
+
+
+def _read_file(path: Path) -> str:
+    try:
+        return decode_text(path.read_bytes())
+    except TextDecodingError as error:
+        raise ValueError(f"{path}, {error}") from None
 
 
 def _file_signature(path: Path) -> tuple[int, int]:

@@ -4,16 +4,17 @@ secrets that these name. Whatever is missing is told when the node starts."""
 from __future__ import annotations
 
 import secrets
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from ...base.atomic_files import make_folder, write_atomic
 from ...model.program_spec import ManifestSpec, ProgramSpec
+from ...txn.sessions import lifetimes_of
 from .api_keys import ApiKeyStore, keys_in_file, parse_keys
 from .secrets import MissingSecret, file_of, secret_of
-from .sessions import LIFETIME, SessionSigner
+from .sessions import SessionSigner
 from .webhook_signatures import WINDOW, WebhookVerifier
 
 SESSION_KEY = "session.key"
@@ -25,11 +26,13 @@ _SHORTEST = 16
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """What callers can show. `sessions` are always there, for `sign_in`."""
+    """What callers can show. `sessions` are always there, for `sign_in`. `secret` is
+    `[auth] secret`, the only secret that is the same on all nodes and outside the data."""
 
     sessions: SessionSigner
     keys: ApiKeyStore | None = None
     webhooks: Mapping[str, WebhookVerifier] = field(default_factory=dict)
+    secret: bytes = field(default=b"", repr=False)
 
 
 def credentials_of(
@@ -37,19 +40,21 @@ def credentials_of(
     data: Path | None = None,
     shared: bytes | None = None,
     environment: Mapping[str, str] | None = None,
+    log: Callable[[str], None] | None = None,
 ) -> Credentials:
     """The credentials of a program whose data lie in `data`; `shared` is the secret that its nodes
     have in common. Raises MissingSecret, which says what to do."""
     manifest = spec.manifest
     secret = _session_secret(spec, data, shared, environment)
-    lifetime = float(manifest.auth.get("session_hours", LIFETIME / 3_600)) * 3_600
+    idle_hours, max_hours = lifetimes_of(spec)
     return Credentials(
-        SessionSigner(secret, spec.name, lifetime),
-        _keys(manifest.auth.get("keys", ""), environment),
+        SessionSigner(secret, spec.name, idle_hours * 3_600, max_hours * 3_600),
+        _keys(manifest.auth.get("keys", ""), environment, log),
         {
             name: _webhook(name, section, environment)
             for name, section in _used_webhooks(spec, manifest).items()
         },
+        secret if manifest.auth.get("secret") else b"",
     )
 
 
@@ -97,14 +102,16 @@ def _persistent_secret(path: Path) -> bytes:
         raise MissingSecret(f'{reason}; or name one: [auth] secret = "env:NAME"') from None
 
 
-def _keys(reference: str, environment: Mapping[str, str] | None) -> ApiKeyStore | None:
+def _keys(
+    reference: str, environment: Mapping[str, str] | None, log: Callable[[str], None] | None
+) -> ApiKeyStore | None:
     if not reference:
         return None
     place = "[auth] keys"
     path = file_of(reference)
     try:
         if path is not None:
-            return ApiKeyStore(keys_in_file(path))
+            return ApiKeyStore(keys_in_file(path, log))
         found = parse_keys(secret_of(reference, place, environment), reference)
     except FileNotFoundError:
         hint = "`soma auth new NAME --keys FILE` makes a key, and the file"

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
+import unicodedata
 from base64 import b64decode, b64encode
 from contextvars import ContextVar
 
@@ -20,7 +21,12 @@ QUICK: ContextVar[bool] = ContextVar("somart_quick_hashes", default=False)
 
 SALT_BYTES = 16
 HASH_BYTES = 32
-MEMORY_MAX = 64 * 1024 * 1024
+MEMORY_MAX = 160 * 1024 * 1024
+"""Enough to verify imported hashes with N = 2^17, the largest that OWASP recommends."""
+
+NORMALIZED_CHARS = 1_024
+"""Longer passwords are hashed as they are: normalization takes quadratic time at worst."""
+
 _HASH = re.compile(
     r"scrypt\$([0-9]{1,8})\$([0-9]{1,3})\$([0-9]{1,3})\$([A-Za-z0-9+/=]+)\$([A-Za-z0-9+/=]+)"
 )
@@ -29,7 +35,7 @@ _HASH = re.compile(
 def make_password_hash(password: str, salt: bytes) -> str:
     """The text to store for a password. Takes a while, on purpose."""
     cost = 2 if QUICK.get() else COST
-    key = _key(password, salt, cost, BLOCK, PARALLEL, HASH_BYTES)
+    key = _key(_spellings(password)[0], salt, cost, BLOCK, PARALLEL, HASH_BYTES)
     texts = (b64encode(part).decode("ascii") for part in (salt, key))
     return "$".join(("scrypt", str(cost), str(BLOCK), str(PARALLEL), *texts))
 
@@ -39,14 +45,23 @@ def verify_password(password: str, stored: str) -> bool:
     long: the time must not tell which users there are."""
     found = _HASH.fullmatch(stored)
     if found is None:
-        make_password_hash(password, b"\0" * SALT_BYTES)
+        for spelling in _spellings(password):
+            make_password_hash(spelling, b"\0" * SALT_BYTES)
         return False
     cost, block, parallel = (int(part) for part in found.group(1, 2, 3))
     try:
         salt, key = (b64decode(part, validate=True) for part in found.group(4, 5))
-        return hmac.compare_digest(_key(password, salt, cost, block, parallel, len(key)), key)
+        tried = [_key(one, salt, cost, block, parallel, len(key)) for one in _spellings(password)]
+        return any(hmac.compare_digest(one, key) for one in tried)
     except ValueError:  # parameters that scrypt refuses, or too much memory
         return False
+
+
+def _spellings(password: str) -> list[str]:
+    """Return the NFC form (RFC 8265), then the form as typed, which version 0.1.0 hashed."""
+    if len(password) > NORMALIZED_CHARS:
+        return [password]
+    return list(dict.fromkeys([unicodedata.normalize("NFC", password), password]))
 
 
 def _key(password: str, salt: bytes, cost: int, block: int, parallel: int, size: int) -> bytes:

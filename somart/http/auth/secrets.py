@@ -6,6 +6,8 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
+from ...base.text_decoding import TextDecodingError, decode_text
+
 ENVIRONMENT = "env:"
 FILE = "file:"
 
@@ -29,9 +31,10 @@ def secret_of(reference: str, place: str, environment: Mapping[str, str] | None 
     path = file_of(reference)
     if path is not None:
         try:
-            found = path.read_text("utf-8").strip()
-        except (OSError, UnicodeDecodeError) as error:
-            reason = getattr(error, "strerror", None) or "it is not UTF-8"
+            found = decode_text(path.read_bytes()).strip()
+        except (OSError, TextDecodingError) as error:
+            # The decoder's message would quote a byte of the secret.
+            reason = error.strerror if isinstance(error, OSError) else "it is not UTF-8"
             raise MissingSecret(f"{place} in soma.toml: cannot read '{path}': {reason}") from None
         if not found:
             raise MissingSecret(f"{place} in soma.toml: '{path}' is empty")

@@ -1,5 +1,4 @@
-"""Sessions: a signed text that names a user until a time. The node keeps nothing of them, so every
-node that has the secret accepts them."""
+"""Session cookies: signed tokens that every node with the secret accepts."""
 
 from __future__ import annotations
 
@@ -11,58 +10,78 @@ from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable
 from typing import NamedTuple
 
-LIFETIME = 14 * 86_400.0
-"""Seconds from the last renewal to the end of a session."""
+from ...txn.sessions import Session
 
 _RENEWED_AFTER = 0.25
-"""The share of its lifetime after which a session that is in use begins anew."""
+"""The share of the idle lifetime after which the cookie of an active session is renewed."""
 
 _LONGEST = 3_800
-"""Browsers keep cookies of up to 4096 bytes, their names and attributes included."""
+"""Browsers store cookies of up to 4096 bytes, including name and attributes."""
+
+_DIGITS = 20
 
 
-class Session(NamedTuple):
-    """Who has logged in. `stale`: it is time to renew it."""
+class SessionToken(NamedTuple):
+    """A token that has a valid signature and has not expired. `stale`: it should be renewed."""
 
-    user: str
-    roles: tuple[str, ...]
+    session: Session
     stale: bool = False
 
 
 class SessionSigner:
-    """Makes and reads the tokens of one program."""
+    """Writes and verifies the tokens of one program. Lifetimes are in seconds."""
 
     def __init__(
         self,
         secret: bytes,
         program: str,
-        lifetime: float = LIFETIME,
+        lifetime: float,
+        max_lifetime: float,
         clock: Callable[[], float] = time.time,
     ) -> None:
-        # Programs that share a secret must not take each other's sessions.
+        # Programs that share a secret must not accept each other's sessions.
         self._key = hmac.digest(secret, f"soma session {program}".encode(), hashlib.sha256)
-        self.lifetime = lifetime
+        self._lifetime = lifetime
+        self._max_lifetime = max_lifetime
         self._clock = clock
 
-    def token(self, user: str, roles: tuple[str, ...]) -> str:
-        """The text of a session that begins now. Raises ValueError when no cookie could hold it."""
-        content = json.dumps([user, list(roles), int(self._clock() + self.lifetime)])
+    def seconds_left(self, session: Session) -> float:
+        """Return how long a token for this session would be valid if it were written now."""
+        return min(self._lifetime, session.started / 1000 + self._max_lifetime - self._clock())
+
+    def token(self, session: Session) -> str:
+        """Return the token of a session. Raises ValueError if no cookie could hold it."""
+        end = int(self._clock() + self.seconds_left(session))
+        # Version 0.1.0 reads exactly `[user, roles, end]`. The other fields travel as the fraction
+        # of `end`, so that its nodes accept these tokens during a rolling upgrade.
+        fields = "".join(
+            f"{n:0{_DIGITS}}" for n in (session.id, session.started, session.generation)
+        )
+        content = f"[{json.dumps(session.user)}, {json.dumps(session.roles)}, {end}.{fields}]"
         body = urlsafe_b64encode(content.encode()).rstrip(b"=")
         token = (body + b"." + self._signature(body)).decode("ascii")
         if len(token) > _LONGEST:
             raise ValueError("the names of the user and the roles are too long for a session")
         return token
 
-    def read(self, token: str) -> Session | None:
-        """The session of a token; None when it is over, or not one of ours."""
-        body, _, mark = token.encode("utf-8", "replace").partition(b".")
-        if not hmac.compare_digest(self._signature(body), mark):
+    def read(self, token: str) -> SessionToken | None:
+        """Return the session of a token, or None if the token has expired or is not ours."""
+        body, _, signature = token.encode("utf-8", "replace").partition(b".")
+        if not hmac.compare_digest(self._signature(body), signature):
             return None
-        user, roles, end = json.loads(urlsafe_b64decode(body + b"=" * (-len(body) % 4)))
-        left = end - self._clock()
-        if left <= 0:
+        content = urlsafe_b64decode(body + b"=" * (-len(body) % 4))
+        user, roles, number = json.loads(content, parse_float=str, parse_int=str)
+        end, _, digits = number.partition(".")
+        now = self._clock()
+        fields = [int(digits[at : at + _DIGITS]) for at in range(0, len(digits), _DIGITS)]
+        if not fields:  # written by version 0.1.0: its last renewal counts as the login
+            started = max(0, int(min(now, int(end) - self._lifetime) * 1000))
+            fields = [int.from_bytes(hashlib.sha256(body).digest()[:7]), started]
+        session = Session(user, tuple(roles), *fields)
+        left, renewed = int(end) - now, self.seconds_left(session)
+        if min(left, renewed) <= 0:
             return None
-        return Session(user, tuple(roles), left < self.lifetime * (1 - _RENEWED_AFTER))
+        return SessionToken(session, stale=renewed - left > self._lifetime * _RENEWED_AFTER)
 
     def _signature(self, body: bytes) -> bytes:
         return urlsafe_b64encode(hmac.digest(self._key, body, hashlib.sha256)).rstrip(b"=")

@@ -17,7 +17,9 @@ WINDOW = 300.0
 """Seconds that the clocks of both sides, and the way between them, may differ."""
 
 PLAIN = "plain"
-SCHEMES = ("github", "stripe", "standard", "slack", PLAIN)
+SCHEMES = ("github", "stripe", "standard", "svix", "slack", PLAIN)
+_BASE64 = ("standard", "svix")
+"""The schemes whose secret is `whsec_` and Base64."""
 
 Headers = Mapping[str, str]
 
@@ -43,7 +45,7 @@ class WebhookVerifier:
                 "the scheme `plain` needs `header`, the name of the signature's header"
             )
         self.scheme = scheme
-        self._secret = _standard_secret(secret) if scheme == "standard" else secret.encode()
+        self._secret = _standard_secret(secret) if scheme in _BASE64 else secret.encode()
         self._header = header.lower()
         self._window = window
         self._clock = clock
@@ -65,11 +67,15 @@ class WebhookVerifier:
         return self._is_recent(sent) & _any_same(expected, marks)
 
     def _standard(self, headers: Headers, body: bytes) -> bool:
-        number, sent = headers.get("webhook-id", ""), headers.get("webhook-timestamp", "")
+        """Standard Webhooks, under its own header names or those of Svix."""
+        prefix = "webhook" if "webhook-signature" in headers else "svix"
+        number, sent = headers.get(f"{prefix}-id", ""), headers.get(f"{prefix}-timestamp", "")
         mac = self._mac(f"{number}.{sent}.".encode() + body)
-        marks = [mark for mark in _get(headers, "webhook-signature", " ") if mark]
+        marks = [mark for mark in _get(headers, f"{prefix}-signature", " ") if mark]
         expected = "v1," + b64encode(mac).decode("ascii")
         return bool(number) & self._is_recent(sent) & _any_same(expected, marks)
+
+    _svix = _standard
 
     def _slack(self, headers: Headers, body: bytes) -> bool:
         sent = headers.get("x-slack-request-timestamp", "")
@@ -106,6 +112,7 @@ def _any_same(expected: str, given: list[str]) -> bool:
 
 def _standard_secret(secret: str) -> bytes:
     try:
-        return b64decode(secret.removeprefix("whsec_"), validate=True)
+        digits = secret.removeprefix("whsec_").rstrip("=")
+        return b64decode(digits + "=" * (-len(digits) % 4), validate=True)
     except (NotBase64, ValueError):
         raise ValueError("a secret of Standard Webhooks is Base64 behind `whsec_`") from None

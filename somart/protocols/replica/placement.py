@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from ...base.timer_ticks import due_table, operator_actions_table
 from ...storage.history.entity_history import HISTORY
 from ...txn.job_outbox import OUTBOX
+from ...txn.sessions import REVOCATIONS, revokes_sessions
 from ...txn.state_machine import SINCE, timed_states
 
 if TYPE_CHECKING:
@@ -38,6 +39,9 @@ def placements_of(spec: ProgramSpec) -> dict[str, Placement]:
             if any(timer.kind == "every" for timer in cell.soma_timers):
                 place = Placement(cell.soma_path, cell.soma_scale.consistency)
                 found[due_table(cell.soma_path)] = place  # whoever leads next goes on from there
+    if found and revokes_sessions(spec):
+        # A program that stays available in a partition must still accept its sessions there.
+        found[REVOCATIONS] = next(iter(found.values()))._replace(copies=None, stamped=False)
     return found
 
 
@@ -48,7 +52,10 @@ def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:
     for cell in spec.all_cells:
         if cell.soma_scale is not None and cell.soma_scale.consistency == STRONG:
             found.update(_placements_of(cell, cell.soma_scale))
-    return frozenset({*found, ANSWERS}) if found else frozenset()
+    if not found:
+        return frozenset()
+    strong_revocations = revokes_sessions(spec) and REVOCATIONS not in placements_of(spec)
+    return frozenset({*found, ANSWERS, *([REVOCATIONS] if strong_revocations else [])})
 
 
 def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:

@@ -1,0 +1,125 @@
+"""Login sessions as handlers see them: starting one, and revoking one or all of a user's.
+
+A session is a signed cookie (`http/auth/sessions.py`), so only revocations are stored. Their table
+is replicated like the program's memory, and each row expires with the last session it can affect.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import secrets
+from collections.abc import Iterator
+from contextvars import ContextVar
+from types import CodeType
+from typing import TYPE_CHECKING, NamedTuple
+
+from ..storage.table import Table, TableEntry
+from .slot_properties import SlotRules
+from .transaction import Transaction
+
+if TYPE_CHECKING:
+    from ..backends.engine import Engine
+    from ..model.program_spec import ProgramSpec
+
+REVOCATIONS = "#revocations"
+
+IDLE_HOURS = 14 * 24
+"""Default of `[auth] session_hours`: a session ends when it has not been used for this long."""
+
+MAX_HOURS = 30 * 24
+"""Default of `[auth] session_max_hours`: a session ends this long after the login."""
+
+_HOUR_MS = 3_600_000
+
+
+class Session(NamedTuple):
+    """A login. `id` and `started` (ms) stay the same when its cookie is renewed.
+
+    `generation` is the user's last revocation at the time of the login. Comparing generations
+    instead of times keeps revocation independent of the nodes' clocks.
+    """
+
+    user: str
+    roles: tuple[str, ...]
+    id: int
+    started: int
+    generation: int = 0
+
+
+CURRENT_SESSION: ContextVar[Session | None] = ContextVar("somart_session", default=None)
+"""The session of the request that is being handled, for `sign_out()`."""
+
+
+def lifetimes_of(spec: ProgramSpec) -> tuple[float, float]:
+    """Return the idle and the absolute lifetime of a program's sessions, in hours."""
+    idle = float(spec.manifest.auth.get("session_hours", IDLE_HOURS))
+    return idle, float(spec.manifest.auth.get("session_max_hours", max(idle, MAX_HOURS)))
+
+
+def revokes_sessions(spec: ProgramSpec) -> bool:
+    """Return whether the program calls `sign_out`; other programs need no revocation table.
+
+    This inspects the compiled handlers, so it also holds for packages built by version 0.1.0.
+    """
+    methods = (member for cell in spec.all_cells for member in vars(cell).values())
+    codes = (method.__code__ for method in methods if hasattr(method, "__code__"))
+    return any("sign_out" in _names_in(code) for code in codes)
+
+
+def _names_in(code: CodeType) -> Iterator[str]:
+    yield from code.co_names
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _names_in(constant)
+
+
+class SessionRegistry:
+    """Starts and revokes the sessions of one app. Create it before the engine opens its data."""
+
+    def __init__(self, spec: ProgramSpec, engine: Engine) -> None:
+        self._clock = engine.clock
+        self._lifetime = int(lifetimes_of(spec)[1] * _HOUR_MS)
+        self.table: Table | None = None
+        if revokes_sessions(spec):
+            # Persistent in any program, because a cookie outlives a restart.
+            self.table = engine.table(REVOCATIONS, SlotRules(persistent=True, ttl=self._lifetime))
+
+    def start(self, transaction: Transaction, user: str, roles: tuple[str, ...]) -> Session:
+        """Return a new session, which the user's earlier revocations do not affect."""
+        generation = self._read(transaction, _user_key(user))
+        return Session(user, roles, secrets.randbits(63), self._clock(), generation)
+
+    def revoke(self, transaction: Transaction, session: Session) -> None:
+        """Revoke one session, including every renewed copy of its cookie."""
+        self._write(transaction, _session_key(session), 1)
+
+    def revoke_user(self, transaction: Transaction, user: str) -> None:
+        """Revoke all sessions that the user has now."""
+        key = _user_key(user)
+        # A time rather than a count, so that it still increases after the row has expired.
+        self._write(transaction, key, max(self._clock(), self._read(transaction, key) + 1))
+
+    def is_revoked(self, transaction: Transaction, session: Session) -> bool:
+        """Return whether a session has been revoked, as far as the transaction can see."""
+        return (
+            self._read(transaction, _session_key(session)) > 0
+            or self._read(transaction, _user_key(session.user)) > session.generation
+        )
+
+    def _read(self, transaction: Transaction, key: str) -> int:
+        entry = None if self.table is None else transaction.read(self.table, key)
+        return 0 if entry is None else int(entry.value)
+
+    def _write(self, transaction: Transaction, key: str, value: int) -> None:
+        if self.table is not None:
+            now = self._clock()
+            transaction.write(self.table, key, TableEntry(value, now, now + self._lifetime))
+
+
+def _session_key(session: Session) -> str:
+    return f"session {session.id}"
+
+
+def _user_key(user: str) -> str:
+    """A digest, so that the name of a deleted user does not stay in the table."""
+    return "user " + hashlib.sha256(user.encode("utf-8", "surrogatepass")).hexdigest()
