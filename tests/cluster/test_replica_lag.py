@@ -64,7 +64,7 @@ def test_five_faults_are_on_the_page_of_any_node(tmp_path: Path) -> None:
         expect(todo.filter(has_text="every 1 s")).to_contain_text(re.compile(r"cell:12 on n\d"))
         both = ", ".join(sorted((leader.name, other.name)))
         expect(todo.filter(has_text="share")).to_contain_text(f"nodes.cell:8 on {both}2 times")
-        expect(todo.filter(has_text="Notes.pay")).to_contain_text("was given up")
+        expect(todo.filter(has_text="Notes.pay")).to_contain_text("dead-letter queue")
         expect(page.locator("#changes")).to_contain_text(re.compile("share began to fail.*build"))
 
         other.signal(signal.SIGSTOP)
