@@ -103,7 +103,8 @@ def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:
     assert messages(load(tmp_path)) == [f"cannot read '{tmp_path}': Is a directory (os error 21)"]
     binary = tmp_path / "binary.cell"
     binary.write_bytes(b"cell A { \xff }")
-    assert messages(load(binary)) == [f"cannot read '{binary}': stream did not contain valid UTF-8"]
+    cause = "stream did not contain valid UTF-8 (line 1: byte 0xFF is not valid UTF-8)"
+    assert messages(load(binary)) == [f"cannot read '{binary}': {cause}"]
     assert messages(load("a\0b"))[0].startswith("cannot read ")
 
 
