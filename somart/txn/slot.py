@@ -25,7 +25,8 @@ from ..storage.table import IncrementEntry, Table, TableEntry
 from ..storage.value_codec import encode, storable
 from ..values import Lambda, Value, text
 from ..values.json_codec import looks_like_json
-from ..values.numbers import as_int
+from ..values.number_coercion import as_int
+from ..values.slot_keys import key_for_write
 from .index_scan import IndexScanner
 from .slot_properties import rules_of
 from .transaction import CURRENT, PendingWrites, Transaction
@@ -242,7 +243,7 @@ class Slot:
     def set(self, key: Value, value: Value) -> Value:
         """Inserts or replaces; gives unit. Raises SomaError when a rule forbids it."""
         if key.__class__ is not str:
-            key = text(key)
+            key = key_for_write(key, value)
         if self._free:
             CURRENT.get().write(self._table, key, TableEntry(storable(value)))
         else:
@@ -262,7 +263,7 @@ class Slot:
         self, key: Value, amount: Value, default: Value, operator: Callable[[Value, Value], Value]
     ) -> Value:
         if key.__class__ is not str:
-            key = text(key)
+            key = key_for_write(key, amount)
         value = self.get(key)
         before = default if value is None else value
         after = operator(before, amount)

@@ -62,10 +62,3 @@ def parse_int(s: str) -> int | None:
 def parse_float(s: str) -> float | None:
     """Return the Float that `s` spells: a decimal, or `inf`, `infinity` or `nan` in any case."""
     return float(s) if _FLOAT.fullmatch(s) is not None else None
-
-
-def as_int(v: object) -> int:
-    """Read the count of a slot query; see `number_coercion.as_int`."""
-    from . import number_coercion
-
-    return number_coercion.as_int(v)
