@@ -12,6 +12,7 @@ import re
 
 from ..model.query import STATE, STATE_OF
 from ..values import Value, text
+from ..values.number_coercion import is_formatted_number
 from ..values.numbers import I64_MAX, I64_MIN, int_to_float, parse_float
 
 UNIT, NUMBER, TEXT, BOOL = 1, 2, 4, 8
@@ -57,7 +58,9 @@ def _string_index_key(value: str) -> tuple[Place, int]:
     if len(value) > _LONGEST:
         return _encodable(value[:_LONGEST])[0], TEXT | ROUGH
     sort = TEXT
-    if value and value[0] in _FIRST_OF_NUMERALS and parse_float(value) is not None:
+    if value[:1] in _FIRST_OF_NUMERALS and (
+        parse_float(value) is not None or is_formatted_number(value)
+    ):
         sort = TEXT | NUMERAL
     if value.isascii():
         return value, sort

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ...base.limits import HISTORY_KEEP
 from ...txn.call_context import BY_HAND, CallContext
 from ...txn.slot_properties import SlotRules
 from ...txn.transaction import Transaction
@@ -28,9 +29,6 @@ rows reach other nodes, which is under etcd."""
 KEEP, DAYS = 12, 90
 """What `[history]` in soma.toml says unless it is there: transitions for each entity, and the days
 for which each is kept."""
-
-_MOST = 1_000
-"""All lines of an entity are shown at once, and go to a new node in one message."""
 
 _DAY_MS = 86_400_000
 _NOBODY = CallContext("", "")
@@ -55,7 +53,7 @@ class EntityHistory:
     ) -> None:
         self._states = states
         self._cell = cell
-        self._keep = min(int(settings.get("keep", KEEP)), _MOST)
+        self._keep = min(int(settings.get("keep", KEEP)), HISTORY_KEEP)
         self._life = int(settings.get("days", DAYS) * _DAY_MS)
         rules = SlotRules(persistent=states.durable, ttl=DAYS * _DAY_MS)  # each row has its own end
         self.table = engine.table(states.name + HISTORY, rules)
