@@ -24,6 +24,7 @@ from ..backends.sqlite.disk_health import is_disk_full
 from ..backends.sqlite.engine import StandaloneEngine
 from ..base.build_certificate import mismatch
 from ..base.gc_tuning import tuned_gc
+from ..base.standard_streams import replace_closed_streams
 from ..base.thread_stacks import recursion_limit
 from ..cluster.bus.program_links import Links
 from ..cluster.bus.server import Bus
@@ -92,6 +93,7 @@ def main(
     `static_root` is the folder `static/` of a program that is no package on disk. A package that
     was `built` starts only while it fits its certificate, or with `--unverified`.
     """
+    replace_closed_streams()
     parser = make_parser(prog or spec.package or spec.name, spec.manifest.description or None)
     parser.add_argument("--version", action="version", version=spec.manifest.version)
     if built:
