@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Any
+from functools import partial
 
 import pytest
 import trio
@@ -184,15 +184,23 @@ def test_names_of_calls_that_do_not_run_mean_nothing() -> None:
 def test_other_hosts_do_not_learn_of_calls(monkeypatch: pytest.MonkeyPatch) -> None:
     sent: list[bytes] = []
 
-    async def open_tcp(host: str, port: int, tls: bool) -> Any:
-        ours, theirs = trio.testing.memory_stream_pair()
-        stream = Recording(ours, sent)
-        await theirs.send_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
-        return stream
+    async def answer(stream: trio.SocketStream) -> None:
+        sent.append(await stream.receive_some())
+        await stream.send_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
 
-    monkeypatch.setattr("somart.std.http_exchange.open_tcp", open_tcp)
+    async def connect_to_recorder(nursery: trio.Nursery) -> None:
+        (listener,) = await nursery.start(partial(trio.serve_tcp, answer, 0, host="127.0.0.1"))
+        connect = partial(trio.testing.open_stream_to_socket_listener, listener)
+        monkeypatch.setattr(trio, "open_tcp_stream", lambda *_, **__: connect())
+        monkeypatch.setenv("no_proxy", "*")
 
     async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            await connect_to_recorder(nursery)
+            await call_all()
+            nursery.cancel_scope.cancel()
+
+    async def call_all() -> None:
         with App(ProgramSpec("own", (Caller, Outside)), StandaloneEngine(None)) as app:
             app.calls.ports.add(8080)
             for url in ("http://example.org", "http://example.org:8080", "http://127.0.0.1"):
@@ -203,24 +211,3 @@ def test_other_hosts_do_not_learn_of_calls(monkeypatch: pytest.MonkeyPatch) -> N
 
     trio.run(main)
     assert [b"Soma-Call" in head for head in sent] == [False, True, True]
-
-
-class Recording:
-    """A stream that notes what is sent."""
-
-    def __init__(self, stream: Any, sent: list[bytes]) -> None:
-        self._stream = stream
-        self._sent = sent
-
-    async def send_all(self, data: bytes) -> None:
-        self._sent.append(data)
-        await self._stream.send_all(data)
-
-    async def receive_some(self, count: int) -> bytes:
-        return bytes(await self._stream.receive_some(count))
-
-    async def __aenter__(self) -> Recording:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        await self._stream.aclose()
