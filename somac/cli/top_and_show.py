@@ -12,6 +12,8 @@ from datetime import datetime
 from typing import Any
 from urllib.parse import quote
 
+from somart.base.log_escaping import printable
+
 from .process_setup import INTERRUPTED
 from .terminal import print_error, print_stdout
 
@@ -53,8 +55,17 @@ def show(address: str, entity: str, as_json: bool) -> int:
     elif found:
         print_stdout("\n\n".join("\n".join(entity_lines(one)) for one in found))
     else:
-        print_error(f"no entity has the id '{entity}'")
+        print_error(f"no entity has the id '{printable(entity)}'")
     return 0 if found else 1
+
+
+def _escaped(value: Any) -> Any:
+    """Return JSON data with control characters escaped, so no client can drive the terminal."""
+    if isinstance(value, dict):
+        return {printable(key): _escaped(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_escaped(item) for item in value]
+    return printable(value) if isinstance(value, str) else value
 
 
 def _fetch(address: str, page: str) -> Any:
@@ -85,6 +96,7 @@ def _fetch(address: str, page: str) -> Any:
 
 def state_lines(state: Json) -> Iterator[str]:
     """What the page shows, the most urgent things first."""
+    state = _escaped(state)
     verdict = state["verdict"]
     yield f"{state['program']} on {state['node']}, {_format_time(state['now'])}"
     yield f"{verdict['word']}: {verdict['text']}"
@@ -161,6 +173,7 @@ def _format_time(milliseconds: int) -> str:
 
 def entity_lines(found: Json) -> Iterator[str]:
     """One lifecycle of an entity, or the data of a cell that has none."""
+    found = _escaped(found)
     if "state" not in found:
         yield f"{found['id']} in {found['cell']}"
     else:

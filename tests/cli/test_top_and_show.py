@@ -49,6 +49,11 @@ STATE: dict[str, Any] = {
 }
 
 
+def test_control_characters_are_escaped():
+    found = {"id": "\x1b[31mred", "cell": "A", "data": {"note": "a\nb\x9b"}}
+    assert list(entity_lines(found)) == ["\\x1b[31mred in A", "  note = a\\nb\\x9b"]
+
+
 def test_top_begins_with_what_matters() -> None:
     _, verdict, *lines = "\n".join(state_lines(STATE)).split("\n")
     assert verdict == "Degraded: 1 thing needs attention."
