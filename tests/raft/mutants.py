@@ -128,21 +128,21 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "sends before it has stored": Mutant(
         service,
-        "ConsensusService._apply_proposal",
+        "ConsensusService._process_output",
         "self._stage = output\n",
         "self._stage = output; self._sends += output.messages\n",
         (SYNC,),
     ),
     "skips the sync of a new term": Mutant(
         service,
-        "ConsensusService._apply_proposal",
+        "ConsensusService._process_output",
         "stored = output.state is not None or output.truncate is not None or output.entries",
         "stored = output.truncate is not None or output.entries",
         (SYNC,),
     ),
     "skips the sync of entries": Mutant(
         service,
-        "ConsensusService._apply_proposal",
+        "ConsensusService._process_output",
         "output.truncate is not None or output.entries",
         "output.truncate is not None",
         (SYNC, POWER),
@@ -376,8 +376,9 @@ MUTANTS: dict[str, Mutant] = {
     "compacts what it has not applied": Mutant(
         service,
         "ConsensusService._compact",
-        "self.raft.compact(min(compaction_index(log, self.raft.applied, written,"
-        " self.config), awaited))",
+        "self.raft.compact(\n"
+        "        min(compaction_index(log, self.raft.applied, written, self.config), awaited)\n"
+        "    )",
         "log.compact(log.last)",
         (H,),
     ),
@@ -456,21 +457,21 @@ MUTANTS: dict[str, Mutant] = {
     "no validation": Mutant(
         state_machine,
         "ReplicatedState._find_conflict",
-        "moved(proposal.keys, self.keys, at)",
+        "find_conflicting_key(proposal.keys, self.keys, at)",
         "None",
         (S,),
     ),
     "validation is off by one": Mutant(
         state_machine,
         "ReplicatedState._find_conflict",
-        "moved(proposal.keys, self.keys, at)",
-        "moved(proposal.keys, self.keys, at + 1)",
+        "find_conflicting_key(proposal.keys, self.keys, at)",
+        "find_conflicting_key(proposal.keys, self.keys, at + 1)",
         (S,),
     ),
     "phantoms": Mutant(
         state_machine,
         "ReplicatedState._find_conflict",
-        "moved(proposal.shapes, self.shapes, at)",
+        "find_conflicting_key(proposal.shapes, self.shapes, at)",
         "None",
         (S,),
     ),
@@ -567,21 +568,21 @@ MUTANTS: dict[str, Mutant] = {
     ),
     "rows are not stored with what was applied": Mutant(
         service,
-        "ConsensusService._apply_proposal",
+        "ConsensusService._process_output",
         "changes.update(self.tables.take_rows())",
         "pass",
         (H,),
     ),
     "says more is applied than is": Mutant(
         service,
-        "ConsensusService._apply_proposal",
+        "ConsensusService._process_output",
         "write_applied(changes, self.state, self.raft.applied)",
         "write_applied(changes, self.state, self.raft.log.last)",
         (H,),
     ),
     "the window of changes is not stored": Mutant(
         service,
-        "ConsensusService._apply_proposal",
+        "ConsensusService._process_output",
         "for change in self._changed:",
         "for change in ():",
         (H,),
