@@ -76,7 +76,7 @@ def body_of(value: Value) -> bytes:
 def _is_json(content: str) -> bool:
     """Whether a text that begins like JSON is JSON: `[x] buy milk` is none."""
     try:
-        msgspec.json.decode(content)
+        msgspec.json.decode(content, type=msgspec.Raw)  # Raw: converting numbers can be slow
     except (msgspec.DecodeError, UnicodeEncodeError, RecursionError):
         return False
     return True
