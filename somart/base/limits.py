@@ -37,7 +37,7 @@ HTTP_FILE = 1024 * 1024 * 1024
 HTTP_REDIRECTS = 5
 
 HTTP_CONNECTIONS = 100
-"""Connections of `http_request` at a time; who wants another one waits."""
+"""Outgoing HTTP connections at a time; further requests wait for one."""
 
 HTTP_KEPT_SECONDS = 15
 """How long a connection is kept that nobody uses; servers close theirs soon after."""

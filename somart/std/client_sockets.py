@@ -8,6 +8,8 @@ from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, TypeGuard
 from urllib.parse import SplitResult, urlsplit
 
+from .url_credentials import redacted
+
 if TYPE_CHECKING:
     import trio
     from wsproto import WSConnection
@@ -76,6 +78,7 @@ class WebSocket:
     @classmethod
     async def connect(cls, url: str) -> WebSocket:
         """Open `ws://` or `wss://`. Raises ConnectionFailed."""
+        import trio
         from wsproto import ConnectionType, WSConnection
         from wsproto.events import AcceptConnection, Request
 
@@ -85,11 +88,16 @@ class WebSocket:
         stream = await open_tcp(host, target.port or (443 if tls else 80), tls)
         socket = cls(stream, WSConnection(ConnectionType.CLIENT))
         path = (target.path or "/") + (f"?{target.query}" if target.query else "")
-        await socket._send_event(Request(host=target.netloc, target=path))
-        if isinstance(await socket._next_event(), AcceptConnection):
-            return socket
-        await stream.aclose()
-        raise ConnectionFailed("the server refused the WebSocket")
+        request = Request(host=target.netloc.rpartition("@")[2], target=path)
+        try:
+            if await socket._try_to_send(request) and isinstance(
+                await socket._next_event(), AcceptConnection
+            ):
+                return socket
+            raise ConnectionFailed("the server refused the WebSocket")
+        except BaseException:  # also a timeout, or each attempt to reconnect would leak a socket
+            await trio.aclose_forcefully(stream)
+            raise
 
     async def send(self, message: str) -> bool:
         """Send a text; False when the connection is gone."""
@@ -102,14 +110,17 @@ class WebSocket:
         from wsproto.events import Ping, TextMessage
 
         parts: list[str] = []
+        length = 0
         while (event := await self._next_event()) is not None:
             if isinstance(event, TextMessage):
                 parts.append(event.data)
-                if sum(map(len, parts)) > MAX_LINE:
+                length += len(event.data)
+                if length > MAX_LINE:
                     return
                 if event.message_finished:
                     yield "".join(parts)
                     parts.clear()
+                    length = 0
             elif isinstance(event, Ping) or self._is_clean_close(event):
                 await self._try_to_send(event.response())
 
@@ -159,5 +170,5 @@ def _target(url: str) -> SplitResult:
     except ValueError as error:
         raise ConnectionFailed(str(error)) from error
     if target.scheme not in ("ws", "wss") or not target.hostname:
-        raise ConnectionFailed(f"not a WebSocket address: {url}")
+        raise ConnectionFailed(f"not a WebSocket address: {redacted(url)}")
     return target

@@ -1,8 +1,8 @@
 """Connections that a program opens: `link`, `subscribe`, `ws_connect`, `ws_send` (builtins §16).
 
 They live as long as the event loop; what arrives calls handlers of the app, each call its own
-transaction. A WebSocket is dropped when the other side closes it or sends what is too long; links
-are mended (`somart/cluster/bus/program_links.py`).
+transaction. Subscriptions reconnect when they break, as links do
+(`somart/cluster/bus/program_links.py`); after `ws_connect`, `ws_send` fails instead.
 """
 
 from __future__ import annotations
@@ -18,11 +18,14 @@ from ..values.json_codec import parse_if_json
 from ..values.string_format import text
 from ..values.value_types import Value
 from .client_sockets import CONNECT_SECONDS, ConnectionFailed, WebSocket
+from .url_credentials import redacted
 
 if TYPE_CHECKING:
 
     from ..cluster.bus.program_links import Links
     from ..executor.app import App
+
+_FIRST_BACKOFF_SECONDS, _MAX_BACKOFF_SECONDS = 0.1, 5.0
 
 _sockets: WeakKeyDictionary[App, WebSocket] = WeakKeyDictionary()
 """The WebSocket that `ws_send` of an app writes to: the one opened last."""
@@ -102,8 +105,32 @@ async def subscribe(*args: Value) -> dict[str, Value]:
     import trio
 
     socket = await _open_socket(args, "subscribe(url)")
-    trio.lowlevel.spawn_system_task(_listen, current_app(), socket, name=f"subscribe {args[0]}")
+    trio.lowlevel.spawn_system_task(
+        _stay_subscribed, current_app(), args[0], socket, name="subscribe"
+    )
     return {"status": "subscribed", "url": args[0]}
+
+
+async def _stay_subscribed(app: App, url: str, first: WebSocket) -> None:
+    """Listen, and reconnect with exponential backoff whenever the connection ends."""
+    import trio
+
+    socket: WebSocket | None = first
+    backoff = _FIRST_BACKOFF_SECONDS
+    while True:
+        if socket is not None:
+            connected_at = trio.current_time()
+            await _listen(app, socket)
+            _note(f"[bus] lost the subscription to {redacted(url)}; reconnecting")
+            if trio.current_time() - connected_at > _MAX_BACKOFF_SECONDS:
+                backoff = _FIRST_BACKOFF_SECONDS
+        await trio.sleep(backoff)
+        backoff = min(2 * backoff, _MAX_BACKOFF_SECONDS)
+        try:
+            socket = await _open_socket((url,), "subscribe(url)")
+            _note(f"[bus] subscribed to {redacted(url)} again")
+        except SomaError:
+            socket = None
 
 
 async def _listen(app: App, socket: WebSocket) -> None:

@@ -1,8 +1,7 @@
-"""The connections of `http_request`, kept for a while for the next one."""
+"""The connection pools of the HTTP client: one for each event loop and proxy."""
 
 from __future__ import annotations
 
-import sys
 from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING
@@ -11,6 +10,8 @@ from weakref import WeakKeyDictionary
 from ..base import limits
 from ..executor.reentrant_calls import HEADER, header_for
 from ..txn import trace_context
+from .http_decoding import ACCEPTED_ENCODINGS
+from .http_proxies import ProxyError
 
 if TYPE_CHECKING:
     import ssl
@@ -18,30 +19,38 @@ if TYPE_CHECKING:
     import httpx
     import trio
 
-_clients: WeakKeyDictionary[trio.lowlevel.TrioToken, httpx.AsyncClient] = WeakKeyDictionary()
+_clients: WeakKeyDictionary[trio.lowlevel.TrioToken, dict[str | None, httpx.AsyncClient]] = (
+    WeakKeyDictionary()
+)
 
 
 async def ready() -> None:
-    """To be awaited before httpx is used: others run while it is read for the first time."""
+    """Load httpx and the trusted certificates in a thread, so that handlers keep running."""
     import trio
 
-    if "httpx" not in sys.modules:
-        await trio.to_thread.run_sync(import_module, "httpx")
+    if not _import_libraries.cache_info().currsize:
+        await trio.to_thread.run_sync(_import_libraries)
 
 
-async def client() -> httpx.AsyncClient:
-    """The client of the running event loop, which ends with it."""
+@cache
+def _import_libraries() -> None:
+    import_module("httpx")
+    import_module("httpcore")
+    _ssl_context()
+
+
+def client(proxy: str | None) -> httpx.AsyncClient:
+    """Return the running event loop's client for a proxy. It is closed when the loop ends."""
     import trio
 
-    token = trio.lowlevel.current_trio_token()
-    known = _clients.get(token)
-    if known is None:
-        known = _clients[token] = _new_client()
-        trio.lowlevel.spawn_system_task(_close_on_exit, known)
-    return known
+    known = _clients.setdefault(trio.lowlevel.current_trio_token(), {})
+    if proxy not in known:
+        known[proxy] = _new_client(proxy)
+        trio.lowlevel.spawn_system_task(_close_on_exit, known[proxy])
+    return known[proxy]
 
 
-def _new_client() -> httpx.AsyncClient:
+def _new_client(proxy: str | None) -> httpx.AsyncClient:
     from http.cookiejar import CookieJar, DefaultCookiePolicy
 
     import httpx
@@ -49,15 +58,35 @@ def _new_client() -> httpx.AsyncClient:
     nobody = DefaultCookiePolicy(allowed_domains=[])  # one caller's cookies are not for the next
     return httpx.AsyncClient(
         verify=_ssl_context(),
+        proxy=None if proxy is None else _parse_proxy(proxy),
+        trust_env=False,  # `http_proxies` reads the variables: httpx fails on networks in NO_PROXY
         cookies=CookieJar(nobody),
         timeout=None,  # the whole exchange has one
         limits=httpx.Limits(
             max_connections=limits.HTTP_CONNECTIONS,
             keepalive_expiry=limits.HTTP_KEPT_SECONDS,
         ),
-        headers={"User-Agent": "somart"},
+        headers={"User-Agent": "somart", "Accept-Encoding": ACCEPTED_ENCODINGS},
         event_hooks={"request": [_add_caller_header]},
     )
+
+
+def _parse_proxy(url: str) -> httpx.Proxy:
+    import httpx
+
+    try:
+        parsed = httpx.URL(url)
+        if parsed.host and 0 < port_of(parsed) < 2**16:
+            return httpx.Proxy(
+                parsed, ssl_context=_ssl_context() if parsed.scheme == "https" else None
+            )
+    except (httpx.InvalidURL, ValueError):
+        pass  # its message may quote the password
+    raise ProxyError("the proxy in HTTP_PROXY, HTTPS_PROXY or ALL_PROXY is not a valid URL")
+
+
+def port_of(url: httpx.URL) -> int:
+    return (443 if url.scheme == "https" else 80) if url.port is None else url.port
 
 
 @cache
@@ -72,8 +101,7 @@ async def _add_caller_header(request: httpx.Request) -> None:
     """A handler may call its own node: see `executor/reentrant_calls.py`. Other hosts learn nothing
     of it."""
     request.headers.pop(HEADER, None)
-    port = request.url.port or (443 if request.url.scheme == "https" else 80)
-    call = header_for(request.url.host, port)
+    call = header_for(request.url.host, port_of(request.url))
     if call is not None:
         request.headers[HEADER] = call
     trace = trace_context.outgoing_traceparent()

@@ -1,8 +1,8 @@
-"""The body of an answer while it comes: in memory, or in a file, which has its name once it is
-whole."""
+"""Collect a response body in memory, or in a file that gets its name once it is complete."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from pathlib import Path
 from types import TracebackType
 from typing import BinaryIO
@@ -15,12 +15,14 @@ class BodyTooLarge(Exception):
 class BodySink:
     """Takes pieces inside an `async with`. `path` is None when they stay in `data`."""
 
-    def __init__(self, most: int, path: str | None) -> None:
+    def __init__(self, most: int, path: str | None, truncate: bool = False) -> None:
         self.path = path
         self.data = bytearray()
         self.size = 0
+        self.truncated = False
         self._most = most
-        self._trouble: Exception | None = None
+        self._truncate = truncate
+        self._trouble: BaseException | None = None
         self._file: BinaryIO | None = None
 
     async def __aenter__(self) -> BodySink:
@@ -30,24 +32,39 @@ class BodySink:
             self._file = await trio.to_thread.run_sync(self._open)
         return self
 
-    async def take(self, piece: bytes) -> bool:
-        """Whether it has found room; else `check` says why."""
-        self.size += len(piece)
-        if self.size > self._most:
-            self._trouble = BodyTooLarge(f"the body has more than {self._most} bytes (`max_bytes`)")
-        elif self._file is None:
-            self.data += piece
-        else:
-            import trio
+    async def take_all(self, pieces: Iterable[bytes]) -> bool:
+        """Store the pieces, and return whether more are wanted. An error or a cancellation is left
+        for `check` to raise, so that the caller can first end its loop over the response."""
+        import trio
 
-            try:
-                await trio.to_thread.run_sync(self._file.write, piece)
-            except OSError as error:
-                self._trouble = error
+        if self._trouble is not None or self.truncated:
+            return False
+        try:
+            for piece in pieces:
+                await self._take(piece)
+                if self.truncated:
+                    return False
+                await trio.lowlevel.checkpoint()
+        except (BodyTooLarge, OSError, ValueError, trio.Cancelled) as error:
+            self._trouble = error
         return self._trouble is None
 
+    async def _take(self, piece: bytes) -> None:
+        room = self._most - self.size
+        if len(piece) > room:
+            if not self._truncate:
+                raise BodyTooLarge(f"the body has more than {self._most} bytes (`max_bytes`)")
+            piece, self.truncated = piece[:room], True
+        self.size += len(piece)
+        if self._file is None:
+            self.data += piece
+        elif piece:
+            import trio
+
+            await trio.to_thread.run_sync(self._file.write, piece)
+
     def check(self) -> None:
-        """Raises NoRoom, or the OSError of the disk, when not all has been taken."""
+        """Raise the error that stopped `take_all`, if there was one."""
         if self._trouble is not None:
             raise self._trouble
 

@@ -184,6 +184,30 @@ def test_subscribe_calls_handlers() -> None:
     assert heard == [("tick", [1]), ("ws", "hello"), ("ws", '{"data": 5}'), ("ws", "end")]
 
 
+@pytest.mark.slow
+def test_subscribe_reconnects(capsys):
+    connections = []
+
+    async def serve(stream):
+        connections.append(stream)
+        if len(connections) == 1:
+            connection = WSConnection(ConnectionType.SERVER)
+            connection.receive_data(await stream.receive_some())
+            list(connection.events())
+            await stream.send_all(connection.send(AcceptConnection()))
+        elif len(connections) == 3:  # the second attempt is closed without a handshake
+            await _websocket_server(["back"], [])(stream)
+
+    async def client(app, port):
+        await app.invoke("Hub", "open", ["subscribe", f"ws://127.0.0.1:{port}/?token=hunter2"])
+        await _until(lambda: app.top_level[0].heard)
+
+    assert trio.run(_session, serve, client) == [("ws", "back")]
+    log = capsys.readouterr().err
+    assert "lost the subscription to ws://127.0.0.1:" in log
+    assert "hunter2" not in log
+
+
 def test_ws_send_reaches_the_server() -> None:
     received: list[str] = []
 

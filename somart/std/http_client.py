@@ -1,0 +1,204 @@
+"""The HTTP client under `http_get`, `http_post` and `http_request`, with its limits."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import TYPE_CHECKING
+
+from ..base import limits
+from ..txn.transaction import waiting
+from .client_sockets import reason
+from .http_decoding import Decompressor
+from .http_multipart import Part
+from .http_pool import client, port_of, ready
+from .http_proxies import proxy_for
+from .http_response_body import BodySink, BodyTooLarge
+from .url_credentials import redacted, without_userinfo
+
+if TYPE_CHECKING:
+    import httpx
+
+_MAX_HEADER_BYTES = 64 * 1024
+_HEADERS_FOR_ANY_ORIGIN = frozenset(
+    {
+        *("accept", "accept-charset", "accept-encoding", "accept-language", "cache-control"),
+        *("connection", "content-encoding", "content-language", "content-length", "content-type"),
+        *("host", "if-modified-since", "if-none-match", "if-range", "range", "transfer-encoding"),
+        "user-agent",
+    }
+)
+"""What follows a redirect to another origin. Any other header may be a credential."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClientRequest:
+    method: str
+    url: str
+    headers: Sequence[tuple[bytes, bytes]] = ()
+    query: Sequence[tuple[str, str]] = ()
+    body: bytes | None = None
+    fields: Mapping[str, list[str]] = field(default_factory=dict)
+    files: Sequence[Part] = ()
+    timeout_ms: int = limits.HTTP_TIMEOUT_MS
+    connect_seconds: float | None = None
+    redirects: int = limits.HTTP_REDIRECTS
+    max_bytes: int = limits.HTTP_BODY
+    truncate: bool = False
+    """Whether a body beyond `max_bytes` is cut there. Otherwise it is a failure."""
+    file: str | None = None
+    """Where the body of a successful response is stored, instead of in memory."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClientResponse:
+    status: int
+    headers: dict[str, str]
+    """With names in lower case."""
+    url: str
+    """After redirects, and without userinfo."""
+    redirected: bool
+    body: BodySink
+
+
+class Cause(Enum):
+    BAD_URL = auto()
+    SCHEME = auto()
+    CONNECT = auto()
+    TIMEOUT = auto()
+    REDIRECTS = auto()
+    TOO_LARGE = auto()
+    INCOMPLETE = auto()
+    HEADERS = auto()
+    NETWORK = auto()
+
+
+class HTTPFailure(Exception):
+    """No usable response arrived. The message never contains a credential."""
+
+    def __init__(self, cause: Cause, detail: str) -> None:
+        super().__init__(detail)
+        self.cause = cause
+
+
+async def send(request: ClientRequest) -> ClientResponse:
+    """Return the whole response, whatever its status, after redirects. Raises HTTPFailure."""
+    import trio
+
+    async with waiting():
+        await ready()
+        import httpx
+
+        try:
+            with trio.fail_after(request.timeout_ms / 1000):
+                return await _follow_redirects(request)
+        except trio.TooSlowError:
+            raise HTTPFailure(Cause.TIMEOUT, f"no answer within {request.timeout_ms} ms") from None
+        except (httpx.HTTPError, httpx.InvalidURL, BodyTooLarge, OSError, ValueError) as error:
+            raise _failure(error) from None
+
+
+def _failure(error: Exception) -> HTTPFailure:
+    import httpx
+
+    below = error.__cause__  # httpcore's error, whose argument is that of the operating system
+    first = below.args[0] if below is not None and below.args else None
+    detail = reason(first if isinstance(first, Exception) else error) or type(error).__name__
+    if isinstance(error, BodyTooLarge):
+        return HTTPFailure(Cause.TOO_LARGE, detail)
+    if isinstance(error, httpx.ConnectTimeout):
+        return HTTPFailure(Cause.CONNECT, "timed out")
+    if isinstance(error, httpx.ConnectError):
+        return HTTPFailure(Cause.CONNECT, detail)
+    if isinstance(error, httpx.LocalProtocolError) and "header value" in detail:
+        return HTTPFailure(Cause.NETWORK, "a header value has a line end or an illegal character")
+    if isinstance(error, httpx.RemoteProtocolError):
+        if "closed connection" in detail or "disconnected" in str(error):
+            return HTTPFailure(Cause.INCOMPLETE, detail)
+        if "buffer too long" in detail:
+            return HTTPFailure(Cause.HEADERS, "response headers too large")
+    return HTTPFailure(Cause.NETWORK, detail)
+
+
+async def _follow_redirects(request: ClientRequest) -> ClientResponse:
+    import httpx
+
+    url = _parse_url(request.url)
+    if request.query:
+        url = url.copy_merge_params(tuple(request.query))
+    outgoing = client(None).build_request(
+        request.method,
+        url,
+        headers=request.headers,
+        content=request.body,
+        data=request.fields,
+        files=request.files,
+        timeout=httpx.Timeout(None, connect=request.connect_seconds),
+    )
+    for hops in range(request.redirects + 1):
+        url = outgoing.url
+        _check_target(url)
+        proxy = proxy_for(url.scheme, url.host, port_of(url), os.environ)
+        response = await client(proxy).send(outgoing, stream=True, follow_redirects=False)
+        try:
+            if response.next_request is None or not request.redirects:
+                return await _read_response(response, request, hops > 0)
+            outgoing = response.next_request
+        finally:
+            await response.aclose()
+        if not _keeps_credentials(url, outgoing.url):
+            for name in set(outgoing.headers) - _HEADERS_FOR_ANY_ORIGIN:
+                del outgoing.headers[name]
+    raise HTTPFailure(Cause.REDIRECTS, f"more than {request.redirects} redirects")
+
+
+def _parse_url(url: str) -> httpx.URL:
+    import httpx
+
+    try:
+        return httpx.URL(url)
+    except (httpx.InvalidURL, ValueError) as error:
+        # The parser quotes what it took for the port, which may be a part of the password.
+        hint = "it is malformed; percent-encode special characters in credentials"
+        raise HTTPFailure(Cause.BAD_URL, str(error) if redacted(url) == url else hint) from None
+
+
+def _check_target(url: httpx.URL) -> None:
+    if url.scheme not in ("http", "https"):
+        raise HTTPFailure(Cause.SCHEME, f"'{url.scheme}'")
+    if not url.host:
+        raise HTTPFailure(Cause.BAD_URL, "no host")
+    if not 0 < port_of(url) < 2**16:
+        raise HTTPFailure(Cause.BAD_URL, "Port out of range 0-65535")
+
+
+def _keeps_credentials(before: httpx.URL, after: httpx.URL) -> bool:
+    """Whether a redirect stays with the origin, or only upgrades it to HTTPS."""
+    old, new = (before.scheme, port_of(before)), (after.scheme, port_of(after))
+    return before.host == after.host and (
+        old == new or (old, new) == (("http", 80), ("https", 443))
+    )
+
+
+async def _read_response(
+    response: httpx.Response, request: ClientRequest, redirected: bool
+) -> ClientResponse:
+    import trio
+
+    if sum(len(name) + len(value) for name, value in response.headers.raw) > _MAX_HEADER_BYTES:
+        raise HTTPFailure(Cause.HEADERS, "response headers too large")
+    decompressor = Decompressor(response.headers.get("content-encoding", ""))
+    path = request.file if response.is_success else None
+    async with BodySink(request.max_bytes, path, request.truncate) as body:
+        with trio.CancelScope() as reading:  # httpx closes its generators only if they raise
+            async for data in response.aiter_raw():
+                if not await body.take_all(decompressor.feed(data)):
+                    reading.cancel()
+        body.check()
+        if not body.truncated:
+            decompressor.finish()
+    headers = {name.lower(): value for name, value in response.headers.items()}
+    url = without_userinfo(str(response.url))
+    return ClientResponse(response.status_code, headers, url, redirected, body)
