@@ -146,8 +146,8 @@ def several_transactions(name: str) -> SomaError:
 
 
 def unsupported(name: str, family: str) -> SomaError:
-    """A builtin that the language knows and this version leaves out."""
-    return SomaError(f"{name}() is not supported: {family} are left out of this version")
+    """A function of the prototype that programs may name but not call."""
+    return SomaError(f"{name}() is not supported: {family} are not part of Soma")
 
 
 # What `try` catches: errors of the program. Faults of the runtime itself are not among them.

@@ -107,7 +107,7 @@ class WebSocket:
 
     async def messages(self) -> AsyncIterator[str]:
         """The texts that arrive until the other side closes; pings are answered."""
-        from wsproto.events import Ping, TextMessage
+        from wsproto.events import CloseConnection, Ping, TextMessage
 
         parts: list[str] = []
         length = 0
@@ -123,6 +123,8 @@ class WebSocket:
                     length = 0
             elif isinstance(event, Ping) or self._is_clean_close(event):
                 await self._try_to_send(event.response())
+            if isinstance(event, CloseConnection):  # wsproto repeats it for every further read
+                return
 
     def _is_clean_close(self, event: Event) -> TypeGuard[CloseConnection]:
         from wsproto.connection import ConnectionState

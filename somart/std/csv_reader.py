@@ -128,18 +128,18 @@ def _fit_to_header(record: Record, header: Record) -> int:
 def _named_columns(
     names: list[str], table: list[list[str]], line: int
 ) -> dict[str, tuple[str, ...]]:
-    """Return the columns by name. Of several without a name, only one may have data."""
+    """Return the columns by name. One may be unnamed; unnamed ones without data are dropped."""
     for name, count in Counter(filter(None, names)).items():
         if count > 1:
             raise CSVError(line, f"{count} columns have the name {excerpt(name)}; rename them")
     columns: dict[str, tuple[str, ...]] = {}
     unnamed_has_data = bool(names[0]) and not any(names[1:])  # then any data there means a title
     for number, (name, column) in enumerate(zip(names, zip(*table, strict=True), strict=False), 1):
-        if name or not any(column):
-            columns.setdefault(name, column)
-        elif unnamed_has_data:
-            raise CSVError(line, f"column {number} has data but no name; {_TITLE_HINT}")
-        else:
+        if name:
+            columns[name] = column
+        elif any(column):
+            if unnamed_has_data:
+                raise CSVError(line, f"column {number} has data but no name; {_TITLE_HINT}")
             columns[name], unnamed_has_data = column, True
     return columns
 

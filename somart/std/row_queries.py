@@ -6,7 +6,7 @@ import operator
 from collections.abc import Callable
 from typing import Any
 
-from ..errors import type_error
+from ..errors import invalid_value, type_error
 from ..model.row_fields import (
     cell,
     extreme_cell,
@@ -150,6 +150,8 @@ def _aggregate(function: str, rows: list[tuple[int, Row]], column: str) -> Value
     if function == "count":
         return sum(column in fields_of(row) for _, row in rows)
     cells = filled_cells("agg", rows, column)
+    if not cells:
+        _check_spelling("agg", rows[0][1], column)
     if function == "sum":
         return total("agg", cells, column)
     if function == "avg":
@@ -164,7 +166,20 @@ def _aggregate(function: str, rows: list[tuple[int, Row]], column: str) -> Value
 def _column(name: str, args: tuple[Value, ...]) -> tuple[list[Row], list[tuple[int, Value]], str]:
     """Return the rows, the cells that are not blank, and the field of `name(rows, field)`."""
     rows, field = list_argument(name, args[0]), _field(name, args[1])
-    return rows, filled_cells(name, enumerate(rows, 1), field), field
+    cells = filled_cells(name, enumerate(rows, 1), field)
+    if rows and not cells:
+        _check_spelling(name, rows[0], field)
+    return rows, cells, field
+
+
+def _check_spelling(name: str, row: Row, field: str) -> None:
+    """Fail if a field without values exists in another case, as in a file with other headings."""
+    fields = fields_of(row)
+    similar = [key for key in fields if key.strip().casefold() == field.casefold()]
+    if similar and field not in fields:
+        raise invalid_value(
+            f"{name}: no field {excerpt(field)}; the rows have {excerpt(similar[0])}"
+        )
 
 
 def sum_by(*args: Value) -> Value:

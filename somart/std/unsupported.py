@@ -1,4 +1,4 @@
-"""The families that this version leaves out: each name is there, and says so when it is called."""
+"""Functions of the prototype that are not part of Soma. Each name exists, and fails when called."""
 
 from __future__ import annotations
 

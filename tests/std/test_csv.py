@@ -133,6 +133,7 @@ def test_data_that_would_be_lost_is_an_error(content, message):
         ("a,b\nx|y,1\nx|z,2", [{"a": "x|y", "b": 1}, {"a": "x|z", "b": 2}]),
         ("note\na;b\nc", [{"note": "a;b"}, {"note": "c"}]),
         ('a, b\n " x " , 5" disk ,', [{"a": " x ", "b": '5" disk'}]),
+        ("a;b;\n1;2;", [{"a": 1, "b": 2}]),
         (",a,b\n0,1,2", [{"": 0, "a": 1, "b": 2}]),
         ('a\tb\n\t"x"', [{"a": "", "b": "x"}]),
     ],

@@ -30,6 +30,7 @@ BLANKS = [*column(5, "", 70, None), {"g": "x"}]
         ("sum_by", (column(1, "1,250.00"), "n"), 'row 2, field "n": "1,250.00" is not a number'),
         ("sum_by", (column(1, "Infinity"), "n"), '"Infinity" is not a number'),
         ("sum_by", ({"error": "No such file"}, "n"), "expects a List, got .*No such file"),
+        ("sum_by", (column(1), "N"), 'no field "N"; the rows have "n"'),
         ("avg_by", (column(1, [2]), "n"), r'row 2, field "n": \[2\] is not a number'),
         ("agg", ([{"g": "y"}, *AMOUNTS], "g", "n:sum"), 'agg: row 2, field "n"'),
         ("agg", (AMOUNTS, "g", "n:max"), '"12,50" is not a number'),
