@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
 from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.operators import BOOLEAN_OPERATORS
 from ..frontend.slot_operations import OPERATIONS
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import calls, pipe_parts
@@ -23,7 +24,6 @@ _NUMBERS = frozenset({"Int", "Nat", "Float", "Bool", "Unit"})
 _STATES = frozenset({"get_status", "valid_transitions"})  # whose names the program has written
 _HARMLESS = frozenset({"escape_html", "markup", "html", "to_int", "to_float"}) | _STATES
 _JOINING = frozenset({"concat", "join", "render", "render_each", "replace"})
-_COMPARISONS = frozenset({"==", "!=", "<", ">", "<=", ">=", "&&", "||"})
 
 
 def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
@@ -120,7 +120,7 @@ class _TaintAnalysis:
         if isinstance(node, n.Call | n.Pipe):
             return self._call(node)
         if isinstance(node, n.Binary):
-            if node.op in _COMPARISONS:
+            if node.op in BOOLEAN_OPERATORS:
                 return CLEAN
             found = max(self.of(node.left), self.of(node.right))
             return MIXED if found and node.op == "+" else found

@@ -20,12 +20,7 @@ from .context import CheckContext, error
 BUILT_IN = frozenset({"String", "Int", "BigInt", "Float", "Bool", "List", "Map"})
 RECORD_MARK = "_type"
 _LITERALS: dict[type[n.Node], str] = {
-    n.Int: "Int",
-    n.Duration: "Int",
-    n.Float: "Float",
-    n.Percent: "Float",
-    n.Str: "String",
-    n.Bool: "Bool",
+    **n.SCALAR_LITERAL_TYPES,
     n.ListLit: "List",
     n.Unit: "()",
 }

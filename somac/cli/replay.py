@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 from ..frontend.load import os_message
 from .compile_pipeline import compile_in_memory, read_runnable
 from .process_setup import with_deep_stack
-from .run import LOG_SUFFIX
+from .source_discovery import log_path_of
 from .terminal import print_error, print_stderr, print_stdout
 
 if TYPE_CHECKING:
@@ -101,7 +101,7 @@ def _replay(path: str, log: str | None, at: int | None) -> int:
 
 
 def _log_path(path: str, log: str | None) -> Path:
-    return Path(path).with_suffix(LOG_SUFFIX) if log is None else Path(log)
+    return log_path_of(path) if log is None else Path(log)
 
 
 # --- the log -------------------------------------------------------------------------------------

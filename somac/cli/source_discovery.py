@@ -74,3 +74,8 @@ def _entry(folder: Path) -> str:
         print_error(f"no FILE, and '{path}' does not exist: name the program, or mend {key}")
         raise CliUsageError
     return str(path)
+
+
+def log_path_of(program: str) -> Path:
+    """Return the file in which `run --record` logs the calls of a program."""
+    return Path(program).with_suffix(".somalog")

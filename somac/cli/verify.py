@@ -267,7 +267,7 @@ def _runtime_supports(capability: str) -> bool:
 
 def _emit(report: VerifyReport, source: Path, folder: Path) -> bool:
     """Writes a test for each counter-example; tells and gives False when that cannot be."""
-    from ..verify.pytest_emitter import MARK, emitted_tests, skipped_counterexamples
+    from ..codegen.counterexample_tests import MARK, emitted_tests, skipped_counterexamples
 
     seen_from_there = Path(os.path.relpath(source.resolve(), folder.resolve())).as_posix()
     files = emitted_tests(report, seen_from_there)

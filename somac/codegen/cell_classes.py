@@ -11,6 +11,7 @@ from somart.values.string_format import float_text
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.operators import COMPARISONS
 from ..frontend.printer import expr_text, params_text, type_text
 from ..frontend.program import handlers_of, sections
 from ..frontend.source import Span
@@ -30,8 +31,6 @@ from .unused_variables import mark_unused
 
 Property = tuple[object, ...]
 """The name of a slot's or a state machine's property, followed by its arguments."""
-
-_COMPARISONS = ("==", "!=", "<", ">", "<=", ">=")
 
 
 class RuntimeEntry(NamedTuple):
@@ -384,7 +383,7 @@ class CellLowering:
 
     def _assertion(self, name: str, rule: n.Assert) -> Assertion:
         value, routine = rule.value, self._routines.of(rule.value)
-        if not (isinstance(value, n.Binary) and value.op in _COMPARISONS):
+        if not (isinstance(value, n.Binary) and value.op in COMPARISONS):
             method = self._method(name, (), routine, rule.span)
             return Assertion(rule.span, _assertion_text(value), None, method)
         out = CodeWriter(rule.span)

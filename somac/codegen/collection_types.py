@@ -18,6 +18,17 @@ INT, NAT, FLOAT, STRING, BOOL = "Int", "Nat", "Float", "String", "Bool"
 LIST, MAP, UNIT, LAMBDA, VARIANT = "List", "Map", "Unit", "Lambda", "Variant"
 INTS = frozenset({INT, NAT})
 
+DECLARED: Mapping[str, str] = {
+    "Int": INT,
+    "BigInt": INT,
+    "Float": FLOAT,
+    "String": STRING,
+    "Bool": BOOL,
+    "List": LIST,
+    "Map": MAP,
+}
+"""The inferred type that corresponds to each type name of the language."""
+
 _DEPTH = 4
 
 

@@ -16,6 +16,7 @@ from somart.errors import several_transactions
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtins import HIGHER_ORDER, suggest
+from ..frontend.operators import COMPARISONS
 from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
 from ..frontend.source import Span
 from ..resolve.call_syntax import is_piped, pipe_parts
@@ -90,7 +91,6 @@ _NAMES = {
 }
 
 _OPPOSITES = {"==": "!=", "!=": "==", "<": ">=", ">": "<=", "<=": ">", ">=": "<"}
-_COMPARISONS = frozenset({"==", "!=", "<", ">", "<=", ">="})
 _SMALL = 2**53  # Ints below are exact as Floats
 _PROPERTIES = HIDDEN_FIELDS | {"first", "last"}
 _BAD_PIPE = "pipe (|>) right side must be a function call"
@@ -578,7 +578,7 @@ class RoutineLowering:
         if node.op in ("&&", "||"):
             return self.logic(node)
         left, right = self.operands((node.left, node.right))
-        if node.op in _COMPARISONS:
+        if node.op in COMPARISONS:
             return self.compare(node.op, left, right, node)
         return self.arithmetic(node.op, left, right, node)
 

@@ -5,20 +5,13 @@ from __future__ import annotations
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtins import NATIVE
+from ..frontend.operators import BOOLEAN_OPERATORS
 from ..resolve.call_syntax import pipe_parts
 from ..resolve.name_resolution import BuiltinCall, HandlerCall
 from ..resolve.scopes import Var
 from . import collection_types as k
 from .routines import Routine, Routines
 
-_DECLARED = {
-    "Int": k.INT,
-    "BigInt": k.INT,
-    "Float": k.FLOAT,
-    "Bool": k.BOOL,
-    "String": k.STRING,
-    "List": k.LIST,
-}
 _RESULTS = {
     **dict.fromkeys(("len", "floor", "ceil", "round", "to_int", "str_len", "str_at"), k.INT),
     **dict.fromkeys(("sqrt", "log", "exp", "pow", "random", "to_float", "sin", "cos"), k.FLOAT),
@@ -55,7 +48,8 @@ class NativeTypes:
         handler = self.routine.handler
         variables = [v for v in self.routine.scopes.function.variables if v.origin == "param"]
         for var, param in zip(variables, handler.params if handler else (), strict=False):
-            self.variables[var] = _DECLARED.get(param.type.name, k.ANY)
+            declared = k.DECLARED.get(param.type.name, k.ANY)
+            self.variables[var] = k.ANY if declared == k.MAP else declared
             if param.type.args and param.type.args[0].name == "Float":
                 self.float_lists.add(var)
 
@@ -89,14 +83,8 @@ class NativeTypes:
 
     def expr(self, node: n.Node) -> str:
         """The kind of an expression."""
-        if isinstance(node, n.Int | n.Duration):
-            return k.INT
-        if isinstance(node, n.Float | n.Percent):
-            return k.FLOAT
-        if isinstance(node, n.Str):
-            return k.STRING
-        if isinstance(node, n.Bool):
-            return k.BOOL
+        if type(node) in n.SCALAR_LITERAL_TYPES:
+            return n.SCALAR_LITERAL_TYPES[type(node)]
         if isinstance(node, n.Unit):
             return k.UNIT
         if isinstance(node, n.Name):
@@ -115,7 +103,7 @@ class NativeTypes:
         return k.INT if isinstance(node, n.Field) else k.ANY
 
     def _binary(self, node: n.Binary) -> str:
-        if node.op in ("==", "!=", "<", ">", "<=", ">=", "&&", "||"):
+        if node.op in BOOLEAN_OPERATORS:
             return k.BOOL
         return binary_result_type(node.op, self.expr(node.left), self.expr(node.right))
 

@@ -3,27 +3,18 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 from ..frontend import nodes as n
 from ..frontend.printer import type_text
 from ..frontend.program import Program
 from ..resolve.call_syntax import calls
 from ..resolve.name_resolution import HandlerCall
-from .collection_types import ANY, BOOL, FLOAT, INT, INTS, LIST, MAP, NONE, STRING, UNIT
+from .collection_types import ANY, DECLARED, FLOAT, INT, INTS, MAP, NONE, UNIT
 from .literals import literal, value_of
 from .routines import Routine
 from .type_inference import PYTHON_TYPES, TypeInference
 
-_DECLARED: Mapping[str, str] = {
-    "Int": INT,
-    "BigInt": INT,
-    "Float": FLOAT,
-    "String": STRING,
-    "Bool": BOOL,
-    "List": LIST,
-    "Map": MAP,
-}
 _BRANCHING = (n.IfExpr, n.Match, n.Try)
 """Python infers a type of their own for what these yield, where the language knows none."""
 
@@ -57,7 +48,7 @@ class ParameterWriter:
 
 def python_type(ref: n.TypeRef, program: Program) -> str:
     """A declared type as an annotation; `Value` for what is documentation."""
-    kind = MAP if ref.name in program.records else _DECLARED.get(ref.name, ANY)
+    kind = MAP if ref.name in program.records else DECLARED.get(ref.name, ANY)
     found = PYTHON_TYPES.get(kind, "Value")
     return f"{found} | None" if ref.optional and found != "Value" else found
 
@@ -79,7 +70,7 @@ def _matches_type(kinds: TypeInference, routine: Routine, arg: n.Node, wanted: n
     if kind in (ANY, NONE):
         mixed = isinstance(arg, n.Binary) and arg.op == "??"
         return not mixed and not isinstance(arg, _BRANCHING)
-    declared = _DECLARED.get(wanted.name, MAP)
+    declared = DECLARED.get(wanted.name, MAP)
     if kind == UNIT:
         return wanted.optional
     return kind == declared or (kind in INTS and declared in (INT, FLOAT))

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtins import HIGHER_ORDER
+from ..frontend.operators import BOOLEAN_OPERATORS
 from ..frontend.slot_operations import OPERATIONS
 from ..resolve.call_syntax import pipe_parts
 from ..resolve.name_resolution import BuiltinCall, HandlerCall, VariantCall
@@ -308,7 +309,7 @@ class TypeInference:
         return VARIANT if node.name in self.routines.program.variants else NONE
 
     def _binary(self, routine: Routine, node: n.Binary) -> str:
-        if node.op in ("==", "!=", "<", ">", "<=", ">=", "&&", "||"):
+        if node.op in BOOLEAN_OPERATORS:
             return BOOL
         left, right = self.expr(routine, node.left), self.expr(routine, node.right)
         if node.op == "??":
@@ -514,12 +515,9 @@ def _always(kind: str) -> Callable[[TypeInference, Routine, n.Node], str]:
 
 
 _RULES: dict[type[n.Node], Callable[..., str]] = {
+    **{node: _always(kind) for node, kind in n.SCALAR_LITERAL_TYPES.items()},
     n.Int: TypeInference._number,
     n.Duration: TypeInference._number,
-    n.Float: _always(FLOAT),
-    n.Percent: _always(FLOAT),
-    n.Str: _always(STRING),
-    n.Bool: _always(BOOL),
     n.Unit: _always(UNIT),
     n.Lambda: _always(LAMBDA),
     n.ListLit: TypeInference._list,

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
+from ..frontend.operators import COMPARISONS
 from ..frontend.program import Program, sections
 from ..resolve import resolve
 
@@ -39,7 +40,6 @@ ROUND = (10, 100, 1_000, 1_000_000)
 
 _KEYED = frozenset({"get", "set", "has", "delete", "add", "subtract", "put", "remove"})
 _INSTANCES = frozenset({"transition", "get_status", "valid_transitions"})
-_COMPARISONS = frozenset({"<", "<=", ">", ">=", "==", "!="})
 _AFFIXES = frozenset({"starts_with", "ends_with", "contains"})
 _NAMED = n.Name | n.Field
 _LISTS = frozenset({"contains", "distinct", "index_of", "push"})
@@ -112,7 +112,7 @@ def _collect_hints(node: n.Node, found: ValueHints, states: list[str]) -> None:
             found.told_apart |= {inner.name for arg in args for inner in _names(arg)}
         case n.Field(n.Name(name), inner):
             found.read.setdefault(name, set()).add(inner)
-        case n.Binary(op, left, right) if op in _COMPARISONS:
+        case n.Binary(op, left, right) if op in COMPARISONS:
             _compare(left, right, found)
             _compare(right, left, found)
         case n.Binary("*" | "/" | "%", left, right):

@@ -13,22 +13,14 @@ from collections.abc import Iterator
 from itertools import accumulate, pairwise
 
 from ..frontend.lexer import OPENERS
+from ..frontend.operators import PRECEDENCE
 from .spacing import Spacing
 from .token_roles import TokenRoles
 from .tokens import FormatTokens
 from .writer import LineWriter
 
 WIDTH = 100
-_LEVELS = {
-    "else": -1,  # of a `require`
-    "|>": 0,
-    "||": 1,
-    "&&": 2,
-    "??": 3,
-    **dict.fromkeys(("==", "!=", "<", ">", "<=", ">="), 4),
-    **dict.fromkeys("+-", 5),
-    **dict.fromkeys("*/%", 6),
-}
+_LEVELS = {"else": -1, **PRECEDENCE}  # the `else` of a `require`
 _TIGHTER = 3  # from here on the brackets of the last value are opened first, if it has any
 _LEADING = frozenset(["return", "ensure", "require", "assert", "invariant", "promise"])
 _ASSIGNING = frozenset(["=", "+=", "-=", "*=", "/="])

@@ -60,6 +60,16 @@ class Unit(Node):
     """`()`"""
 
 
+SCALAR_LITERAL_TYPES: dict[type[Node], str] = {
+    Int: "Int",
+    Duration: "Int",
+    Float: "Float",
+    Percent: "Float",
+    Str: "String",
+    Bool: "Bool",
+}
+
+
 class Name(Node):
     """A bare lower (or contextual keyword) or Upper name. Upper ones are unit variants."""
 

@@ -19,8 +19,9 @@ from functools import cached_property
 from ..frontend.diagnostics import Diagnostic
 from .job_liveness import JobProgress
 from .kripke import Kripke, members
-from .refinement import MachineOwner, edges_taken
+from .machine_owner import MachineOwner
 from .state_graph import MachineGraph
+from .trace_steps import edges_taken
 from .transition_calls import THE_ARROW, TransitionCall
 
 

@@ -24,8 +24,8 @@ from ..resolve.jobs import JobCall, is_outside, job_calls, policy_of
 from ..resolve.name_resolution import HandlerCall
 from .kripke import Kripke, members
 from .reachable_code import Reachability
-from .refinement import edges_taken
 from .state_graph import MachineGraph
+from .trace_steps import edges_taken
 from .transition_calls import TransitionCall
 
 Wanted = Callable[[n.Node], bool]

@@ -13,15 +13,9 @@ from typing import Any
 from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.source import Span
 from .findings import Finding
-from .report import (
-    CheckResult,
-    PropertyVerdict,
-    ReplicationReport,
-    ReportBlock,
-    TraceStep,
-    VerifyReport,
-)
+from .report import CheckResult, PropertyVerdict, ReplicationReport, ReportBlock, VerifyReport
 from .text_report import PER_CELL, count_statuses
+from .trace_steps import TraceStep
 
 NOTHING = '{"state_machines":[], "temporal":[], "passed": true}\n'
 

@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 
+from somart.base.graphs import strongly_connected_components
+
 States = bytearray  # one byte per state: 1 when the state belongs to the set
 
 
@@ -147,38 +149,5 @@ def members(states: States) -> Iterator[int]:
 
 
 def components(graph: Kripke, inside: States) -> list[list[int]]:
-    """The strongly connected components of the part of a graph that is `inside`.
-
-    Tarjan's algorithm with a stack of its own. Components come in reverse topological order.
-    """
-    successors, done = graph.successors, len(graph) + 1
-    low = [0] * len(graph)  # 0: not seen yet; `done`: in a component, and so lower than nothing
-    stack: list[int] = []
-    found: list[list[int]] = []
-    for root in members(inside):
-        if low[root]:
-            continue
-        stack.append(root)
-        low[root] = 1
-        path = [(root, 1, iter(successors[root]))]  # with the place of each state on the stack
-        while path:
-            state, place, targets = path[-1]
-            for target in targets:
-                if not low[target]:
-                    if inside[target]:
-                        stack.append(target)
-                        low[target] = len(stack)
-                        path.append((target, len(stack), iter(successors[target])))
-                        break
-                elif low[target] < low[state]:
-                    low[state] = low[target]
-            else:
-                path.pop()
-                if low[state] == place:
-                    found.append(stack[place - 1 :][::-1])
-                    del stack[place - 1 :]
-                    for member in found[-1]:
-                        low[member] = done
-                elif low[state] < low[path[-1][0]]:
-                    low[path[-1][0]] = low[state]
-    return found
+    """Return the strongly connected components within `inside`, in reverse topological order."""
+    return strongly_connected_components(graph.successors, inside)

@@ -19,7 +19,11 @@ from .model_cache import ModelCache
 from .replica_liveness import check_convergence
 
 FILE = Path(__file__).with_name("models.json")
-_RULES = ("somart/protocols/cluster_phase.py", "somart/protocols/conflict_resolution.py")
+_RULES = (
+    "somart/base/graphs.py",
+    "somart/protocols/cluster_phase.py",
+    "somart/protocols/conflict_resolution.py",
+)
 _MODELS = (
     *("cluster_model", "ctl", "fairness", "generic_replica_model", "kripke", "model_checker"),
     *("path_queries", "replica_liveness_model", "replica_model", "state_space", "witness_paths"),

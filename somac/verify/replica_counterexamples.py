@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, Protocol
 
 from somart.protocols.conflict_resolution import tick
 
 from ..frontend.lazy_dataclass import Frozen
-from .refinement import MachineOwner, StepResolver
+from .machine_owner import MachineOwner
 from .replica_model import CLOCKS, MergeSystem, Merging
-from .report import PropertyVerdict, ReplicationReport, TraceStep
 from .state_graph import MachineGraph
 from .state_space import Trace
+from .trace_steps import StepResolver, TraceStep
 
 DOWN = "(down)"  # what a replica shows while it is away
 
@@ -120,18 +119,3 @@ def _steps(story: ReplicaCounterexample, path: Sequence[int]) -> tuple[TraceStep
     return StepResolver(story.driver, story.life).of(
         [(names[a], names[b]) for a, b in pairwise(path)]
     )
-
-
-def on_replicas(
-    verdicts: Iterable[PropertyVerdict], survival: ReplicationReport | None, consistency: str
-) -> Iterator[PropertyVerdict]:
-    """Verdicts on one node, with those turned that the declared consistency refutes: what the user
-    has stated does not hold of what the user has declared."""
-    told = {story.refutes: story for story in survival.stories} if survival is not None else {}
-    for verdict in verdicts:
-        story = told.get(verdict.property)
-        if story is None or not verdict.passed:
-            yield verdict
-            continue
-        message = f"holds on one node, fails on replicas (consistency: {consistency})"
-        yield replace(verdict, passed=False, message=message, counter_example=story.path)

@@ -7,7 +7,7 @@ the model is of (`somart.protocols.capabilities`); else it says that this is not
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, cast
@@ -15,9 +15,10 @@ from typing import Any, cast
 from .cluster_model import NODES, check_membership
 from .distribution import NOT_ENFORCED, Delivers, ScalePlan
 from .generic_replica_model import RUNS, log_results, merge_results
+from .machine_owner import MachineOwner
 from .model_cache import ModelCache, shape
 from .properties import MachineProperties, TemporalProperty
-from .refinement import MachineOwner, StepResolver, callers
+from .refinement import callers
 from .replica_counterexamples import ReplicaCounterexample
 from .replica_instantiation import NamedSystem, replay_named
 from .replica_liveness import CONVERGE, check_liveness
@@ -30,9 +31,19 @@ from .replica_model import (
     SafetyMonitor,
     transitions_taken,
 )
-from .report import CheckResult, CheckSubject, ReplicationReport, advisory, failed, passed, warned
+from .report import (
+    CheckResult,
+    CheckSubject,
+    PropertyVerdict,
+    ReplicationReport,
+    advisory,
+    failed,
+    passed,
+    warned,
+)
 from .state_graph import MachineGraph
 from .state_space import SearchSummary, Trace, search, stopped_after, walk
+from .trace_steps import StepResolver
 
 LARGEST = 250  # states of a machine; a person writes fewer than twenty
 STATES_MAX = 300_000  # of all searches of a machine together: about two seconds
@@ -354,3 +365,18 @@ def diagram(trace: Trace[Any], system: LogSystem | MergeSystem) -> Iterator[str]
         cells = "".join(cell.ljust(width) for cell in row)
         told = system.told(action) if action else "all agree; then the network delays everything"
         yield f"{cells}{told}"
+
+
+def on_replicas(
+    verdicts: Iterable[PropertyVerdict], survival: ReplicationReport | None, consistency: str
+) -> Iterator[PropertyVerdict]:
+    """Verdicts on one node, with those turned that the declared consistency refutes: what the user
+    has stated does not hold of what the user has declared."""
+    told = {story.refutes: story for story in survival.stories} if survival is not None else {}
+    for verdict in verdicts:
+        story = told.get(verdict.property)
+        if story is None or not verdict.passed:
+            yield verdict
+            continue
+        message = f"holds on one node, fails on replicas (consistency: {consistency})"
+        yield replace(verdict, passed=False, message=message, counter_example=story.path)

@@ -10,37 +10,13 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.lazy_dataclass import Frozen
 from ..frontend.source import Span
 from .findings import Finding
-from .transition_calls import TransitionCall
+from .trace_steps import TraceStep
 
 if TYPE_CHECKING:
     from .properties import TemporalProperty
     from .replica_counterexamples import (
         ReplicaCounterexample,  # it imports the runtime, which most reports do without
     )
-
-
-class TraceStep(Frozen):
-    """One edge of a trace: who takes it, and where that is written (None: nobody does). `moves`
-    are the calls of `transition` in the takers, under their names."""
-
-    source: str
-    target: str
-    takers: tuple[str, ...] = ()
-    place: Span | None = None
-    moves: tuple[tuple[str, TransitionCall], ...] = ()
-
-    @property
-    def told(self) -> str:
-        """The step in words: who takes it, and where."""
-        who = ", ".join(f"`{name}`" for name in self.takers) or "no handler"
-        return f"{self.source} → {self.target}: {who}{self.where}"
-
-    @property
-    def where(self) -> str:
-        """The place in brackets, behind a space; empty without one."""
-        if self.place is None or not self.place.source.path:
-            return ""
-        return f" ({self.place.source.path}:{self.place.line})"
 
 
 class CheckSubject(Frozen):

@@ -11,11 +11,12 @@ from .fairness import FairnessConstraint
 from .graph_checks import stuck_message
 from .handler_graph import EffectiveMachine
 from .kripke import Kripke, members
+from .machine_owner import MachineOwner
 from .model_checker import CtlChecker, vacuous
 from .properties import Arrow, MachineProperties, TemporalProperty
-from .refinement import MachineOwner, StepResolver
-from .report import PropertyVerdict, TraceStep
+from .report import PropertyVerdict
 from .report_format import format_states
+from .trace_steps import StepResolver, TraceStep
 from .unmodeled_transitions import RESTART, Interference
 from .witness_paths import Trace, TraceFinder, format_trace
 

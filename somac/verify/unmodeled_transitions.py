@@ -14,9 +14,9 @@ from ..frontend.diagnostics import Diagnostic, Severity
 from ..frontend.lazy_dataclass import Frozen
 from .fairness import FairnessConstraint
 from .kripke import Kripke
+from .machine_owner import MachineOwner
 from .model_checker import CtlChecker
 from .properties import TemporalProperty
-from .refinement import MachineOwner
 
 WITNESSED = ("EF", "EG", "EX", "EU")  # formulas that one path shows, with which nothing interferes
 RESTART = "holds until the process ends: a restart forgets all states"

@@ -10,6 +10,7 @@ from typing import Any
 from .. import limits
 from .. import nodes as n
 from ..lexer import HARD_KEYWORDS, SyntaxProblem, describe_token, scan
+from ..operators import PRECEDENCE
 from ..source import Source, Span
 from . import fast_matcher
 from .expected_tokens import expectation
@@ -30,15 +31,6 @@ class InvalidSyntax(Exception):
         super().__init__(problem.message)
         self.problem = problem
 
-
-PRECEDENCE = {
-    "||": 1,
-    "&&": 2,
-    "??": 3,
-    **dict.fromkeys(("==", "!=", "<", ">", "<=", ">="), 4),
-    **dict.fromkeys("+-", 5),
-    **dict.fromkeys("*/%", 6),
-}
 
 Operand = tuple[n.Expr, int, int]  # with the positions of its text, parentheses included
 

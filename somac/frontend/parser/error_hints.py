@@ -5,6 +5,7 @@ from __future__ import annotations
 from difflib import get_close_matches
 
 from ..lexer import OPENERS, RESERVED, ScanResult
+from ..operators import COMPARISONS
 from .error_recovery import Brackets
 
 _SECTIONS = [
@@ -56,7 +57,6 @@ _SIGNS = {
     "=>": "a lambda has exactly one parameter, without parentheses: `x => …`",
     ":": "there are no map literals: use map(k, v, …)",
 }
-_COMPARISONS = frozenset(["==", "!=", "<", ">", "<=", ">="])
 
 
 def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
@@ -77,7 +77,7 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
         return "a `{` behind a capitalised name opens a record: put the name in parentheses"
     if word == "+" and "+" in (scan.word(index - 1), scan.word(index + 1)):
         return "counting is a statement of its own: `n += 1`"
-    if word in _COMPARISONS:
+    if word in COMPARISONS:
         return "comparisons cannot be chained: use `&&`"
     if word == "}" and index and scan.word(index - 1) == "return":
         return "`return` needs a value: `return ()`"

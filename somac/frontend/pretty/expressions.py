@@ -6,17 +6,9 @@ import re
 
 from .. import nodes as n
 from ..lexer import HARD_KEYWORDS
+from ..operators import PRECEDENCE
 
-PRECEDENCE = {
-    "|>": 0,
-    "||": 1,
-    "&&": 2,
-    "??": 3,
-    **dict.fromkeys(("==", "!=", "<", ">", "<=", ">="), 4),
-    **dict.fromkeys("+-", 5),
-    **dict.fromkeys("*/%", 6),
-}
-COMPARISON = 4
+COMPARISON = PRECEDENCE["=="]
 PREFIX, POSTFIX = 7, 8  # above all operators
 
 WIDTH = 72  # a block of one statement longer than this goes on lines of its own

@@ -1,0 +1,126 @@
+"""Counter-examples as tests: one pytest file for each, which builds the program's package and walks
+the path in it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ..verify.report import PropertyVerdict, VerifyReport
+from ..verify.trace_arguments import CandidateCall, EntityPlaceholder, candidate_call, python
+from ..verify.trace_steps import TraceStep
+from .templates import render
+
+if TYPE_CHECKING:
+    # These import the runtime, which most reports do without.
+    from ..verify.replica_counterexamples import ReplicaCounterexample
+
+MARK = "Written by `soma verify --emit-tests`"
+NAME_CHARACTERS = 80  # of a file's name; some file systems stop at 255 bytes
+
+
+def emitted_tests(report: VerifyReport, source: str) -> dict[str, str]:
+    """The texts of the tests by file name, for every counter-example that is a path.
+
+    `source` is the program's path as seen from the folder that the tests are written into.
+    """
+    files: dict[str, str] = {}
+    for machine in report.temporal:
+        for verdict in machine.verdicts:
+            if verdict.steps and not verdict.passed:
+                name = _name(f"{machine.machine}_{verdict.property}", files)
+                files[f"test_{name}.py"] = _test_source(source, machine.machine, name, verdict)
+    for survival in report.survivals:
+        for story in survival.stories:
+            name = _name(f"{survival.machine}_on_replicas_{story.text}", files)
+            files[f"test_{name}.py"] = _replica_test_source(source, survival.machine, name, story)
+    return files
+
+
+def skipped_counterexamples(report: VerifyReport) -> list[str]:
+    """The counter-examples that no test walks, each with the reason."""
+    found = [
+        f"{verdict.property}: there is no path to walk"
+        for verdict in report.verdicts
+        if not verdict.passed and not verdict.counter_example
+    ]
+    for survival in report.survivals:
+        told = {story.text for story in survival.stories}
+        why = "it is about replicas that go on for ever"
+        if survival.of_cluster:
+            why = "it is about the nodes of a cluster, not about a program"
+        found += [
+            f"{check.message}: {why}"
+            for check, diagram in survival.checks
+            if diagram and check.message not in told
+        ]
+    return found
+
+
+def _name(wanted: str, taken: dict[str, str]) -> str:
+    stem = re.sub(r"[^a-z0-9]+", "_", wanted.lower()).strip("_")[:NAME_CHARACTERS].strip("_")
+    name, number = stem, 1
+    while f"test_{name}.py" in taken:
+        number += 1
+        name = f"{stem}_{number}"
+    return name
+
+
+def _test_source(source: str, machine: str, name: str, verdict: PropertyVerdict) -> str:
+    steps = verdict.steps
+    if verdict.loop is not None:  # twice, to show that it begins again
+        steps += steps[verdict.loop :]
+    entity = _entity(map(candidate_calls, steps))
+    return _render(
+        "path", source, machine, name, property=verdict.property, entity=entity, steps=steps
+    )
+
+
+def _replica_test_source(source: str, machine: str, name: str, story: ReplicaCounterexample) -> str:
+    """Return the test that replays what the replicas do; a skipped one if that is impossible."""
+    from ..verify.replica_counterexamples import events, prefix_steps
+
+    rendered = partial(_render, "replicas", source, machine, name, story=story)
+    try:
+        found = events(story)
+    except ValueError as reason:
+        return rendered(skipped=str(reason))
+    prefix = prefix_steps(story)
+    steps = [*prefix, *(event.step for event in found if event.step is not None)]
+    entity = _entity(map(candidate_calls, steps))
+    return rendered(skipped="", entity=entity, prefix=prefix, events=found)
+
+
+def _render(template: str, source: str, machine: str, name: str, **values: object) -> str:
+    return render(
+        f"tests/{template}.py.j2",
+        mark=MARK,
+        source=source,
+        machine=machine,
+        name=name,
+        python=python,
+        calls=lambda step: ", ".join(call.text for call in candidate_calls(step)),
+        **values,
+    )
+
+
+def candidate_calls(step: TraceStep) -> Iterator[CandidateCall]:
+    """How its takers may be made to take a step, each once."""
+    seen = set()
+    for name, move in step.moves:
+        found = candidate_call(name, move, step.target)
+        if found is not None and found.text not in seen:
+            seen.add(found.text)
+            yield found
+
+
+def _entity(attempts: Iterable[Iterable[CandidateCall]]) -> str:
+    """The id of the entity to lead: one that handlers fix, else one that all can take."""
+    found = [attempt for step in attempts for attempt in step]
+    fixed = [attempt.entity for attempt in found if attempt.entity is not None]
+    if fixed:
+        return fixed[0]
+    values = [value for attempt in found for of_one in attempt.values for value in of_one]
+    return "1" if EntityPlaceholder(number=True) in values else "entity-1"
