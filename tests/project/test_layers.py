@@ -124,6 +124,9 @@ def test_check_imports_only_what_checking_needs(
     assert {name for name in loaded if name.startswith("somart")} == {
         "somart",
         "somart.base",
+        "somart.base.limits",
+        "somart.base.standard_streams",
+        "somart.base.text_decoding",
         "somart.base.thread_stacks",
         "somart.compat",
     }
