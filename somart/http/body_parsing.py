@@ -92,9 +92,9 @@ def content_of(request: Request) -> Value | Form | None:
         if b"content-encoding" in request.headers:
             _check_coding(request)
         if raw.lstrip(_BLANKS)[:1] not in _OPENINGS and not is_json(kind):
-            if b"=" in raw and kind in ("", FORM):
-                return form_of(parse_query(_utf8(raw)))
-            return text_of(request)
+            if kind not in ("", FORM):
+                return text_of(request)
+            return form_of(parse_query(_utf8(raw))) if b"=" in raw else _utf8(raw)
     try:
         return parse_json_body(raw)
     except InvalidJSON as error:

@@ -110,6 +110,7 @@ def test_blank_and_unticked_controls(served):
         ("/form", JSON, '{"name": "a"}', 422, "news: expected Bool"),
         ("/save", "text/csv", "a,b=c", 422, "data: expected Map"),
         ("/take", MULTIPART, multipart((b'name="text"', b"Zo\xeb")), 400, "'text' is not valid"),
+        ("/take", FORM, b"\xff\xfe", 400, "UTF-8"),
         ("/take", "text/plain; charset=punycode", "a", 400, "punycode"),
         ("/number", JSON, '{"n": ' + "9" * 4001 + "}", 400, "digits"),
         ("/take", FORM, "a=&" * 10_001, 413, "10000 fields"),
