@@ -6,6 +6,7 @@ import errno
 import json
 import os
 import random
+import resource
 import secrets
 import socket
 import sys
@@ -135,6 +136,7 @@ def serve_program(spec: ProgramSpec, options: ServeOptions) -> int:
     log = _log_of(options)
     if log is None:
         return 1
+    _allow_open_files(options.limits.connections)
     stopper = ShutdownController()
     outcome: list[int] = []
     failure: list[BaseException] = []
@@ -157,6 +159,15 @@ def serve_program(spec: ProgramSpec, options: ServeOptions) -> int:
     if failure:
         raise failure[0]
     return outcome[0]
+
+
+def _allow_open_files(connections: int) -> None:
+    """Raise the soft limit, so that full HTTP and WebSocket ports leave descriptors for probes,
+    the data directory and the bus."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = 4 * connections if hard == resource.RLIM_INFINITY else min(4 * connections, hard)
+    if soft != resource.RLIM_INFINITY and soft < wanted:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
 def _log_of(options: ServeOptions) -> ServerLog | None:

@@ -245,6 +245,20 @@ def test_probes_are_served_beyond_the_connection_limit():
     run(test)
 
 
+def test_an_allowed_origin_sees_why_the_parser_rejected_its_request():
+    async def test():
+        async with serving(
+            SiteOptions(cors=("https://a.example",)), ServeLimits(body_bytes=4)
+        ) as server:
+            client = server.client()
+            head = b"POST /add HTTP/1.1\r\nHost: x\r\nOrigin: https://a.example\r\n"
+            await client.stream.send_all(head + b"Content-Length: 5\r\n\r\n")
+            status, headers, _ = await client.answer()
+            assert (status, headers["access-control-allow-origin"]) == (413, "https://a.example")
+
+    run(test)
+
+
 def test_handlers_cannot_inject_headers() -> None:
     async def test() -> None:
         async with serving() as server:

@@ -146,3 +146,12 @@ def test_a_full_disk_costs_lines_and_no_more() -> None:
 )
 def test_headers_of_traces_are_read_as_the_standard_says(header: str, known: bool) -> None:
     assert (trace_context.parse_traceparent(header) is not None) is known
+
+
+def test_the_location_of_a_rejection_is_not_logged_as_an_error():
+    stream = io.StringIO()
+    log = ServerLog(stream=stream)
+    log.place("app.cell:1:1", 404)
+    log.place("app.cell:2:1", 500)
+    log.close()
+    assert [line.split()[2] for line in stream.getvalue().splitlines()] == ["info:", "error:"]
