@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from ..model.cell import Cell
     from .options import ServeOptions
 
-VERSION = "0.1.0"
+VERSION = "0.2.0"
 
 
 def display_host(host: str) -> str:

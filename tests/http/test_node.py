@@ -78,7 +78,7 @@ def test_a_node_from_banner_to_signal(tmp_path: Path) -> None:
     with node(tmp_path / "data") as running:
         port = running.port
         assert running.lines[:7] == [
-            "soma serve v0.1.0",
+            "soma serve v0.2.0",
             "cell: Shop",
             "handlers: [add, echo, boom, put, all_stock, shout, nap, hold, headers, feed, "
             "_secret, ws]",
