@@ -171,6 +171,17 @@ CODES: tuple[CodeInfo, ...] = (
         'cell A { scale { replicas: 2 memory: "8Gi" } }',
     ),
     CodeInfo(
+        "A166",
+        "A shard under strong consistency",
+        "Strong memory is not sharded: every node stores all of it and applies every write, so more"
+        " nodes add fault tolerance but no capacity. `shard` spreads a slot only under `eventual`"
+        " and `causal`.",
+        "cell A { memory { s: Map<String, Int> [persistent] }"
+        " scale { replicas: 3 shard: s consistency: strong } }",
+        "cell A { memory { s: Map<String, Int> [persistent] }"
+        " scale { replicas: 3 consistency: strong } }",
+    ),
+    CodeInfo(
         "E195",
         "The memory budget is exceeded",
         "Slots at their capacity, the largest handler, the machines and the runtime together need"

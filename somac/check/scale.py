@@ -9,14 +9,28 @@ from ..frontend.diagnostics import Diagnostic
 from ..frontend.program import sections, slots_of
 from ..frontend.spelling import nearest
 from ..resolve.scale_settings import scale_entries
-from .context import CheckContext, error, warning
+from .context import CheckContext, advice, error, warning
 
 
 def check_scale(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
     """The shard must be a slot that can be distributed as declared."""
     entries = scale_entries(cell)
     if "shard" in entries:
-        yield from _shard(cell, entries)
+        findings = list(_shard(cell, entries))
+        yield from findings or _unsharded(cell, entries)
+
+
+def _unsharded(cell: n.Cell, entries: dict[str, n.ScaleEntry]) -> Iterator[Diagnostic]:
+    if "consistency" not in entries or entries["consistency"].value == "strong":
+        entry = entries["shard"]
+        yield advice(
+            "A166",
+            f"shard '{entry.value}' has no effect under `consistency: strong`:"
+            " every node stores all strong memory",
+            entry,
+            f"remove `shard: {entry.value}` and size each node for all the data, or choose"
+            " `consistency: eventual` or `causal` to spread the keys",
+        )
 
 
 def _shard(cell: n.Cell, entries: dict[str, n.ScaleEntry]) -> Iterator[Diagnostic]:

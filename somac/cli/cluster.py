@@ -18,6 +18,10 @@ ANSWER_SECONDS = 10.0
 LEAVE_SECONDS = 200.0
 """A node that leaves gives its vote back, lets its clients finish, and hands its data over: each of
 these has a bound of its own (`somart/cluster/decommission.py`)."""
+STRONG_NOT_SHARDED = (
+    "every node stores all strong memory; `shard` and the shares below apply only to eventual and "
+    "causal slots"
+)
 _HEAD = ("node", "status", "bus", "ring", "share", "unsent", "lag", "last sync")
 
 
@@ -94,6 +98,8 @@ def report_no_response(door: NodeEndpoint, code: int) -> int:
 
 def health_summary(status: Mapping[str, Any]) -> str:
     """What matters first: whether writes are taken, and how many more nodes may fail."""
+    if halted := status.get("halted"):
+        return str(halted)
     members = status["members"]
     alive = sum(member["status"] == "alive" for member in members)
     consensus = status.get("consensus")
@@ -124,6 +130,8 @@ def _print_status(status: Mapping[str, Any]) -> None:
     consensus = status.get("consensus")
     if consensus:
         print_stdout(f"consensus {consensus['summary']}, revision {consensus['revision']}")
+    if consensus or status.get("etcd"):
+        print_stdout(STRONG_NOT_SHARDED)
     print_stdout("")
     rows = [_HEAD, *(_row(member) for member in status["members"])]
     widths = [max(len(row[column]) for row in rows) for column in range(len(_HEAD))]

@@ -15,6 +15,11 @@ def notes_on(cell: n.Cell, delivers: Delivers) -> Iterator[str]:
     if plan.replicas <= 1:
         return
     name = f"cell '{cell.name}'"
+    if plan.shard is not None and plan.consistency == "strong":
+        yield (
+            f"{name}: shard '{plan.shard}' has no effect under `consistency: strong`: every node"
+            " stores all strong memory, so more nodes add no capacity"
+        )
     if delivers("leader") and (text := _schedule(cell, plan)):
         yield f"{name}: {text}"
     if delivers("replication") and plan.tolerance > 0 and plan.consistency != "strong":

@@ -96,6 +96,7 @@ def test_json_has_the_documented_keys() -> None:
     text = json_report(report_on(PARCEL, PARCEL_TOML))
     data = json.loads(text)
     assert [key for key in data if key not in ("cluster", "replicas")] == [
+        "notes",
         "passed",
         "state_machines",
         "temporal",

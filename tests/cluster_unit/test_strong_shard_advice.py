@@ -1,0 +1,23 @@
+"""Strong memory is not sharded, and the tools say so without failing."""
+
+from __future__ import annotations
+
+import pytest
+
+from somac.cli import run_command
+
+
+@pytest.mark.parametrize("command", ["check", "verify"])
+@pytest.mark.parametrize(
+    ("consistency", "told"),
+    [("consistency: strong", True), ("", True), ("consistency: eventual", False)],
+)
+def test_a_shard_under_strong_is_said_to_have_no_effect(
+    tmp_path, capsys, command, consistency, told
+):
+    file = tmp_path / "app.cell"
+    memory = "memory { rows: Map<String, Int> [persistent] }"
+    file.write_text(f"cell A {{ {memory} scale {{ replicas: 3 shard: rows {consistency} }} }}")
+    assert run_command([command, str(file)]) == 0
+    output = " ".join("".join(capsys.readouterr()).split())
+    assert ("every node stores all strong memory" in output) == told
