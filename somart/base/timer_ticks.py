@@ -7,6 +7,11 @@ from typing import NamedTuple
 
 DUE = ".#due"
 
+RESTORED_TICKS = "ticks"
+"""The system table in which a restore leaves the last due time that each strong schedule served."""
+BACKUP_TIME = "#backup"
+"""Its only row if the backup does not have these times: when the backup was taken."""
+
 
 def due_table(cell: str) -> str:
     """The table with the due times of the cell of that path, ms since the epoch."""

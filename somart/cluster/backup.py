@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import random
 import shutil
 from base64 import b64decode, b64encode
 from collections.abc import Iterable, Iterator, Mapping
@@ -27,9 +28,11 @@ from typing import TYPE_CHECKING, Any
 from ..backends.eventual.replicated_memory import STAMPS, SYSTEM, ReplicatedStore
 from ..backends.eventual.standalone_import import GONE, row_checksum, version_row
 from ..backends.sqlite.database import DATABASE, RESTORING, Changes, Database
+from ..backends.sqlite.engine import wall_clock
 from ..base.atomic_files import make_folder, sync_folder
+from ..base.timer_ticks import BACKUP_TIME, RESTORED_TICKS
 from ..protocols.replica.id_allocator import TABLE as ID_TABLE
-from ..protocols.replica.id_blocks import LAST_ID
+from ..protocols.replica.id_blocks import REGION_FIRST, first_id_after_restore, region_after_restore
 from ..protocols.replica.key_versions import decode_version, encode_version
 from ..protocols.replica.replica_state import entry_of_write, from_wire
 from ..protocols.replica.version_table import VersionInfo, VersionSnapshot
@@ -51,11 +54,7 @@ BATCH_ROWS = 5_000
 
 NEXT_ID = "next_id"
 _COUNTER = ".#next_id"
-_REGION = (1 << 51, (1 << 52) - 1)
-"""The region of ids that a restored cluster divides among its nodes: none of its predecessor, which
-took its own from both ends of what there is (`protocols/replica/id_allocator.py`)."""
-
-assert _REGION[1] < LAST_ID
+_IDS, _TICKS = f"{SYSTEM}{ID_TABLE}", f"{SYSTEM}{RESTORED_TICKS}"
 _DURABLE = SlotRules(persistent=True)
 _EMPTY = ("lost+found", RESTORING)
 """What may lie in a folder that something is restored into: the first comes with a new volume."""
@@ -75,6 +74,8 @@ class RestoreSummary:
     rows: int
     sealed: bool
     """Whether some of it can only be read with the key of that node."""
+    stale: bool = False
+    """Whether no quorum confirmed that the node had all acknowledged writes to strong memory."""
 
 
 # --- writing -------------------------------------------------------------------------------------
@@ -145,6 +146,10 @@ class BackupSnapshot:
         """What must be durable before any of it may be told."""
         self.ids: dict[str, int] = {}
         """The highest id that any node may have used, where it is known to the caller."""
+        self.ticks: dict[str, int] | None = None
+        """By schedule of a strong cell, the last due time whose run this copy contains."""
+        self.stale = False
+        """See `RestoreSummary.stale`."""
         self.revision = engine.revision if revision is None else revision
         self._header: dict[str, Any] = {
             "soma_backup": FORMAT,
@@ -159,6 +164,7 @@ class BackupSnapshot:
                 for slot in cell.soma_slots.values()
             },
             "digests": digests_of(spec),
+            "counters": sorted(t.name for t in engine.tables if t.name.endswith(_COUNTER)),
             "proof": _to_base64(engine.proof()),
         }
 
@@ -181,7 +187,8 @@ class BackupSnapshot:
             [c.table.name, c.table.log, c.table.textual, bool(c.versions is not None or c.fetched)]
             for c in self.parts
         ]
-        yield _json_line({**self._header, "tables": tables, "ids": self.ids})
+        cluster = {"ids": self.ids, "ticks": self.ticks, "stale": self.stale}
+        yield _json_line({**self._header, "tables": tables, **cluster})
         for number, copy in enumerate(self.parts):
             for key, entry, known in copy.present():
                 row = self._engine.row(copy.table, key, entry)
@@ -292,7 +299,12 @@ def verify(file: Path) -> RestoreSummary:
     header = reader.header
     sealed = header["proof"] is not None
     return RestoreSummary(
-        header["program"], header["node"], header["revision"], reader.rows, sealed
+        header["program"],
+        header["node"],
+        header["revision"],
+        reader.rows,
+        sealed,
+        header.get("stale", False),
     )
 
 
@@ -360,7 +372,9 @@ class _RestoreWriter:
     def __init__(self, header: Mapping[str, Any], database: Database) -> None:
         self._database = database
         self._changes: Changes = {}
-        self._ids: Mapping[str, int] = header["ids"]
+        self._header = header
+        self._highest: dict[str, int] = dict(header["ids"])
+        """By counter, the highest id that the backup knows of."""
         self._names: list[str] = []
         tables = []
         for name, log, textual, versioned in header["tables"]:
@@ -370,7 +384,7 @@ class _RestoreWriter:
             if versioned:
                 tables.append(Table(f"{name}{STAMPS}", _DURABLE))
             self._names.append(name)
-        tables.append(Table(f"{SYSTEM}{ID_TABLE}", _DURABLE))
+        tables += [Table(_IDS, _DURABLE), Table(_TICKS, _DURABLE)]
         database.prepare(tables)
         if header["proof"] is not None:
             database.set_key_check(b64decode(header["proof"]))
@@ -383,6 +397,8 @@ class _RestoreWriter:
             stored = value if isinstance(value, str) else b64decode(value[0])
             row = (key, stored, kind, written, expires)
             self._changes[name, key] = row
+            if key == NEXT_ID and name.endswith(_COUNTER):
+                self._highest[name] = max(self._highest.get(name, 0), int(stored))
         if version:
             stamps = version_row(key, decode_version(version), row_checksum(row), expires)
             self._changes[f"{name}{STAMPS}", key] = stamps
@@ -390,16 +406,30 @@ class _RestoreWriter:
             self._store()
 
     def end(self) -> None:
-        """Ids go on where those of the cluster that was backed up ended, on all of its nodes."""
-        ids = f"{SYSTEM}{ID_TABLE}"
-        rows = {"founder": "1", "region": json.dumps(_REGION)} if self._ids else {}
-        for name, highest in self._ids.items():
-            rows[f"frontier/{name}"] = str(highest + 1)
-            if highest:
-                self._changes[name, NEXT_ID] = (NEXT_ID, str(highest), "int", 0, 0)
-        for key, text in rows.items():
-            self._changes[ids, key] = (key, text, "string", 0, 0)
+        """Store where ids and schedules go on."""
+        self._advance_ids()
+        ticks = self._header.get("ticks")
+        served = {BACKUP_TIME: self._header["time"]} if ticks is None else ticks
+        for name, due in served.items():
+            self._put_string(_TICKS, name, str(due))
         self._store()
+
+    def _advance_ids(self) -> None:
+        """Skip all ids that may have been issued since the backup, with or without a cluster."""
+        stored = [name for name in self._names if name.endswith(_COUNTER)]
+        now, rng = wall_clock(), random.SystemRandom()
+        self._put_string(_IDS, "founder", "1")
+        self._put_string(_IDS, "region", json.dumps(region_after_restore(rng)))
+        for name in self._header.get("counters", stored):
+            first = first_id_after_restore(now, self._highest.get(name, 0), rng)
+            self._put_string(_IDS, f"frontier/{name}", str(first))
+            # Older versions overlook such a frontier; this keeps them from counting from 1 again.
+            self._put_string(_IDS, f"passed/{name}", str(REGION_FIRST - 1))
+            if name in stored:
+                self._changes[name, NEXT_ID] = (NEXT_ID, str(first - 1), "int", 0, 0)
+
+    def _put_string(self, table: str, key: str, value: str) -> None:
+        self._changes[table, key] = (key, value, "string", 0, 0)
 
     def _store(self) -> None:
         self._database.write(self._changes)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import json
+import shutil
 import subprocess
 import sys
 import threading
@@ -139,7 +140,28 @@ def test_restore_reproduces_the_data(
     (folder / "second" / "soma.key").write_bytes(key)
     with opened(folder / "second") as app:
         assert shelf(app) == (things, records, secrets, 0)
-        assert app.call("Shelf", "put", ["new", 1]) == len(entries) + 1
+        assert app.call("Shelf", "put", ["new", 1]) > len(entries)
+
+
+@pytest.mark.parametrize("before", [0, 2])
+def test_ids_never_repeat_after_a_restore(tmp_path: Path, before: int) -> None:
+    """Not those issued after the backup, and not those of an earlier restore of the same file."""
+
+    def issue(app: App, count: int) -> list[Value]:
+        return [app.call("Shelf", "put", ["k", 1]) for _ in range(count)]
+
+    with opened(tmp_path / "first") as app:
+        issued = issue(app, before)
+        write(app, tmp_path / "backup")
+        issued += issue(app, 3)
+    for file, folder in (("backup", "second"), ("backup", "third"), ("second.json", "fourth")):
+        restore(tmp_path / file, tmp_path / folder)
+        shutil.copy(tmp_path / "first" / "soma.key", tmp_path / folder)
+        with opened(tmp_path / folder) as app:
+            write(app, tmp_path / f"{folder}.json")
+            issued += issue(app, 3)
+    assert issued == sorted(set(issued))
+    assert issued[-1] < 2**53
 
 
 def test_a_backup_is_a_point_in_time_snapshot(tmp_path: Path) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from pathlib import Path
 from random import Random
@@ -13,7 +14,13 @@ from hypothesis import strategies as st
 
 from somart import SomaError
 from somart.protocols.replica.id_allocator import REGION, TABLE, IdAllocator
-from somart.protocols.replica.id_blocks import LAST_ID, REGION_FIRST
+from somart.protocols.replica.id_blocks import (
+    LAST_ID,
+    REGION_FIRST,
+    RESTORED_LAST,
+    first_id_after_restore,
+    region_after_restore,
+)
 from somart.protocols.replica.replica_state import SystemRows
 from somart.protocols.wire.cluster_config import ClusterConfig
 from somart.protocols.wire.io_actions import Send
@@ -204,6 +211,42 @@ def test_a_node_that_is_partitioned_continues_in_its_region() -> None:
     found = [b.next_id() for _ in range(50)]
     assert len(set(found)) == 50
     assert found[0] < REGION_FIRST <= found[-1] <= LAST_ID
+
+
+NOW = 1_800_000_000_000
+
+
+def test_a_restored_cluster_counts_on_from_its_new_frontier() -> None:
+    first = first_id_after_restore(NOW, 500, Random(0))
+    net = Net(3, Random(0))
+    a, b, c = net.peers.values()
+    region = json.dumps(region_after_restore(Random(0)))
+    a.paper.rows.update({"region": region, f"frontier/{COUNTER}": str(first)})
+    a.start()
+    net.link_all()
+    found = []
+    for turn in range(12):
+        net.settle()
+        found += [peer.next_id() for peer in (a, b, c)]
+        if turn == 4:  # the keeper restarts, and asks the others how far it was
+            net.settle()
+            a.start()
+            a.ids.doubt()
+            net.link_all()
+    assert len(set(found)) == len(found)
+    assert first <= min(found) <= max(found) < first + 1_000_000
+    a.ids.transfer_leadership(["b"])
+    net.settle()
+    assert b.ids.highest(COUNTER) >= max(found)
+    assert RESTORED_LAST < [c.next_id() for _ in range(600)][-1] <= LAST_ID, "cut off: its region"
+
+
+@pytest.mark.parametrize("now", [0, NOW - 1])
+def test_a_restore_with_a_clock_that_is_behind_skips_ids_all_the_same(now: int) -> None:
+    highest = first_id_after_restore(NOW, 0, Random(0))
+    one, other = (first_id_after_restore(now, highest, Random(seed)) for seed in (1, 2))
+    assert min(one, other) > highest + 10**9
+    assert abs(one - other) > 10**6
 
 
 def test_a_node_without_any_ids_says_that_it_is_joining() -> None:

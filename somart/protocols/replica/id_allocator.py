@@ -30,6 +30,8 @@ from .id_blocks import (
     IdStateStore,
     Span,
     id_range_from_json,
+    is_frontier_id,
+    last_frontier_id,
     next_id_after,
     parse_id_range,
 )
@@ -98,9 +100,10 @@ class IdAllocator:
                 self._skip(counter)
 
     def _skip(self, counter: IdCounter) -> None:
-        if counter.frontier and counter.value < REGION_FIRST:
-            counter.frontier = max(counter.frontier, counter.value + 1)
-        if self._region is not None and self._region[0] <= counter.value <= self._region[1]:
+        if is_frontier_id(counter.value):
+            if counter.frontier:
+                counter.frontier = max(counter.frontier, counter.value + 1)
+        elif self._region is not None and self._region[0] <= counter.value <= self._region[1]:
             counter.reserve = max(counter.reserve, counter.value + 1)
 
     def attach(self, node: IdTransport, witnesses: IdWitnesses) -> None:
@@ -214,7 +217,7 @@ class IdAllocator:
     def _last_usable_id(self, counter: IdCounter) -> int:
         """The last id of the frontier that this node may use itself: the ceiling, once anybody has
         heard of one."""
-        return counter.ceiling or REGION_FIRST - 1
+        return counter.ceiling or last_frontier_id(counter.frontier)
 
     def _add_block(
         self, name: str, counter: IdCounter, block: Span, rows: dict[tuple[str, str], str | None]
@@ -319,7 +322,7 @@ class IdAllocator:
         want, above = 0, 0
         if name:
             counter = self._counters[name]
-            want, above = counter.want, counter.value if counter.value < REGION_FIRST else 0
+            want, above = counter.want, counter.value if is_frontier_id(counter.value) else 0
         message = IdRequest(self._number, name, not name, want, above)
         self._send(peer, message)
 
@@ -349,7 +352,7 @@ class IdAllocator:
 
     def _announce_ceiling(self, name: str, ceiling: int, peers: Iterable[str]) -> None:
         """Asks members to remember a ceiling and to say which one they knew, if not under way."""
-        ceiling = min(ceiling, REGION_FIRST - 1)
+        ceiling = min(ceiling, last_frontier_id(self._counters[name].frontier))
         enough = max(0, ceiling - self._counters[name].headroom // 2)
         asked = {(q.counter, q.peer): q.ceiling for q in self._questions.values() if q.due}
         for peer in peers:
@@ -443,7 +446,7 @@ class IdAllocator:
         def told(ok: bool) -> None:
             if ok:
                 for name, first in kept.items():
-                    legacy = IdBlock(0, name, first, REGION_FIRST - 1)
+                    legacy = IdBlock(0, name, first, last_frontier_id(first))
                     self._send(heir, legacy)
                 self._node.wake()
 
@@ -451,7 +454,8 @@ class IdAllocator:
 
     def _take_over_allocator(self, message: IdBlock) -> None:
         counter = self._counters.get(message.counter)
-        if counter is not None and not counter.frontier and message.last == REGION_FIRST - 1:
+        whole = message.last == last_frontier_id(message.first)
+        if counter is not None and not counter.frontier and whole:
             counter.frontier = message.first
             self._founder = True
             rows = {
@@ -484,7 +488,7 @@ class IdAllocator:
             return
         size = min(message.count or self._config.id_block, self._config.id_block * MOST_BLOCKS)
         first = max(counter.frontier, message.above + 1)
-        last = min(first + size - 1, REGION_FIRST - 1)
+        last = min(first + size - 1, last_frontier_id(first))
         if last < first:
             self._reply(peer, message, (0, 0))
             return
@@ -576,20 +580,20 @@ class IdAllocator:
         return tuple(self._counters)
 
     def highest(self, name: str) -> int | None:
-        """The highest id below the regions that any node may have used. None if this node is not
+        """The highest id of the frontier that any node may have used. None if this node is not
         the keeper: then the next block that it gets begins above it."""
         counter = self._counters[name]
         return counter.known() if self._is_allocator(counter) else None
 
     def known(self, name: str) -> int:
-        """Up to where this node knows that ids below the regions may have been given out."""
+        """Up to where this node knows that ids of the frontier may have been given out."""
         return self._counters[name].known()
 
     def blocks_end(self, name: str) -> int:
-        """The last id below the regions that this node may use."""
+        """The last id of the frontier that this node may use."""
         counter = self._counters[name]
         ends = [counter.value, *(last for _, last in counter.blocks)]
-        return max((end for end in ends if end < REGION_FIRST), default=0)
+        return max((end for end in ends if is_frontier_id(end)), default=0)
 
     def fetch_block(self, name: str) -> None:
         """Asks for another block, however many ids are left."""

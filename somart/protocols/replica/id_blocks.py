@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from random import Random
 from typing import Protocol
 
 from .replica_state import SystemRows
@@ -15,8 +16,46 @@ divided into regions, one for each node."""
 LAST_ID = (1 << 53) - 1
 """The largest id: JSON readers that know only floating point can still tell it from the next."""
 
+RESTORED_FIRST, RESTORED_LAST = 1 << 42, (1 << 51) - 1
+"""After a restore the frontier goes on among these ids, which no region ever reaches."""
+_RESTORED_SINCE_MS = 1_735_689_600_000
+_RESTORED_PER_MS = 1 << 10
+"""From 2025 on, each millisecond has so many of them: enough until 2094."""
+_RESTORED_GAP = 1 << 32
+_RESTORED_REGION = 1 << 50
+
 Span = tuple[int, int]
 """The first and the last id of a block."""
+
+
+def is_frontier_id(number: int) -> bool:
+    """Whether an id is one that a keeper hands out in order, and not one of a region."""
+    return number < REGION_FIRST or RESTORED_FIRST <= number <= RESTORED_LAST
+
+
+def last_frontier_id(frontier: int) -> int:
+    """Return the last id that a keeper may hand out when it has come this far."""
+    return RESTORED_LAST if frontier >= RESTORED_FIRST else REGION_FIRST - 1
+
+
+def first_id_after_restore(now: int, highest: int, rng: Random) -> int:
+    """Return where a counter goes on that was at `highest` in a backup; `now` is Unix time in ms.
+
+    The result is above all ids that were issued since, also after earlier restores, as long as the
+    clock is right and fewer than a million were issued per second (decision 049).
+    """
+    first = RESTORED_FIRST + max(0, now - _RESTORED_SINCE_MS) * _RESTORED_PER_MS
+    if now < _RESTORED_SINCE_MS or (is_frontier_id(highest) and highest >= first):
+        floor = max(first, highest if is_frontier_id(highest) else 0)  # the clock is behind
+        return floor + _RESTORED_GAP + rng.randrange(_RESTORED_GAP << 4)
+    return first
+
+
+def region_after_restore(rng: Random) -> Span:
+    """Return the ids that a restored cluster divides into regions. A founded cluster takes its own
+    from both ends of all ids; a random place keeps two restored ones apart."""
+    first = RESTORED_LAST + 1 + REGION_FIRST + rng.randrange(_RESTORED_REGION // 2)
+    return first, first + _RESTORED_REGION - 1
 
 
 class IdStateStore(Protocol):
@@ -57,9 +96,9 @@ class IdCounter:
         return min(max(1 << 10, self.frontier >> 6), 1 << 16)
 
     def known(self) -> int:
-        """Up to where ids below the regions have been given out, as far as this node knows."""
+        """Up to where ids of the frontier have been given out, as far as this node knows."""
         ends = [self.value, self.passed, self.frontier - 1, *(last for _, last in self.blocks)]
-        return max(end for end in ends if end < REGION_FIRST)
+        return max(end for end in ends if is_frontier_id(end))
 
     def left(self) -> int:
         """How many unused ids this node has."""
