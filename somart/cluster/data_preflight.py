@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 import apsw
 
+from ..backends.sqlite.member_directory import MEMBERS, catalogue, other_members
 from ..base.timer_ticks import DUE
 from ..protocols.replica.placement import placements_of, strong_tables_of
 from ..protocols.wire.messages import MemberState
@@ -22,7 +23,6 @@ if TYPE_CHECKING:
 
 DATABASE = "soma.db"
 _SYSTEM = ("#cluster.", "#raft.")
-_MEMBERS = "#cluster.members"
 _RING = MemberState.__struct_fields__.index("ring")
 
 
@@ -56,8 +56,8 @@ class DataPreflight:
         strong = strong_tables_of(spec)
         connection = self._open()
         try:
-            tables = _tables(connection)
-            self.member = _count_other_members(connection, tables) > 0
+            tables = catalogue(connection)
+            self.member = bool(other_members(connection, tables))
             self.in_vain = not self.member and _is_joining(connection, tables)
             if self.member or not counted:
                 return
@@ -83,7 +83,7 @@ class DataPreflight:
         connection = self._open()
         try:
             with connection:
-                for name, table in _tables(connection).items():
+                for name, table in catalogue(connection).items():
                     if name.startswith(_SYSTEM):
                         connection.execute(f'DELETE FROM "{table}"')
         except apsw.Error as error:
@@ -102,14 +102,6 @@ class DataPreflight:
         return connection
 
 
-def _tables(connection: apsw.Connection) -> dict[str, str]:
-    found = connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'soma_tables'")
-    if next(found, None) is None:
-        return {}
-    rows = connection.execute("SELECT name, tbl FROM soma_tables")
-    return {str(name): str(table) for name, table in rows}
-
-
 def _count(connection: apsw.Connection, table: str) -> int:
     (row,) = connection.execute(f'SELECT count(*) FROM "{table}"')
     return int(str(row[0]))
@@ -117,16 +109,8 @@ def _count(connection: apsw.Connection, table: str) -> int:
 
 def _is_joining(connection: apsw.Connection, tables: dict[str, str]) -> bool:
     """Whether the directory is that of a node that has yet to be given its data."""
-    if _MEMBERS not in tables:
+    if MEMBERS not in tables:
         return False
-    found = connection.execute(f"SELECT value FROM \"{tables[_MEMBERS]}\" WHERE key = '#me'")
+    found = connection.execute(f"SELECT value FROM \"{tables[MEMBERS]}\" WHERE key = '#me'")
     record = next(found, None)
     return record is not None and json.loads(str(record[0]))[_RING] == JOINING
-
-
-def _count_other_members(connection: apsw.Connection, tables: dict[str, str]) -> int:
-    """How many other members the directory knows."""
-    if _MEMBERS not in tables:
-        return 0
-    rows = list(connection.execute(f'SELECT key, value FROM "{tables[_MEMBERS]}"'))
-    return sum(1 for key, value in rows if key != "#me" and json.loads(str(value)))

@@ -162,6 +162,10 @@ class SimulatedDatabase:
         """Nothing is left of what was replaced."""
         return False
 
+    def scrub(self, table: Table, after: Key | None, most: int) -> list[Any]:
+        """Rows never change by themselves here, so there are none to check."""
+        return []
+
     def proof(self) -> bytes | None:
         """Nothing is encrypted here."""
         return None

@@ -116,8 +116,13 @@ class StoredTable(Table):
             if most is not None:
                 break
         if not fits:
-            entries, self._entries = self._entries, {}
-            self._move(rows, self._open(rows, entries, self._since))
+            self._move(rows, self._open(rows, self._take_entries(), self._since))
+
+    def _take_entries(self) -> dict[Key, TableEntry]:
+        """Empty the table in memory, and return what may stay in the cache: nothing of a load that
+        has not ended, because only its end verifies the checksums."""
+        entries, self._entries = self._entries, {}
+        return entries if self._loader is None else {}
 
     def _may_fit(self, rows: RowStore, room: int) -> bool:
         """Judged by the number of rows and the first of them, so that a start reads nothing in
@@ -132,7 +137,7 @@ class StoredTable(Table):
     def move_to_disk(self, unstored: Unstored, revision: int, alone: bool = False) -> None:
         """Makes room for others; see `DiskTable`. `alone`: nothing but commits of this node has
         changed it, so that memory says what is stored, unless entries end by themselves."""
-        rows, entries = self._rows, self._entries
+        rows = self._rows
         numbers = None if self._loader is not None else (self.visible(), self._hidden)
         assert rows is not None, "a table that is not stored is not movable"
         tickets = {**unstored, **dict.fromkeys(self.dead, 0)}
@@ -140,8 +145,7 @@ class StoredTable(Table):
             rows.count(
                 self._stored_counts(list(tickets))
             )  # to read all keys would hold the node up
-        self._entries = {}
-        disk = self._open(rows, entries, revision, tickets, numbers)
+        disk = self._open(rows, self._take_entries(), revision, tickets, numbers)
         self._move(rows, disk, same=numbers is not None)
 
     def _stored_counts(self, unstored: list[Key]) -> StoredCounts:

@@ -359,6 +359,9 @@ class Table:
             if self._rest is None:
                 self._rest = iter(loader())
             rows = dict(islice(self._rest, most))
+            if most is not None and len(rows) < most:
+                rows.update(self._rest)  # damage may have made two keys alike, and the page short
+                most = None
             self._load_rows(rows)
         except BaseException:
             self.load_lazily(loader)  # it is tried again
@@ -366,7 +369,7 @@ class Table:
         finally:
             if collects:
                 gc.enable()
-        if most is None or len(rows) < most:
+        if most is None:
             self._loader = self._rest = None
             self.loading = False
             if self.log and self._entries:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import apsw
@@ -33,7 +34,8 @@ def test_triggers_keep_the_numbers_of_any_table(before: list[str]) -> None:
         base.execute(script)
 
     put(before)
-    rows = SqlRows(Table("C.m", SlotRules()), "t1", run, change, *[lambda *row: row[-1]] * 2)
+    file = SimpleNamespace(select=run, run_script=change, has_all_checksums=lambda _name: None)
+    rows = SqlRows(Table("C.m", SlotRules()), "t1", file, *[lambda *row: row[-1]] * 2)
     reserved = sum(key.startswith("__") for key in before)
     assert rows.count() == (len(before) - reserved, reserved)
     put(["b", "__z"])

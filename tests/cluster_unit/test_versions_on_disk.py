@@ -215,14 +215,14 @@ def filled(folder: Path, cache: int, keys: int = 300) -> Node:
 def statements(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     """How many rows each statement has read."""
     read: list[int] = []
-    plain = Database._ask
+    plain = Database.select
 
     def ask(*args: Any) -> list[Any]:
         found = plain(*args)
         read.append(len(found))
         return found
 
-    monkeypatch.setattr(Database, "_ask", ask)
+    monkeypatch.setattr(Database, "select", ask)
     return read
 
 

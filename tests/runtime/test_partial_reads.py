@@ -75,14 +75,14 @@ class Shop:
 def read(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     """All that statements on the tables have given."""
     rows: list[Any] = []
-    ask = Database._ask
+    ask = Database.select
 
     def noted(database: Database, table: Any, *args: Any) -> list[Any]:
         found = ask(database, table, *args)
         rows.extend(found)
         return found
 
-    monkeypatch.setattr(Database, "_ask", noted)
+    monkeypatch.setattr(Database, "select", noted)
     return rows
 
 

@@ -3,7 +3,8 @@
 Schema, version 1: `soma_meta(key, value)`; `soma_tables(name, tbl)` gives each Soma table
 (`Cell.slot`, `Parent.Child.slot#log`) an SQL table of its own, so that `A_b`.`c` and `A`.`b_c`,
 or names that differ only in case, never meet; and those tables
-`(key PRIMARY KEY, value, type, written, expires)`.
+`(key PRIMARY KEY, value, type, written, expires)`. The program's tables of a cluster node have
+checksums beside them (`row_checksums.py`).
 """
 
 from __future__ import annotations
@@ -15,19 +16,30 @@ from contextlib import suppress
 from functools import lru_cache
 from itertools import chain, repeat
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypeVar
 
 import apsw
 
 from ...base import limits
 from ...base.atomic_files import make_folder, make_private, private_opener
 from ...errors import UNKNOWN, SomaError
+from ...storage.durable_table import StoredTable
 from ...storage.encryption import Cipher, check_key, load_key
 from ...storage.sqlite_connection import connect
 from ...storage.table import Key, StoredRows, Table, TableEntry
 from ...storage.value_codec import decode, decode_batch, encode
 from . import staging_tables
 from .disk_health import WAY_OUT, StorageHealth, damaged_error, storage_error
+from .member_directory import reject_strong_member
+from .row_checksums import (
+    ADDED_OR_MISSING,
+    CHANGED,
+    Query,
+    RowChecksums,
+    checksums,
+    companion,
+    query,
+)
 
 if TYPE_CHECKING:
     from ...storage.disk_table import RowStore
@@ -35,6 +47,9 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 Row = tuple[Any, ...] | None
 Changes = StoredRows
+
+Role = Literal["standalone", "member", "tool"]
+"""Who opens a file: a process without a cluster, a node of one, or something else (a restore)."""
 
 DATABASE = "soma.db"
 RESTORING = "soma.restoring"
@@ -105,6 +120,8 @@ class Storage(Protocol):
 
     def purge_replaced_rows(self) -> bool: ...
 
+    def scrub(self, table: Table, after: Key | None, most: int) -> list[Any] | None: ...
+
     def proof(self) -> bytes | None: ...
 
     def close(self) -> None: ...
@@ -117,7 +134,8 @@ DatabaseFactory = Callable[[Path, Path | None], Storage]
 class Database:
     """An open data directory. Raises SomaError when another process has it."""
 
-    def __init__(self, folder: Path, key_file: Path | None = None) -> None:
+    def __init__(self, folder: Path, key_file: Path | None = None, role: Role = "tool") -> None:
+        self._role = role
         self.path = folder / DATABASE
         self.condition = StorageHealth()
         self._key_file = key_file or folder / "soma.key"
@@ -133,10 +151,13 @@ class Database:
         """Whether the catalogue knows of this start."""
         self._owed: dict[str, Table] = {}
         """Tables that have yet to be created: the disk had no room for them."""
+        self._unprotected: list[str] = []
+        """Tables that have yet to get checksums, likewise."""
         _guarded(lambda: self._create_file(folder), f"cannot create '{folder}'")
         self._connection = _guarded(lambda: connect(str(self.path)), f"cannot open '{self.path}'")
         self._cursor = self._connection.cursor()
         """For who holds the lock: to make one for each statement costs a fifth of a short one."""
+        self._checksums = RowChecksums(self._connection)
         try:
             self._acquire_lock()
         except BaseException:
@@ -162,6 +183,8 @@ class Database:
                 self._connection.execute(f"PRAGMA {pragma}")
             self._connection.execute(f"PRAGMA cache_size = -{limits.DATABASE_CACHE_KIB}")
             known = self._connection.execute("SELECT 1 FROM sqlite_master").fetchall()
+            if known and self._role == "standalone":
+                reject_strong_member(self._connection, self.path.parent)
             try:
                 self._run_deferred_setup()
             except apsw.FullError as error:
@@ -188,6 +211,7 @@ class Database:
         run("UPDATE soma_meta SET value = value + 1 WHERE key = 'opens'")
         staging_tables.retire_staging_tables(run)
         self._read_catalogue()
+        self._checksums.open(self.opens)
 
     def _read_catalogue(self) -> None:
         self.opens = int(self._meta("opens"))
@@ -207,6 +231,8 @@ class Database:
         tables = list(tables)
         with self._lock:
             self._owed.update((t.name, t) for t in tables if t.name not in self._sql)
+            if self._role == "member":
+                self._unprotected += [t.name for t in tables if isinstance(t, StoredTable)]
             try:
                 _guarded(self._run_deferred_setup, f"cannot write '{self.path}'")
             except SomaError as error:
@@ -220,19 +246,22 @@ class Database:
     def _run_deferred_setup(self) -> None:
         """Records the start and creates what is missing, unless that is done: a full disk may have
         had no room for it. Raises apsw.Error."""
-        if self._recorded and not self._owed:
+        if self._recorded and not self._owed and not self._unprotected:
             return
         known = dict(self._sql)
         try:
-            with self._connection:
+            with self._checksums.undone_on_error(), self._connection:
                 if not self._recorded:
                     self._record_start()
                 for table in self._owed.values():
                     self._create(table)
+                for name in map(self._sql.__getitem__, self._unprotected):
+                    if name not in self._checksums.complete:
+                        self._checksums.protect(name)
         except BaseException:
             self._sql = known
             raise
-        self._recorded, self._owed = True, {}
+        self._recorded, self._owed, self._unprotected = True, {}, []
 
     def _create(self, table: Table) -> None:
         self._add(self._sql, table.name, table.log and not table.textual)
@@ -252,7 +281,10 @@ class Database:
         """Its rows are counted from the first one on: there may be many when it takes over."""
         from .table_rows import row_count_script
 
-        self._connection.execute(row_count_script(self._add(sql, table, numbered), ends=True))
+        name = self._add(sql, table, numbered)
+        self._checksums.protect(name)
+        self._connection.execute(row_count_script(name, ends=True))
+        self._connection.execute(row_count_script(companion(name), ends=False))
 
     def _create_sql(self, name: str, numbered: bool) -> None:
         key = "INTEGER" if numbered else "TEXT"
@@ -273,11 +305,15 @@ class Database:
         name = self._sql[table.name]
 
         def replace() -> None:
-            with self._connection:
+            present = [row for row in rows if row is not None]
+            with self._checksums.undone_on_error(), self._connection:
                 self._connection.execute(f'DROP TABLE "{name}"')
                 self._create_sql(name, table.log and not table.textual)
+                if name in self._checksums.complete:
+                    self._checksums.protect(name)
                 insert = f'INSERT INTO "{name}" VALUES (?, ?, ?, ?, ?)'
-                self._connection.executemany(insert, (row for row in rows if row is not None))
+                self._connection.executemany(insert, present)
+                self._checksums.put(name, present)
 
         _guarded(replace, f"cannot write '{self.path}'")
 
@@ -301,7 +337,7 @@ class Database:
             return None
         from .table_rows import SqlRows
 
-        return SqlRows(table, name, self._ask, self._run_script, self._value, self._values)
+        return SqlRows(table, name, self, self._value, self._values)
 
     def _values(
         self, table: Table, keys: Sequence[Key], tags: Sequence[str], stored: Sequence[Any]
@@ -316,25 +352,66 @@ class Database:
                 return decode(tag, value)
             return self._decrypt(table.name, key, value)
         except SomaError as error:
-            damage = self._mark_damaged(table, str(error))
+            damage = self.mark_damaged(table, str(error))
             raise (error if tag == _SEALED else damage) from error
 
-    def _ask(self, table: Table, sql: str, args: Sequence[Any]) -> list[Any]:
-        """What a statement gives that reads a table."""
+    def select(self, table: Table, sql: str | Query, args: Sequence[Any]) -> list[Any]:
+        """See `SqlFile.select`."""
         if table.name in self.condition.damaged:
             raise damaged_error(table.name)
         while not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
             self.on_wait()
         try:
-            return self._cursor.execute(sql, args).fetchall()
-        except (apsw.CorruptError, apsw.NotADBError, apsw.IOError) as error:
-            raise self._mark_damaged(table, str(error)) from error
-        except apsw.Error as error:
-            raise storage_error(f"cannot read '{self.path}': {error}") from error
+            return self._select(table, sql, args)
         finally:
             self._lock.release()
 
-    def _run_script(self, script: str) -> None:
+    def _select(self, table: Table, sql: str | Query, args: Sequence[Any]) -> list[Any]:
+        try:
+            if isinstance(sql, str):
+                return self._cursor.execute(sql, args).fetchall()
+            rows = self._cursor.execute(sql.rows, args).fetchall()
+            why = self._checksums.mismatch(sql, args, rows)
+        except (apsw.CorruptError, apsw.NotADBError, apsw.IOError, UnicodeDecodeError) as error:
+            raise self.mark_damaged(table, str(error)) from error
+        except apsw.Error as error:
+            raise storage_error(f"cannot read '{self.path}': {error}") from error
+        if why:
+            raise self.mark_damaged(table, why)
+        return rows
+
+    def has_all_checksums(self, name: str) -> bool | None:
+        """See `SqlFile.has_all_checksums`."""
+        return self._checksums.complete.get(name)
+
+    def scrub(self, table: Table, after: Key | None, most: int) -> list[Any] | None:
+        """Check up to `most` rows after a key, add the checksums that they lack, and return them;
+        None if the file is busy or takes no writes. Raises SomaError for damage."""
+        if not self._lock.acquire(blocking=False):
+            return None
+        try:
+            name = self._sql.get(table.name, "")
+            if name not in self._checksums.complete:
+                return []
+            where, args = ("", [most]) if after is None else ("WHERE key > ?", [after, most])
+            rows = self._select(table, query(name, f"{{}} {where} ORDER BY key LIMIT ?"), args)
+            done = self._checksums.complete[name] or self._add_checksums(name, rows, most)
+            return rows if done else None
+        finally:
+            self._lock.release()
+
+    def _add_checksums(self, name: str, rows: list[Any], most: int) -> bool:
+        if self.condition.doubt or self.condition.full:
+            return False
+        with suppress(apsw.Error):  # the next commit reports what is wrong with the disk
+            with self._checksums.undone_on_error(), self._connection:
+                self._checksums.put(name, rows)
+                if len(rows) < most:
+                    self._checksums.mark_complete(name)
+            return True
+        return False
+
+    def run_script(self, script: str) -> None:
         """Runs a script that changes what is beside the rows."""
         with self._lock:
             _guarded(lambda: self._run_script_atomically(script), f"cannot write '{self.path}'")
@@ -356,13 +433,26 @@ class Database:
             "ORDER BY rowid LIMIT ?"
         )
         last: Any = -(1 << 63)
-        while page := self._ask(table, sql, (last, limits.ROWS_PER_TURN)):
+        checked, count, total = self.has_all_checksums(name), 0, 0
+        while page := self.select(table, sql, (last, limits.ROWS_PER_TURN)):
+            if checked:
+                count, total = count + len(page), total + sum(checksums(page))
             yield page
             if len(page) < limits.ROWS_PER_TURN:
-                return
+                break
             last = page[-1][-1]
+        if checked:
+            self._verify_totals(table, name, count, total)
 
-    def _mark_damaged(self, table: Table, why: str) -> SomaError:
+    def _verify_totals(self, table: Table, name: str, count: int, total: int) -> None:
+        """One sum for a whole table costs far less than looking up each row's checksum."""
+        sums = f'SELECT count(*), coalesce(sum(checksum), 0) FROM "{companion(name)}"'
+        (stored,) = self.select(table, sums, ())
+        if stored != (count, total):
+            raise self.mark_damaged(table, CHANGED if stored[0] == count else ADDED_OR_MISSING)
+
+    def mark_damaged(self, table: Table, why: str) -> SomaError:
+        """See `SqlFile.mark_damaged`."""
         self.condition.damaged[table.name] = why
         return damaged_error(table.name)
 
@@ -469,10 +559,10 @@ class Database:
                 puts[name] = [row]
         steps = puts.pop(staging_tables.STEPS, None)
         cursor, sql, name = self._cursor, self._sql, ""
+        sums, protected = self._checksums, self._checksums.complete
         try:
-            if puts and len(changes) == 1:  # one statement is a transaction by itself
-                name, (row,) = puts.popitem()
-                self._commit(_upsert_sql(sql[name]), row)
+            if puts and len(changes) == 1 and sql[name := next(iter(puts))] not in protected:
+                self._commit(_upsert_sql(sql[name]), puts[name][0])  # a transaction by itself
                 return
             cursor.execute("BEGIN IMMEDIATE")
             if steps is not None:
@@ -481,12 +571,15 @@ class Database:
                 )
             for name, rows in deletes.items():
                 cursor.executemany(f'DELETE FROM "{sql[name]}" WHERE key = ?', rows)
+                sums.delete(sql[name], rows)
             for name, rows in puts.items():
                 cursor.executemany(_upsert_sql(sql[name]), rows)
+                sums.put(sql[name], rows)
             name = ""
             self._commit()
             self._sql = sql
         except BaseException as error:
+            sums.complete = protected
             if name and isinstance(error, apsw.CorruptError):
                 self.condition.damaged[name] = str(error)
             if self._connection.in_transaction:
@@ -533,7 +626,10 @@ class Database:
         if self.condition.doubt or self.condition.full or not self._lock.acquire(blocking=False):
             return False
         try:
-            return staging_tables.purge_replaced_rows(self._connection, self._sql)
+            with self._checksums.undone_on_error():
+                return staging_tables.purge_replaced_rows(
+                    self._connection, self._sql, self._checksums
+                )
         except apsw.Error:
             return False  # a full disk, or a damaged one: later, or with the next start
         finally:

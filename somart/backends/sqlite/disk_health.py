@@ -8,10 +8,8 @@ from pathlib import Path
 
 from ...errors import STORAGE, SomaError
 
-WAY_OUT = (
-    "restore a backup into a fresh folder (`soma restore`), or, in a cluster, start this node with "
-    "an empty folder and --join"
-)
+REBUILD = "start this node with an empty folder and --join"
+WAY_OUT = f"restore a backup into a fresh folder (`soma restore`), or, in a cluster, {REBUILD}"
 
 
 @dataclass(slots=True)
@@ -32,9 +30,12 @@ class StorageHealth:
         answered."""
         if self.doubt:
             return "the disk has failed to store a write"
-        if self.damaged:
-            return f"damaged data: {', '.join(self._damaged_slots())}"
-        return ""
+        return self.damage
+
+    @property
+    def damage(self) -> str:
+        """Which slots are damaged, as a phrase; empty if none is."""
+        return f"damaged data: {', '.join(self._damaged_slots())}" if self.damaged else ""
 
     def report(self, file: Path) -> list[str]:
         """Lines for whoever looks after the node, each with the way out."""

@@ -19,7 +19,7 @@ from .group_commit import CommitQueue
 if TYPE_CHECKING:
     import trio
 
-    from .database import Changes, DatabaseFactory, Storage
+    from .database import Changes, DatabaseFactory, Role, Storage
 
 RETRY_SECONDS = 1
 """The pause of a cluster's node after a write that nobody waited for has failed."""
@@ -57,7 +57,8 @@ class Disk(Protocol):
 class LocalDisk:
     """SQLite in a folder of this machine, or the database that `factory` opens."""
 
-    def __init__(self, factory: DatabaseFactory | None = None) -> None:
+    def __init__(self, factory: DatabaseFactory | None = None, role: Role = "member") -> None:
+        self._role: Role = role
         self._factory = factory
         self.has_files = factory is None
         self.eager = False
@@ -74,7 +75,7 @@ class LocalDisk:
             return self._factory(folder, key_file)
         from .database import Database
 
-        return Database(folder, key_file)
+        return Database(folder, key_file, self._role)
 
     def queued(self, commits: CommitQueue) -> None:
         """Wakes `run_background_flush`."""

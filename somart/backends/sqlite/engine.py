@@ -17,7 +17,7 @@ from ...base import limits
 from ...errors import SomaError
 from ...storage.durable_table import StoredTable
 from ...storage.index_file import IndexJournal
-from ...storage.row_cache import RowCache
+from ...storage.row_cache import RowCache, size_of
 from ...storage.table import HistorySink, Key, Table, TableEntry, TransitionEntry
 from ...storage.value_codec import check_key
 from ...txn.slot_properties import SlotRules
@@ -70,7 +70,7 @@ class StandaloneEngine:
         self.cache = RowCache(cache)
         self.tracks = False
         self.fences = False
-        self.disk = LocalDisk(database_factory) if disk is None else disk
+        self.disk = disk or LocalDisk(database_factory, "standalone" if alone else "member")
         self.commits = CommitQueue(self)
         self.data_dir = None if data_dir is None else Path(data_dir)
         self._alone = alone
@@ -246,6 +246,25 @@ class StandaloneEngine:
         self._report_disk_health()
 
     # --- the disk --------------------------------------------------------------------------------
+
+    def scrub(self) -> Iterator[None]:
+        """Check every stored row against its checksum, a page per step. See `health_problem`."""
+        for table in self.stored():
+            with suppress(SomaError):
+                yield from self._scrub_table(table)
+            self._report_disk_health()
+
+    def _scrub_table(self, table: Table) -> Iterator[None]:
+        after, most = None, 1
+        while self.database is not None:
+            rows = self.database.scrub(table, after, most)
+            if rows is not None:
+                if len(rows) < most:
+                    return
+                size = sum(size_of(row[2], row[1]) for row in rows) // len(rows)
+                fitting = min(limits.ROWS_PER_PAGE, 8 * most, limits.PAGE_BYTES // size)
+                after, most = rows[-1][0], max(1, fitting)
+            yield
 
     def health_problem(self) -> str:
         """Why the data of this node had better not be used; empty if they may."""

@@ -16,6 +16,8 @@ from ...base import limits
 if TYPE_CHECKING:
     import apsw
 
+    from .row_checksums import RowChecksums
+
 NEXT = "#next"
 """Follows the name of a table in that of its successor."""
 STEPS = "#steps"
@@ -66,7 +68,9 @@ def retire_staging_tables(run: Callable[..., Any]) -> None:
     run(f"UPDATE soma_tables SET name = '{GONE}' || tbl WHERE name LIKE '%{NEXT}'")
 
 
-def purge_replaced_rows(connection: apsw.Connection, sql: dict[str, str]) -> bool:
+def purge_replaced_rows(
+    connection: apsw.Connection, sql: dict[str, str], checksums: RowChecksums
+) -> bool:
     """Deletes some rows that were replaced, and tables without any. Whether there are others.
     Raises apsw.Error."""
     gone = next((name for name in sql if name.startswith(GONE)), None)
@@ -75,9 +79,11 @@ def purge_replaced_rows(connection: apsw.Connection, sql: dict[str, str]) -> boo
     table = sql[gone]
     with connection:
         if (last := _purge_batch_end(connection, table)) is not None:
-            connection.execute(f'DELETE FROM "{table}" WHERE rowid <= ?', (last,))
+            delete = f'DELETE FROM "{table}" WHERE rowid <= ? RETURNING key'
+            checksums.delete(table, connection.execute(delete, (last,)).fetchall())
         empty = not connection.execute(f'SELECT 1 FROM "{table}" LIMIT 1').fetchall()
         if empty:
+            checksums.drop(table)
             connection.execute(f'DROP TABLE "{table}"')
             connection.execute("DELETE FROM soma_tables WHERE name = ?", (gone,))
     if empty:

@@ -11,18 +11,17 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import cached_property, lru_cache
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from ...errors import SomaError
 from ...storage.row_cache import size_of
+from .row_checksums import ADDED_OR_MISSING, Query, companion, query
 
 if TYPE_CHECKING:
     from ...storage.cached_row import Kept
     from ...storage.disk_table import Items, StoredCounts
     from ...storage.table import Key, Table
 
-Ask = Callable[["Table", str, Sequence[Any]], list[tuple[Any, ...]]]
-"""Runs a statement that reads a table, and gives its rows. Raises SomaError, for damage too."""
 Reveal = Callable[["Table", "Key", str, Any], Any]
 """The value of a table's row: from its key, its tag, and what is stored."""
 RevealAll = Callable[["Table", Sequence["Key"], Sequence[str], Sequence[Any]], Sequence[Any]]
@@ -32,37 +31,45 @@ _RESERVED = "{0} >= '__' AND {0} < '_`'"
 """Keys that begin with two underscores: what follows an underscore is a backquote."""
 
 
+class SqlFile(Protocol):
+    """The file that a table is stored in. Reads raise SomaError, for damage too."""
+
+    def select(self, table: Table, sql: str | Query, args: Sequence[Any]) -> list[Any]:
+        """Return the rows of a statement; those of a `Query` are checked against checksums."""
+
+    def run_script(self, script: str) -> None:
+        """Run a script in one transaction."""
+
+    def has_all_checksums(self, name: str) -> bool | None:
+        """Whether every row of an SQL table has a checksum; None if it is not protected."""
+
+    def mark_damaged(self, table: Table, why: str) -> SomaError:
+        """Record that a table is damaged, and return the error for whoever needs it."""
+
+
 class SqlRows:
-    """See `memory.ondisk.Rows`. `name` is that of the SQL table, `change` runs a script in one
-    transaction."""
+    """A `RowStore` on the SQL table `name`."""
 
     def __init__(
-        self,
-        table: Table,
-        name: str,
-        ask: Ask,
-        change: Callable[[str], None],
-        reveal: Reveal,
-        reveal_all: RevealAll,
+        self, table: Table, name: str, file: SqlFile, reveal: Reveal, reveal_all: RevealAll
     ) -> None:
         self._ends = table.rules.ttl is not None
         self._name = name
         self._table = table
-        self._ask = ask
-        self._change = change
+        self._file = file
         self._reveal = reveal
         self._reveal_all = reveal_all
-        self._one = f'SELECT value, type, written, expires FROM "{name}" WHERE key = ?'
-        self._any = f'SELECT 1 FROM "{name}" WHERE key = ?'
+        self._one = query(name, "{} WHERE key = ?")
+        self._any = query(name, "{} WHERE key = ?", keys_only=True)
 
-    def _run(self, sql: str, args: Sequence[Any]) -> list[tuple[Any, ...]]:
-        return self._ask(self._table, sql, args)
+    def _run(self, sql: str | Query, args: Sequence[Any]) -> list[tuple[Any, ...]]:
+        return self._file.select(self._table, sql, args)
 
     # --- numbers ---------------------------------------------------------------------------------
 
     def more_than(self, number: int) -> bool:
         """See `Rows`. Row ids end at the number of rows that there ever were."""
-        if (known := self._stored_counts()) is not None:
+        if (known := self._stored_counts(self._name, self._ends)) is not None:
             return sum(known) > number
         if self._value(f'SELECT max(rowid) FROM "{self._name}"', 0) <= number:
             return False
@@ -71,23 +78,42 @@ class SqlRows:
 
     def count(self, known: StoredCounts | None = None) -> tuple[int, int]:
         """See `Rows`."""
-        found = self._stored_counts()
+        found = self._keep_counts(self._name, self._ends, known)
         if found is None:
-            with suppress(SomaError):  # a full disk: it is tried again at the next start
-                self._change(row_count_script(self._name, self._ends, known))
-            found = self._stored_counts() or self._count()
+            return self._count()
+        self._verify_count()
         return found
 
-    def _stored_counts(self) -> tuple[int, int] | None:
+    def _verify_count(self) -> None:
+        """`len` reads no row, so compare the number of rows with the number of checksums."""
+        complete, sums = self._file.has_all_checksums(self._name), companion(self._name)
+        if complete is None or self._keep_counts(sums, ends=False) is None or not complete:
+            return
+        # One statement, because another thread may commit between two.
+        both = "SELECT visible, reserved FROM soma_counts WHERE tbl IN (?, ?)"
+        if len(set(self._run(both, (self._name, sums)))) > 1:
+            raise self._file.mark_damaged(self._table, ADDED_OR_MISSING)
+
+    def _keep_counts(
+        self, name: str, ends: bool, known: StoredCounts | None = None
+    ) -> tuple[int, int] | None:
+        found = self._stored_counts(name, ends)
+        if found is None:
+            with suppress(SomaError):  # a full disk: it is tried again at the next start
+                self._file.run_script(row_count_script(name, ends, known))
+            found = self._stored_counts(name, ends)
+        return found
+
+    def _stored_counts(self, name: str, ends: bool) -> tuple[int, int] | None:
         """What the file says, if triggers have kept it."""
-        wanted = ["soma_counts", f"soma_added_{self._name}"]
-        if self._ends:  # also where `ttl` is new
-            wanted.append(f"soma_ends_{self._name}")
+        wanted = ["soma_counts", f"soma_added_{name}"]
+        if ends:  # also where `ttl` is new
+            wanted.append(f"soma_ends_{name}")
         marks = ", ".join("?" * len(wanted))
         there = f"SELECT count(*) FROM sqlite_master WHERE name IN ({marks})"
         if self._run(there, wanted)[0][0] < len(wanted):
             return None
-        found = self._run("SELECT visible, reserved FROM soma_counts WHERE tbl = ?", (self._name,))
+        found = self._run("SELECT visible, reserved FROM soma_counts WHERE tbl = ?", (name,))
         return None if not found else (found[0][0], found[0][1])
 
     def _count(self) -> tuple[int, int]:
@@ -117,18 +143,18 @@ class SqlRows:
         """See `Rows`."""
         table = self._table
         try:
-            found = self._ask(table, self._one, (key,))
+            found = self._file.select(table, self._one, (key,))
         except UnicodeEncodeError:
             return None  # half a character is in no stored key
         if not found:
             return None
-        stored, tag, written, expires = found[0]
+        _, stored, tag, written, expires = found[0]
         value = self._reveal(table, key, tag, stored)
         return self._cached_row_class(value, written, expires, size_of(tag, stored))
 
     def some(self, keys: Sequence[Key]) -> Items:
         """See `Rows`."""
-        return self._items(self._run(_select_keys_sql(self._name, len(keys)), keys))
+        return self._items(self._run(_keys_query(self._name, len(keys)), keys))
 
     def _items(self, rows: list[tuple[Any, ...]]) -> Items:
         """Column by column: that leaves the loops to Python's own functions."""
@@ -148,15 +174,14 @@ class SqlRows:
 
     def page(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
         """See `Rows`."""
-        rows = self._page("key, value, type, written, expires", after, most, backwards, now)
-        return self._items(rows)
+        return self._items(self._page(False, after, most, backwards, now))
 
     def keys(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
         """See `Rows`."""
-        return self._page("key, NULL", after, most, backwards, now)
+        return self._page(True, after, most, backwards, now)
 
     def _page(
-        self, what: str, after: Key | None, most: int, backwards: bool, now: int
+        self, keys_only: bool, after: Key | None, most: int, backwards: bool, now: int
     ) -> list[Any]:
         beyond, order = ("<", "DESC") if backwards else (">", "ASC")
         wanted, args = [], []
@@ -167,7 +192,7 @@ class SqlRows:
             wanted.append("NOT (expires > 0 AND expires <= ?)")
             args.append(now)
         where = f"WHERE {' AND '.join(wanted)}" if wanted else ""
-        sql = f'SELECT {what} FROM "{self._name}" {where} ORDER BY key {order} LIMIT ?'
+        sql = query(self._name, f"{{}} {where} ORDER BY key {order} LIMIT ?", keys_only)
         return self._run(sql, (*args, most))
 
     # --- time ------------------------------------------------------------------------------------
@@ -195,13 +220,10 @@ class SqlRows:
 
 
 @lru_cache(maxsize=1_024)
-def _select_keys_sql(name: str, keys: int) -> str:
+def _keys_query(name: str, keys: int) -> Query:
     """The statement that reads the rows of so many keys. `IN` would sort them into a tree first."""
     listed = ", ".join(["(?)"] * keys)
-    return (
-        f"SELECT key, value, type, written, expires FROM (VALUES {listed}) AS wanted "
-        f'CROSS JOIN "{name}" ON key = wanted.column1'
-    )
+    return query(name, f"(VALUES {listed}) AS wanted CROSS JOIN {{}} ON key = wanted.column1")
 
 
 def row_count_script(name: str, ends: bool, known: StoredCounts | None = None) -> str:

@@ -1,0 +1,51 @@
+"""Keeps standalone processes out of the data directory of a cluster member with strong memory.
+
+A write that bypasses the Raft log would exist on this one replica, and strong reads would differ
+between nodes. Eventual and causal memory need no such guard: a member gives versions to what was
+written without it (`backends/eventual/standalone_import.py`).
+"""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from .disk_health import storage_error
+
+if TYPE_CHECKING:
+    import apsw
+
+MEMBERS = "#cluster.members"
+RAFT_META = "#raft.meta"
+
+
+def catalogue(connection: apsw.Connection) -> dict[str, str]:
+    """Return the names of the SQL tables by the names of Soma's tables."""
+    if not connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'soma_tables'").fetchall():
+        return {}
+    rows = connection.execute("SELECT name, tbl FROM soma_tables")
+    return {str(name): str(table) for name, table in rows}
+
+
+def other_members(connection: apsw.Connection, tables: dict[str, str]) -> list[str]:
+    """Return the ids of the other members that the directory knows, removed ones included: these
+    may return with their logs."""
+    if MEMBERS not in tables:
+        return []
+    rows = connection.execute(f'SELECT key, value FROM "{tables[MEMBERS]}"').fetchall()
+    return sorted(str(key) for key, value in rows if key != "#me" and json.loads(str(value)))
+
+
+def reject_strong_member(connection: apsw.Connection, folder: Path) -> None:
+    """Raise SomaError if the directory has a Raft log that it shares with other members."""
+    tables = catalogue(connection)
+    if RAFT_META not in tables or not other_members(connection, tables):
+        return
+    if connection.execute(f'SELECT 1 FROM "{tables[RAFT_META]}" LIMIT 1').fetchall():
+        raise storage_error(
+            f"'{folder}' is the data directory of a cluster member with strong memory, and a write "
+            "outside the cluster would make its replicas differ: start the node (`soma serve`, "
+            "with the program's `scale` section) and call the handler over HTTP, or work on a copy "
+            "(`soma backup`, then `soma restore` into a fresh folder)"
+        )
