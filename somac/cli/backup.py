@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from .bus_client import NodeEndpoint, with_bus
-from .terminal import print_error, print_stdout
+from .terminal import print_error, print_stderr, print_stdout
 
 if TYPE_CHECKING:
     from somart.cluster.bus.channel import Channel
@@ -48,6 +48,11 @@ def back_up(door: NodeEndpoint, output: str) -> int:
     of = f" of node '{found.node}'" if found.node else ""
     print_stdout(f"backup of '{found.program}'{of} at revision {found.revision}")
     print_stdout(f"{found.rows} rows, {size} bytes: {target}")
+    if found.stale:
+        print_stderr(
+            "warning: this node reaches no quorum, so the backup may lack the latest writes to "
+            "strong memory"
+        )
     return 0
 
 
@@ -67,7 +72,8 @@ class _BackupWriter:
                 if isinstance(message, Done):
                     self.refused = message.text
                     channel.finish()
-                elif isinstance(message, Chunk) and message.data:
+                    return  # the replies to later requests would look like the end of a backup
+                if isinstance(message, Chunk) and message.data:
                     _write_all(self._file, message.data)
                     channel.send(Command(BACKUP))
                 elif isinstance(message, Chunk):

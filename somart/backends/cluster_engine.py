@@ -119,6 +119,16 @@ class ClusterEngine:
         self.shared.open()
         self.order.open()
 
+    def halt(self, reason: str) -> None:
+        """Reject every transaction and stop applying the log, until the node restarts."""
+        self.agreed.halted = f"this node has stopped serving: {reason}"
+        self.log.halt(self.agreed.halted)
+
+    @property
+    def halted(self) -> str:
+        """Why the node has stopped serving; empty if it has not."""
+        return self.agreed.halted
+
     def try_flush_inline(self, ticket: int) -> bool:
         """Never: a node of a cluster has the others to listen to."""
         return False

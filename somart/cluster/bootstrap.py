@@ -49,6 +49,10 @@ if TYPE_CHECKING:
 
 READY_POLL_SECONDS = 0.02
 
+SCRUB_PAUSE = 19
+"""The scrub pauses so many times as long as it has worked: it takes 5 % of the event loop."""
+SCRUB_INTERVAL_SECONDS = 24 * 60 * 60
+
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 
 
@@ -226,6 +230,8 @@ class ClusterNode:
                     self._disk.run_background_flush, self.engine.local.commits, self._log_error
                 )
                 nursery.start_soon(self._log_while_unready)
+                nursery.start_soon(self._scrub)
+                nursery.start_soon(self._confirm_redundancy)
                 if self._etcd is not None:
                     nursery.start_soon(self._etcd.run)
 
@@ -236,6 +242,23 @@ class ClusterNode:
             self._kicked = trio.Event()
             if self._bus is not None:
                 self._bus.pump()
+
+    async def _scrub(self) -> None:
+        """Find damage in rows that no request reads."""
+        while True:
+            began = trio.current_time()
+            for _ in self.engine.local.scrub():
+                await trio.sleep(min(SCRUB_PAUSE * (trio.current_time() - began), 1.0))
+                began = trio.current_time()
+            await trio.sleep(SCRUB_INTERVAL_SECONDS)
+
+    async def _confirm_redundancy(self) -> None:
+        assert self._parts is not None
+        redundancy = self._parts.redundancy
+        while redundancy.waits_for:
+            if self._has_dialled_all() and not self._unable_to_serve():
+                redundancy.step()
+            await trio.sleep(READY_POLL_SECONDS)
 
     def _log_error(self, error: SomaError) -> None:
         self._log(f"cluster: {error}")
@@ -286,6 +309,11 @@ class ClusterNode:
         found = self.engine.shared.replicated(table)
         return found is not None and found[0].rules.encrypted
 
+    def missing_data(self) -> str:
+        """Why this node lacks a part of its cluster's data; empty if it has its share."""
+        assert self.driver is not None
+        return self.returning.unready() or self.outside() or self.driver.missing_data()
+
     # --- what operators order --------------------------------------------------------------------
 
     async def command(self, wanted: Command) -> Done:
@@ -317,7 +345,7 @@ class ClusterNode:
         if self.returning.begun:
             return "it has lost its data, and joins the members that miss it"
         outside = self.core is not None and self.core.membership.outside
-        return self.unready() if outside or is_duplicate_id(self._rejection_reason) else ""
+        return self._unable_to_serve() if outside or is_duplicate_id(self._rejection_reason) else ""
 
     @property
     def _rejection_reason(self) -> str:
@@ -325,10 +353,18 @@ class ClusterNode:
         return "" if self._bus is None or self._bus.peers else self._bus.refused_by
 
     def unready(self) -> str:
-        """Why the node had better not be asked now; empty if it may."""
+        """Why the node should get no requests, or the next node must not be stopped yet; empty if
+        it is ready."""
+        return self._unable_to_serve() or (
+            "" if self._parts is None else self._parts.redundancy.waits_for
+        )
+
+    def _unable_to_serve(self) -> str:
         core, service = self.core, self.engine.log.service
         if core is None:
             return "starting"
+        if self.engine.halted:
+            return self.engine.halted
         if core.membership.me.ring == JOINING:
             if any(core.membership.is_linked(id) for id in core.membership.live()):
                 return "joining: fetching its data"
@@ -407,7 +443,7 @@ class ClusterNode:
         use; or when that time is over, if it is a member at least."""
         with trio.CancelScope() as patience:
             while True:
-                if (self._has_dialled_all() and not self.unready()) or given_up():
+                if (self._has_dialled_all() and not self._unable_to_serve()) or given_up():
                     return
                 if self.outside():
                     patience.deadline = math.inf
@@ -441,6 +477,8 @@ class ClusterNode:
         core = self.core
         service = self.engine.log.service
         found: dict[str, object] = dict(core.status())
+        if self.engine.halted:
+            found["ready"], found["halted"] = False, self.engine.halted
         found["cluster"] = core.membership.belonging.name or None
         members = found["members"]
         assert isinstance(members, list)

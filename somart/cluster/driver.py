@@ -11,10 +11,14 @@ from collections.abc import Collection
 from typing import get_args
 
 from ..backends.cluster_engine import ClusterEngine
+from ..backends.sqlite.disk_health import REBUILD, WAY_OUT, storage_error
+from ..base.timer_ticks import BACKUP_TIME, RESTORED_TICKS
+from ..errors import SomaError
 from ..protocols.raft.core import HardState, Raft, RaftConfig
 from ..protocols.raft.log import RaftLog
 from ..protocols.raft.log_storage import (
     Changes,
+    DamagedLog,
     RecoveredState,
     load,
     write_applied,
@@ -26,7 +30,7 @@ from ..protocols.raft.state_machine import ReplicatedState
 from ..protocols.wire.clocks import Clock
 from ..protocols.wire.handshake import Hello
 from ..protocols.wire.io_actions import LogLine, Output, Send
-from ..protocols.wire.messages import Message, Signal
+from ..protocols.wire.messages import Message, Signal, ValuesReply
 from .event_broadcast import ClusterEventFeed
 from .host_interface import NodeHost
 from .membership.member_table import READY
@@ -46,7 +50,8 @@ _CONSENSUS = get_args(ServiceMessage)
 
 
 class NodeDriver:
-    """What `Bus` asks of a node (`bus.Driven`). `replicas`: how many vote; 0: no strong cells."""
+    """What `Bus` asks of a node (`bus.Driven`). `replicas`: how many vote; 0: no strong cells.
+    `schedules`: the names of the `every` blocks of strong cells."""
 
     def __init__(
         self,
@@ -60,7 +65,9 @@ class NodeDriver:
         replicas: int = 0,
         raft: RaftConfig | None = None,
         service: ServiceConfig | None = None,
+        schedules: Collection[str] = (),
     ) -> None:
+        self._schedules = schedules
         self.core = core
         self.engine = engine
         self.log = engine.log
@@ -112,10 +119,15 @@ class NodeDriver:
         state = ReplicatedState(log.tables, breathe=log.breathe, on_many=log.tables.expect)
         loaded = RecoveredState(HardState(), RaftLog(), 0, fresh=True)
         if engine.local.database is not None:
-            loaded = load(engine.local.database, state)
+            try:
+                loaded = load(engine.local.database, state)
+            except DamagedLog as error:
+                where = f"the Raft log in '{engine.local.database.path}'"
+                raise storage_error(f"{where} is damaged ({error}): {WAY_OUT}") from error
         if loaded.fresh and founds:
             # What the node brings from before counts as a snapshot, so that others get it, too.
             loaded.log, loaded.applied = RaftLog(1, 0, Configuration((engine.shared.origin,))), 1
+            state.ticks = self._restored_ticks()
             changes: Changes = {}
             write_snapshot(changes, loaded.log, 1)
             write_applied(changes, state, 1)
@@ -141,6 +153,24 @@ class NodeDriver:
         log.start(service, self.agreement)
         for peer in self.core.context.linked:  # they came while a founder waited, and heard nothing
             self.voting.greet(peer, last=raft.stable)
+
+    def _restored_ticks(self) -> dict[str, tuple[int, int]]:
+        """Return where the schedules stood in the backup that this node was restored from, so that
+        runs which fell due since are made up. Terms begin anew with the cluster."""
+        stored = dict(self.engine.shared.stored_rows(RESTORED_TICKS)) if self._schedules else {}
+        served = {name: stored.get(name, stored.get(BACKUP_TIME)) for name in self._schedules}
+        return {name: (int(due), 0) for name, due in served.items() if due is not None}
+
+    def missing_data(self) -> str:
+        """Return why this node lacks a part of its share of the data, or an empty string."""
+        core, service = self.core, self.log.service
+        if core.beginning.founding:
+            return "it is still founding its cluster"
+        if core.membership.me.ring != READY or not core.fetching.complete:
+            return "it is still fetching its data from the other members"
+        if self.replicas and (service is None or not service.raft.applied):
+            return "it has not received the cluster's strong memory yet"
+        return ""
 
     def leave(self, for_good: bool = False) -> None:
         """The node is about to stop: leadership goes to another one first, if it may."""
@@ -178,6 +208,8 @@ class NodeDriver:
 
     def receive(self, peer: str, message: Message) -> None:
         """A message from a node. Nobody speaks for another one's identity."""
+        if self.engine.halted and not isinstance(message, ValuesReply):
+            return  # `cluster recover` still reads the shards of other survivors
         if isinstance(message, Here):
             if self.voting is not None and member_of(message.sender) == peer:
                 self.voting.heard(peer, message)
@@ -200,7 +232,7 @@ class NodeDriver:
             self.core.tick()
             self._begin_consensus()  # also again, if the disk has lost the word that it has begun
         service = self.log.service
-        if service is None:
+        if service is None or self.engine.halted:
             return
         if service.wakeup() <= now and self._has_drained_inbox(service, now):
             service.tick(now)
@@ -228,7 +260,7 @@ class NodeDriver:
         members, replication = self._agendas
         at = min(members.first, replication.first)
         service = self.log.service
-        if service is None:
+        if service is None or self.engine.halted:
             return at
         if self._led == service.node:
             at = min(at, self._autopilot_at)
@@ -240,14 +272,19 @@ class NodeDriver:
         if not self._begun:
             self._begin_consensus()
         log, service = self.log, self.log.service
-        if service is None:
+        if self._halt_on_fault() or service is None:
             return self.core.take()
         now, raft = self._clock.monotonic(), service.raft
         if raft.owes == UNKNOWN_DEBT and not self.core.continuity.asking:
             raft.owes = self._debt  # others have said what they know: who owes nothing votes
         if self.agreement is not None and now >= self.agreement.look_at:
             self.agreement.look(now)
-        log.drive(now)
+        try:
+            log.drive(now)
+        except SomaError:
+            if not self._halt_on_fault():
+                raise
+            return self.core.take()  # an entry needs a damaged row
         if raft.leader != self._led:
             self._notify_leader_change(raft)
         context = self.core.context
@@ -259,6 +296,29 @@ class NodeDriver:
             outputs.append(Send(member_of(to), message))
         log.outbox.clear()
         return outputs
+
+    def _halt_on_fault(self) -> bool:
+        """Halt the node if its data are damaged or have diverged; return whether it is halted.
+
+        It leaves the membership, too, so that the others no longer count on it (decision 049).
+        """
+        engine, service = self.engine, self.log.service
+        if engine.halted:
+            return True
+        database = engine.local.database
+        if database is not None and database.condition.damaged:
+            engine.halt(f"{database.condition.damage}; {WAY_OUT}")
+        elif service is not None and service.raft.divergence:
+            engine.halt(
+                f"its Raft log has diverged from the cluster's ({service.raft.divergence}), so "
+                "some member's disk has lost acknowledged writes; keep this data directory, which "
+                f"may have the only copy of them, and {REBUILD}"
+            )
+        else:
+            return False
+        self.core.context.note(f"error: cluster: {engine.halted}")
+        self.core.leave()
+        return True
 
     def store(self) -> bool:
         """Stores what the log waits for, if that takes no time; True: `take` again."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from ..jobs.timers import timer_name
 from ..protocols.raft.core import RaftConfig
 from ..protocols.wire.clocks import Clock
 from ..protocols.wire.cluster_config import ClusterConfig
@@ -22,6 +23,7 @@ from .host_interface import NodeHost
 from .job_ownership import ClusterJobOwnership
 from .membership.member_table import first_record
 from .membership.swim import Membership
+from .redundancy_gate import RedundancyGate
 from .replication.core import ClusterCore
 from .replication.member_records import stored_cluster, stored_members, stored_record
 from .single_node import NodeAddresses
@@ -75,7 +77,9 @@ class NodeComponents:
             replicas=voter_count(spec) if self._logs else 0,
             raft=raft_config(config),
             service=setting.service,
+            schedules=_strong_schedules(spec),
         )
+        self.redundancy = RedundancyGate(self.driver)
 
     def _create_membership(self, setting: NodeSettings, host: NodeHost) -> Membership:
         shared, bus, http = self._engine.shared, setting.addresses.bus, setting.addresses.http
@@ -112,6 +116,17 @@ def voter_count(spec: ProgramSpec) -> int:
     """How many members vote: the most replicas that a strong cell declares, 0 without one."""
     strong = (c.soma_scale for c in spec.all_cells if c.soma_scale is not None)
     return max((s.replicas for s in strong if s.consistency == "strong"), default=0)
+
+
+def _strong_schedules(spec: ProgramSpec) -> list[str]:
+    """Return the names of the `every` blocks whose runs go through the log."""
+    return [
+        timer_name(cell.soma_path, info)
+        for cell in spec.all_cells
+        if cell.soma_scale is not None and cell.soma_scale.consistency == "strong"
+        for info in cell.soma_timers
+        if info.kind == "every"
+    ]
 
 
 def raft_config(config: ClusterConfig) -> RaftConfig:

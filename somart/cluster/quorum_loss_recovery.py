@@ -35,6 +35,8 @@ def recovery_rejection_reason(status: Mapping[str, Any], lost: Iterable[str]) ->
     named, consensus = set(lost), status.get("consensus")
     if not consensus:
         return "this program has no strong memory: its nodes take writes without a majority"
+    if not consensus["applied"]:
+        return "this node has none of the cluster's strong memory: recover a node that has it"
     voters = consensus["voters"]
     majority = len(voters) // 2 + 1
     if consensus["present"] >= majority:

@@ -99,6 +99,11 @@ class TimerSchedule:
         return min((timer.due for timer in self.timers if timer.due is not None), default=None)
 
 
+def timer_name(cell_path: str, info: TimerInfo) -> str:
+    """Return the name under which a cluster records the runs of a block."""
+    return f"{cell_path}.{info.method}"
+
+
 def schedule_of(app: App) -> TimerSchedule:
     """All blocks of top-level live cells, in source order."""
     live = set(app.spec.live)
@@ -110,7 +115,7 @@ def schedule_of(app: App) -> TimerSchedule:
             alike[title] += 1
             key = f"{title} #{alike[title]}"
             stay = StateTimeout(app, cell, info, key) if info.state else None
-            timers.append(Timer(cell, info, f"{cell.soma_path}.{info.method}", key, stay=stay))
+            timers.append(Timer(cell, info, timer_name(cell.soma_path, info), key, stay=stay))
     return TimerSchedule(timers)
 
 

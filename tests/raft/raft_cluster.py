@@ -218,6 +218,7 @@ class Cluster:
 
     def _check(self, member: Member) -> None:
         raft = member.raft
+        assert not raft.divergence, raft.divergence
         if raft.role is RaftRole.LEADER:
             known = self.leaders.setdefault(raft.term, member.name)
             assert known == member.name, f"two leaders in term {raft.term}"

@@ -199,6 +199,8 @@ class World:
         self.votes: dict[tuple[int, str], str] = {}
         """Who has voted for whom, by term and voter."""
         self.leaders: dict[int, str] = {}
+        self.forked: set[str] = set()
+        """Nodes that a test has given another history than the rest."""
         self.nodes = {name: Node(name, self) for name in names}
         for node in self.nodes.values():
             node.voters = names
@@ -309,6 +311,9 @@ class World:
 
     def check(self, node: Node) -> None:
         raft = node.service.raft
+        if node.name in self.forked:
+            return
+        assert not raft.divergence, raft.divergence
         if raft.role is RaftRole.LEADER:
             known = self.leaders.setdefault(raft.term, node.name)
             assert known == node.name, f"two leaders in term {raft.term}"

@@ -68,6 +68,7 @@ class RaftSequencer:
         self.stores = False
         self.service: ConsensusService | None = None
         self._standing: QuorumStatus | None = None
+        self._halted = ""
         self.outbox: list[tuple[str, ServiceMessage]] = []
         self._unstored: Changes | None = None
         self.queued = False
@@ -81,6 +82,13 @@ class RaftSequencer:
     def start(self, service: ConsensusService, standing: QuorumStatus) -> None:
         """From now on the node is a member of a group."""
         self.service, self._standing = service, standing
+
+    def halt(self, reason: str) -> None:
+        """Take no further part in the group until the node restarts."""
+        self._halted, self.retry_at = reason, FAR
+        self.outbox.clear()
+        if self.service is not None:
+            self.service.abandon(reason)
 
     # --- the order -------------------------------------------------------------------------------
 
@@ -97,11 +105,13 @@ class RaftSequencer:
 
     def absent(self) -> str:
         """See `Order.absent`."""
-        return "this node is not a member of a cluster yet" if self.service is None else ""
+        return (
+            "this node is not a member of a cluster yet" if self.service is None else self._halted
+        )
 
     def refusal(self) -> str:
         """See `Order.refusal`."""
-        if self.service is None or self._standing is None:
+        if self.service is None or self._standing is None or self._halted:
             return self.absent()
         why = self.stalled() or self._standing.refusal
         return f"no quorum: {why}" if why else ""
@@ -208,7 +218,7 @@ class RaftSequencer:
         """Carries out what the group wants: messages to `outbox`, rows to the next commit. `store`
         has to follow when the messages are out."""
         service = self.service
-        if service is None:
+        if service is None or self._halted:
             return
         if self._unstored is not None:
             if now < self.retry_at:
@@ -271,7 +281,7 @@ class RaftSequencer:
     def _stored(self, stored: bool) -> None:
         """A full disk is tried again until it is not: nothing was promised, nothing is lost."""
         service = self.service
-        if service is None:
+        if service is None or self._halted:
             return
         now = self._clock.monotonic()
         if self._long_until:  # to be applied, or to be seen by those who wait

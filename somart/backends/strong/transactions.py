@@ -15,7 +15,7 @@ from itertools import product
 from ...base import limits
 from ...base.timer_ticks import TICK
 from ...errors import DEPOSED as TOO_LATE
-from ...errors import NO_QUORUM, SomaError
+from ...errors import NO_QUORUM, UNAVAILABLE, SomaError
 from ...protocols.raft.keepalive import PART, stream_with_keepalive
 from ...protocols.raft.proposal import (
     APPENDED,
@@ -67,6 +67,8 @@ class StrongCommitter:
         self._shell = shell
         self._waiter = waiter
         self._strong = order.tables
+        self.halted = ""
+        """Why no transaction of any kind is accepted; empty while they are."""
         self._operations: dict[int, PendingOperation] = {}
         self._last_operation = 0
         self._provisional = 0
@@ -88,6 +90,8 @@ class StrongCommitter:
 
     def commit(self, transaction: Transaction) -> int:
         """Proposes what touches strong memory; the ticket is negative then."""
+        if self.halted:
+            raise SomaError(self.halted, UNAVAILABLE)
         wrote = TICK.get() is not None
         if not (wrote or self._strong.tables):
             return self._shared.commit(transaction)

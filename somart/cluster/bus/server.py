@@ -390,6 +390,8 @@ class Bus:
                         channel.send(Chunk(next(backup, b"")))
                     except SomaError as error:
                         channel.send(Done(str(error), True))
+                        channel.finish()
+                        return
                     await trio.lowlevel.checkpoint()  # clients come in between
                     continue
                 refused = Done("this is not a node of a cluster", True)

@@ -75,6 +75,7 @@ def raft_status(
     raft = service.raft
     voters = raft.configuration.voters
     voting = {member_of(voter) for voter in voters if voter != service.node} - {*without_data}
+    voting.intersection_update(core.membership.live())  # a halted node keeps its links
     here = sum(map(core.membership.is_linked, voting)) + (service.node in voters)
     spare = max(0, here - (len(voters) // 2 + 1))
     return {

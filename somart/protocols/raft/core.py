@@ -156,6 +156,9 @@ class Raft:
         self.owes = 0
         """The last entry that this member once acknowledged, according to others. If its data are
         an older copy, it neither votes nor stands for election before it has that entry again."""
+        self.divergence = ""
+        """How this log contradicts the leader's in what is committed; empty while it does not. Only
+        a disk that has lost synced data causes that. The member then takes no further part."""
         self.eager: dict[str, int] | None = None
         """By member until when it is told at once which entries are committed; None: all members
         always are."""
@@ -216,6 +219,10 @@ class Raft:
         them."""
         return self.log.last < self.owes
 
+    @property
+    def _may_campaign(self) -> bool:
+        return not (self.lacks_acked_entries or self.divergence)
+
     def wakeup(self) -> int:
         """When `tick` has something to do next."""
         if self.role is RaftRole.LEADER:
@@ -232,7 +239,7 @@ class Raft:
             leader.tick(self)
         elif now >= self.deadline:
             self.reset_deadline()
-            if self._is_promotable() and not self.lacks_acked_entries:
+            if self._is_promotable() and self._may_campaign:
                 self.campaign(pre=True)
             else:
                 self.leader = ""  # a learner that hears nothing knows of no leader
@@ -335,12 +342,18 @@ class Raft:
     def step(self, message: RaftMessage, now: int) -> None:
         """A message has come in."""
         self.now = now
+        if self.divergence:
+            return
         if message.term > self.term and not self._handle_higher_term(message):
             return
         if message.term < self.term:
             self._handle_stale_term(message)
             return
-        self._dispatch(message)
+        self.divergence = self._find_divergence(message)
+        if self.divergence:
+            self.become_follower(self.term, "")
+        else:
+            self._dispatch(message)
 
     def _dispatch(self, message: RaftMessage) -> None:
         match message:
@@ -479,6 +492,40 @@ class Raft:
             self.vote = message.sender  # it may have voted in this term, and have forgotten it
         self.reset_deadline()
 
+    def _find_divergence(self, message: RaftMessage) -> str:
+        """Return how a message of the current leader contradicts this log, or an empty string."""
+        index: int | None = None
+        match message:
+            case Append():
+                index = self._first_contradiction(message)
+            case SnapshotChunk() if self._contradicts(message.index, message.index_term):
+                index = message.index
+            case ReadReply() if message.index and self._contradicts(message.index, message.term):
+                index = message.index  # a read index is an entry of the leader's term
+            case Heartbeat(diverged=True):
+                index = self.commit
+        if index is None:
+            return ""
+        return f"entry {index} differs from that of the leader in term {message.term}"
+
+    def _first_contradiction(self, message: Append) -> int | None:
+        if self._contradicts(message.previous, message.previous_term, message.previous_checksum):
+            return message.previous
+        for entry in message.entries:
+            if entry.index > self.log.last:
+                break
+            if self._contradicts(entry.index, entry.term, entry.checksum()):
+                return entry.index
+        return None
+
+    def _contradicts(self, index: int, term: int, checksum: int = 0) -> bool:
+        """Whether Raft rules out that a leader has this entry (`checksum` 0: any data)."""
+        if index < self.log.snapshot_index:
+            return term > self.log.snapshot_term  # terms never decrease along a log
+        if self.log.term(index) != term:
+            return index <= self.commit
+        return checksum != 0 and self.log.checksum(index) not in (0, checksum)
+
     def _handle_append(self, message: Append) -> None:
         if message.previous < self.commit:  # old: what is committed agrees
             if not message.entries or message.entries[-1].index <= self.commit:
@@ -559,8 +606,11 @@ class Raft:
     def reply_read_index(self, node: str, number: int, index: int) -> None:
         if node == self.node:
             self.out.reads.append((number, index))
-        else:
-            self.send(node, ReadReply(self.term, self.node, number, index))
+            return
+        progress = self.progress.get(node)
+        if progress is not None and not progress.match:
+            index = 0  # its log is not compared yet: it may have applied other entries up to there
+        self.send(node, ReadReply(self.term, self.node, number, index))
 
     def reset_deadline(self, span: int | None = None) -> None:
         span = max(1, self.config.election_ms if span is None else span)

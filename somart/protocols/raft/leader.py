@@ -39,7 +39,9 @@ def begin(raft: Raft) -> None:
     raft.quorum_check = raft.now + raft.config.election_ms
     raft.beat = raft.now + raft.config.heartbeat_ms
     # An entry of the own term, so that those of earlier terms can be committed (§3.6.2, §6.4).
-    append(raft, Entry(raft.log.last + 1, raft.term, "noop"))
+    # Its data tell it from that of another leader, elected in this term by votes that a disk lost.
+    mark = f"{raft.node} {raft.now}".encode()
+    append(raft, Entry(raft.log.last + 1, raft.term, "noop", mark))
 
 
 def tick(raft: Raft) -> None:
@@ -138,14 +140,17 @@ def send_entries(raft: Raft, node: str, empty: bool = False) -> None:
         entries = raft.log.slice(progress.next, raft.log.last, raft.config.append_bytes)
         if not entries and not empty:
             return
-        message = Append(raft.term, raft.node, previous, term, raft.commit, raft.round, entries)
+        checksum = raft.log.checksum(previous) if progress.state == "probe" else 0
+        message = Append(
+            raft.term, raft.node, previous, term, raft.commit, raft.round, entries, checksum
+        )
         raft.out.early.append((node, message))
         if not entries:
             return
         if progress.state == "replicate":
             progress.told = max(progress.told, raft.commit)
         else:
-            size = sum(len(entry.data) for entry in entries)
+            size = sum(len(entry.data) for entry in entries if entry.kind != "noop")
             progress.patience = size // raft.config.append_bytes
         progress.sent(entries[-1].index)
 
@@ -205,6 +210,9 @@ def _handle_append_reply(raft: Raft, reply: AppendReply, progress: Progress) -> 
     _ack_read_round(raft, progress, reply.round)
     if not reply.success:
         _handle_append_rejection(raft, reply, progress)
+        return
+    if reply.match > raft.log.last:  # a leader has every committed entry
+        raft.send(reply.sender, Heartbeat(raft.term, raft.node, 0, NO_ANSWER, diverged=True))
         return
     news = progress.agreed(reply.match)
     if progress.state == "probe" or (

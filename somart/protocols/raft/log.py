@@ -59,6 +59,12 @@ class RaftLog:
             return self.entries[position - 1].term
         return None
 
+    def checksum(self, index: int) -> int:
+        """Return the checksum of an entry, or 0 if the entry is not here."""
+        return (
+            self.entries[index - self.first].checksum() if self.first <= index <= self.last else 0
+        )
+
     def slice(self, low: int, high: int, most_bytes: int) -> tuple[Entry, ...]:
         """Entries `low` to `high`, but at most `most_bytes` of them. If there is any entry, at
         least one is returned, however large it is."""

@@ -7,6 +7,7 @@ term that the candidate would begin.
 from __future__ import annotations
 
 from typing import Literal
+from zlib import crc32
 
 from msgspec import Struct
 
@@ -58,6 +59,10 @@ class Entry(Struct, frozen=True, array_like=True):
     kind: Kind
     data: bytes = b""
 
+    def checksum(self) -> int:
+        """Return a checksum of the data that is never 0."""
+        return crc32(self.data) + 1
+
 
 class _Message(Struct, frozen=True, array_like=True):
     term: int
@@ -81,13 +86,15 @@ class VoteReply(_Message, frozen=True, tag="RAFT VOTED"):
 
 class Append(_Message, frozen=True, tag="RAFT APPEND"):
     """Entries that follow the one with index `previous` and term `previous_term`. `round` is the
-    number of the leader's last read round."""
+    number of the leader's last read round. `previous_checksum` is that of the previous entry; it is
+    0 once the logs are known to match, and from older versions."""
 
     previous: int
     previous_term: int
     commit: int
     round: int
     entries: tuple[Entry, ...]
+    previous_checksum: int = 0
 
 
 class AppendReply(_Message, frozen=True, tag="RAFT APPENDED"):
@@ -106,8 +113,11 @@ NO_ANSWER = -1
 
 
 class Heartbeat(_Message, frozen=True, tag="RAFT HEARTBEAT"):
+    """`diverged`: the receiver has acknowledged entries that this leader never had."""
+
     commit: int
     round: int
+    diverged: bool = False
 
 
 class HeartbeatReply(_Message, frozen=True, tag="RAFT ALIVE"):

@@ -278,6 +278,26 @@ class ConsensusService:
                 del self._reads[number]
                 self._ask(reading)
 
+    def abandon(self, reason: str) -> None:
+        """Step down and fail everything that waits. The driver must not poll this member again."""
+        self.raft.become_follower(self.raft.term, "")
+        pending, self.pending = self.pending, {}
+        for entry in pending.values():
+            entry.done(ConsensusFailure(reason, definite=not entry.open))
+        reads = [*self._reads.values(), *filter(None, [self._joining])]
+        self._reads, self._joining = {}, None
+        for reading in reads:
+            self._complete_reads(reading, ConsensusFailure(reason, definite=True))
+
+    def apply_uncommitted(self) -> None:
+        """Apply the rest of the log in memory, after `abandon`. A lost leader may have acknowledged
+        these entries before it told this member that they were committed."""
+        raft = self.raft
+        self.on_events = _ignore_events
+        for entry in raft.log.entries[raft.applied - raft.log.snapshot_index :]:
+            self._apply(entry)
+            raft.applied = entry.index
+
     # --- proposing -------------------------------------------------------------------------------
 
     def _forward_to_leader(self, entry: _PendingCommand) -> None:

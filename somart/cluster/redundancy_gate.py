@@ -1,0 +1,110 @@
+"""What a node that can serve still waits for before it reports ready (decision 049).
+
+Rolling restarts and replacements stop the next node as soon as this one is ready. So it must first
+be a full replica again, and so must the members whose share its arrival has changed. Members that
+cannot be reached are not waited for. The gate opens once in the life of a process: a later fault
+of another node must not take a healthy one out of a load balancer.
+"""
+
+from __future__ import annotations
+
+from .driver import NodeDriver
+from .membership.member_table import JOINING
+from .replication.version_vector import member_of
+
+VOTE_PATIENCE_MS = 10_000
+"""A leader fills a vacant seat within a second. If it does not, it runs a version of the program
+that declares fewer replicas."""
+
+COMPARISONS = 8
+"""The most comparisons that the gate has under way at once."""
+
+
+class RedundancyGate:
+    """The gate of one node. `step` is to be called regularly while the node is able to serve."""
+
+    def __init__(self, driver: NodeDriver) -> None:
+        self._driver = driver
+        self._core = driver.core
+        self._newcomer = self._core.membership.me.ring == JOINING
+        self._joined = self._core.membership.me.joined
+        self._vacant_since: int | None = None
+        self._confirmed: dict[str, int] = {}
+        """By member, the fingerprint of the ring under which both nodes were compared."""
+        self._retry_at: dict[str, int] = {}
+        alone = not self._newcomer and not self._core.continuity.others()
+        self.waits_for = "" if alone else "catching up"
+        """Why the next node must not be stopped yet; empty once it may be."""
+
+    def step(self) -> None:
+        """Update `waits_for`, and begin the comparisons that it depends on."""
+        if self.waits_for:
+            self._newcomer |= self._core.membership.me.joined != self._joined  # it has joined anew
+            self.waits_for = self._predecessor() or self._vote() or self._replicas()
+
+    def _predecessor(self) -> str:
+        """A member whose address this node has taken keeps its segments and its vote until it is
+        declared dead."""
+        membership, voting = self._core.membership, self._driver.voting
+        for member in self._core.continuity.others() if self._newcomer else ():
+            replaced = membership.members[member].state.address == membership.me.address
+            counts = self._core.context.sharded or (voting is not None and voting.has_vote(member))
+            if replaced and counts and not membership.is_linked(member):
+                return f"joining: taking the place of '{member}' once it is declared dead"
+        return ""
+
+    def _vote(self) -> str:
+        service = self._driver.log.service
+        if service is None or not self._newcomer:
+            return ""
+        raft = service.raft
+        committed = raft.log.configuration(raft.commit)
+        if raft.node in committed.voters and not committed.is_joint:
+            return ""
+        ring = set(self._core.membership.ring.ids) - {self._core.me}
+        staying = [voter for voter in committed.voters if member_of(voter) in ring]
+        if len(staying) >= self._driver.replicas and not committed.is_joint:
+            return ""  # it stays a learner
+        now = self._core.context.clock.monotonic()
+        if len(staying) < len(committed.voters) or committed.is_joint or self._vacant_since is None:
+            self._vacant_since = now
+        return (
+            "joining: waiting for its vote" if now < self._vacant_since + VOTE_PATIENCE_MS else ""
+        )
+
+    def _replicas(self) -> str:
+        """Eventual and causal memory is compared with each member. After a restart that brings the
+        writes which this node has missed."""
+        context = self._core.context
+        if not context.replica.tables:
+            return ""
+        ring = context.fingerprint()
+        open_peers = [
+            peer
+            for peer in context.ready_ring.ids
+            if peer in context.linked and peer in context.present
+            if self._confirmed.get(peer) != ring
+        ]
+        for peer in open_peers[:COMPARISONS]:
+            self._compare(peer, ring)
+        return f"catching up: comparing its data with '{open_peers[0]}'" if open_peers else ""
+
+    def _compare(self, peer: str, ring: int) -> None:
+        context = self._core.context
+        if context.clock.monotonic() < self._retry_at.get(peer, 0):
+            return
+        comparison = self._core.comparisons.begin(peer, True, True)
+        if comparison is None:
+            return
+        # Only a newcomer gives other members new segments, which they must have fetched.
+        comparison.needs_serving = moves = self._newcomer and context.sharded
+
+        def end(ok: bool) -> None:
+            if ok and (comparison.ring == ring or not moves):
+                self._confirmed[peer] = ring
+            else:
+                self._retry_at[peer] = context.clock.monotonic() + context.config.dial_first_ms
+
+        # Under causal a comparison fails while writes are in flight; the batches bring them.
+        comparison.compare(() if context.causal else context.replica.tables, end, None)
+        context.wake()
