@@ -253,7 +253,7 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "A305",
-        "This family of builtins is left out",
+        "This function is not part of Soma",
         "Model calls, linear algebra and risk functions parse and check; a call is a run-time error"
         " that names the family.",
         'cell A { on f() { think("hello") } }',

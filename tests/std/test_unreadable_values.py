@@ -4,8 +4,10 @@ import time
 
 import pytest
 
-from somart import SomaError, std
+from somart import SomaError, ops, std
+from somart.http.response_builder import error_reply
 from somart.model.row_fields import sort_rows, top_rows
+from somart.storage.index_keys import index_key, sortable
 from somart.values import Lambda
 from somart.values.json_codec import (
     MAX_REQUEST_MEMBERS,
@@ -104,8 +106,6 @@ def test_a_lambda_is_not_a_field_name():
 
 
 def test_split_as_a_method_needs_a_string():
-    from somart import ops
-
     with pytest.raises(SomaError, match="split expects"):
         ops.method("a-b", "split", (1,))
 
@@ -172,3 +172,17 @@ def test_long_strings_take_linear_time(call):
     start = time.process_time()
     call()
     assert time.process_time() - start < 2
+
+
+def test_an_index_does_not_sort_amounts_as_text():
+    assert not sortable(index_key("12,50")[1])
+    assert sortable(index_key("Doe, Jane")[1])
+
+
+def test_the_response_is_422_also_from_a_step_of_each():
+    with pytest.raises(SomaError) as raised:
+        std.sum_by(AMOUNTS, "n")
+    assert error_reply(raised.value).status == 422
+    assert (
+        error_reply(ops.in_steps(1, "row", [1], print).failed(raised.value, 0, False)).status == 422
+    )
