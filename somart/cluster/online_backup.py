@@ -11,13 +11,17 @@ import trio
 from ..backends.cluster_engine import ClusterEngine
 from ..backends.eventual.remote_reads import await_response
 from ..backends.sqlite.engine import StandaloneEngine
+from ..errors import UNAVAILABLE, SomaError
 from ..protocols.wire.messages import BACKUP as BACKUP
-from .backup import BackupSnapshot
+from .backup import BackupSnapshot, TableBackup
 
 if TYPE_CHECKING:
-    from ..backends.engine import Engine
+    from collections.abc import Callable
+
     from ..model.program_spec import ProgramSpec
+    from ..protocols.raft.errors import ConsensusFailure
     from ..protocols.replica.id_allocator import IdAllocator
+    from .bootstrap import ClusterNode
 
 KEEPER_SECONDS = 3.0
 """How long the keeper of the ids may take to hand out a block."""
@@ -29,33 +33,109 @@ than all other nodes together can have got meanwhile."""
 _POLL_SECONDS = 0.02
 
 
-async def backup_of(spec: ProgramSpec, engine: Engine, node: str) -> Iterator[bytes]:
-    """Returns the pieces of a backup when all that it contains is durable. Raises SomaError, also
-    when no node answers for a part of a sharded slot."""
-    if isinstance(engine, StandaloneEngine):
-        copy = BackupSnapshot(spec, engine, node)
-    else:
-        assert isinstance(engine, ClusterEngine)
-        copy = BackupSnapshot(spec, engine.local, node, engine.shared, engine.order.revision)
-        await _fetch_shards(engine, copy)
-        known = set(engine.shared.ids.counters)
-        for name in copy.counters:
-            if name in known:
-                copy.ids[name] = await _highest_id(engine.shared.ids, name)
+async def standalone_backup(
+    spec: ProgramSpec, engine: StandaloneEngine, node: str
+) -> Iterator[bytes]:
+    """Return the pieces of a backup once all that it contains is durable. Raises SomaError."""
+    copy = BackupSnapshot(spec, engine, node)
     await engine.wait_durable(copy.ticket)
     return copy.chunks()
 
 
-async def _fetch_shards(engine: ClusterEngine, copy: BackupSnapshot) -> None:
-    """Adds the parts of sharded slots that lie on other nodes only. They are read a moment later
-    than the rest."""
-    remote = engine.elsewhere.remote
+async def member_backup(spec: ProgramSpec, member: ClusterNode) -> Iterator[bytes]:
+    """Return the pieces of a backup of a whole cluster. Raises SomaError if it would be incomplete:
+    the node lacks data, or no node answers for a part of a sharded slot."""
+    engine = member.engine
+    _require_data(member)
+    current = await _catch_up(member)
+    _require_data(member)
+    copy = _snapshot(spec, member)
+    copy.stale = not current
     for part in copy.parts:
-        name = part.table.name
-        if remote is not None and engine.sharded(part.table) and not remote.whole(name):
-            part.take(
-                await await_response(partial(remote.entries, name, True), engine.elsewhere.waiter)
-            )
+        await _fetch_shards(engine, part)
+    known = set(engine.shared.ids.counters)
+    for name in copy.counters:
+        if name in known:
+            copy.ids[name] = await _highest_id(engine.shared.ids, name)
+    await engine.wait_durable(copy.ticket)
+    return copy.chunks()
+
+
+async def recovery_backup(
+    spec: ProgramSpec, member: ClusterNode, log: Callable[[str], None]
+) -> Iterator[bytes]:
+    """Halt a node that has lost its quorum, and return the pieces of all that it has stored,
+    including the tail of its log. Raises SomaError."""
+    engine = member.engine
+    assert engine.log.service is not None
+    engine.halt("`soma cluster recover` has begun; if that fails, repeat it or restart this node")
+    engine.log.service.apply_uncommitted()
+    copy = _snapshot(spec, member)
+    for part in copy.parts:
+        try:
+            await _fetch_shards(engine, part)
+        except SomaError as error:
+            log(f"warning: cluster: '{part.table.name}' keeps only this node's keys: {error}")
+    copy.ids = {name: engine.shared.ids.known(name) for name in engine.shared.ids.counters}
+    await engine.wait_durable(copy.ticket)
+    return copy.chunks()
+
+
+def _snapshot(spec: ProgramSpec, member: ClusterNode) -> BackupSnapshot:
+    engine = member.engine
+    copy = BackupSnapshot(spec, engine.local, member.id, engine.shared, engine.order.revision)
+    if (fence := engine.order.fence()) is not None:
+        copy.ticks = {name: due for name, (due, _) in fence.ticks.items()}
+    return copy
+
+
+def _require_data(member: ClusterNode) -> None:
+    if why := member.engine.halted or member.missing_data():
+        raise SomaError(f"{why}; take the backup from a node that is ready", UNAVAILABLE)
+
+
+async def _catch_up(member: ClusterNode) -> bool:
+    """Wait until every acknowledged write to strong memory is applied here; return whether a quorum
+    has confirmed that. Without one, a voter still has a consistent earlier state, which is worth
+    saving in an outage. Raises SomaError for other nodes, which may never have had all of it."""
+    engine, service = member.engine, member.engine.log.service
+    if engine.order is engine.log and service is None:
+        return True  # the program has no strong memory
+    if (service is None or service.raft.leader) and await _confirm_read(member):
+        return True
+    if service is not None:
+        raft = service.raft
+        if raft.log.configuration(raft.applied).votes(raft.node) and not raft.lacks_acked_entries:
+            return False
+    raise SomaError(
+        "no quorum confirms that this node has all strong memory; take the backup from a node that "
+        "is ready",
+        UNAVAILABLE,
+    )
+
+
+async def _confirm_read(member: ClusterNode) -> bool:
+    decided, failures = trio.Event(), []
+
+    def ready(failure: ConsensusFailure | None) -> None:
+        failures.append(failure)
+        decided.set()
+
+    if member.engine.order.absent():
+        return False
+    member.engine.order.read(ready)
+    member.wake()
+    await decided.wait()
+    return failures == [None]
+
+
+async def _fetch_shards(engine: ClusterEngine, part: TableBackup) -> None:
+    """Add the keys of a sharded slot that are stored on other nodes only. They are read a moment
+    later than the rest."""
+    remote, name = engine.elsewhere.remote, part.table.name
+    if remote is not None and engine.sharded(part.table) and not remote.whole(name):
+        read = partial(remote.entries, name, True)
+        part.take(await await_response(read, engine.elsewhere.waiter))
 
 
 async def _highest_id(ids: IdAllocator, name: str) -> int:

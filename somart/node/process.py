@@ -505,19 +505,21 @@ class ServerNode:
             concealed=_always_false if member is None else member.is_redacted,
             status=lambda: json.dumps(self._node_status().status()),
             command=partial(self._run_admin_command, app),
-            backup=partial(self._backup, app, member.id if member else name),
+            backup=partial(self._backup, name),
         )
         if member is not None:
             app.node = member.id
             member.run_with(bus)
         return bus
 
-    async def _backup(self, app: App, node: str) -> Iterator[bytes]:
+    async def _backup(self, node: str) -> Iterator[bytes]:
         """Requests go on while its modules are read for the first time."""
         await trio.to_thread.run_sync(import_module, "..cluster.online_backup", __package__)
-        from ..cluster.online_backup import backup_of
+        from ..cluster.online_backup import member_backup, standalone_backup
 
-        return await backup_of(self._spec, app.engine, node)
+        if self._member is None:
+            return await standalone_backup(self._spec, self._engine, node)
+        return await member_backup(self._spec, self._member)
 
     async def _run_admin_command(self, app: App, wanted: Command) -> Done | Status:
         """Carries out the command of an operator."""
@@ -539,21 +541,23 @@ class ServerNode:
         from ..cluster.quorum_loss_recovery import RECOVER
 
         if wanted.name == RECOVER:
-            return await self._recover(app, self._member, wanted.member)
+            return await self._recover(self._member, wanted.member)
         return await self._member.command(wanted)
 
-    async def _recover(self, app: App, member: ClusterNode, lost: str) -> Done:
+    async def _recover(self, member: ClusterNode, lost: str) -> Done:
         """Begins anew without a majority, by the word of an operator: see
         `cluster/quorum_loss_recovery.py`."""
+        from ..cluster.online_backup import recovery_backup
         from ..cluster.quorum_loss_recovery import recovery_rejection_reason, write_recovery_backup
 
         problem = recovery_rejection_reason(member.status(), filter(None, lost.split(",")))
         if problem:
             return Done(problem, True)
         try:
-            await write_recovery_backup(await self._backup(app, member.id), self._options.data)
+            pieces = await recovery_backup(self._spec, member, self._log.line)
+            await write_recovery_backup(pieces, self._options.data)
         except (SomaError, OSError) as error:
-            return Done(f"nothing is changed: {error}", True)
+            return Done(f"nothing is changed: {error}; repeat this, or restart the node", True)
         self._log.line(f"warning: cluster: told to go on without {lost}, which are gone for good")
         self._begins_anew = True
         member.stop()

@@ -60,6 +60,8 @@ def test_one_node_continues_when_the_majority_is_gone(cluster: MakeCluster) -> N
     until(lambda: set(one.observe_change().values()) == {"alive", "dead"}, "n1 takes them for dead")
     shown = somac(status, **place).stdout.splitlines()[0]
     assert shown == "1 of 3: writes are refused, a majority is missing"
+    saved = somac(f"soma backup {one.bus} -o {one.data.parent / 'outage.json'}")
+    assert (saved.returncode, "may lack the latest writes" in saved.stderr) == (0, True)
     asked = somac(asking, **place)
     assert asked.returncode == 1
     assert doing.partition("--lost")[2] in asked.stderr
@@ -74,6 +76,7 @@ def test_one_node_continues_when_the_majority_is_gone(cluster: MakeCluster) -> N
     assert one.status()["cluster"] != before
     assert one.request("POST", "/put/new/1").status == 200
     assert set(one.get("/all")) == {"new", *(f"k{key}" for key in range(5))}
+    assert one.get("/number")["result"] > 2**42
     two.wipe()
     two.start("--join", one.bus)
     two.wait_ready()
@@ -88,6 +91,7 @@ def test_a_damaged_node_is_rebuilt_by_the_others(cluster: MakeCluster) -> None:
     nodes = cluster("strong")
     one, two, _ = three(nodes)
     assert one.request("POST", "/put/pen/3").status == 200
+    assert "every node stores all strong memory" in somac(f"soma cluster status {two.bus}").stdout
     two.stop()
     file = two.data / "soma.db"
     file.write_bytes(b"x" * file.stat().st_size)
