@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from .bus_client import NodeEndpoint, Tls, with_bus
+from .bus_client import NodeEndpoint, with_bus
 from .terminal import print_stderr, print_stdout
 
 if TYPE_CHECKING:
@@ -14,18 +14,13 @@ if TYPE_CHECKING:
     from somart.protocols.wire.messages import Traffic
 
 
-def tail_bus(
-    address: str,
-    secret_file: str | None,
-    tls: Tls,
-    json: bool,
-) -> int:
+def tail_bus(endpoint: NodeEndpoint, json: bool) -> int:
     """Prints the traffic of the node at that bus or HTTP address until it ends or Ctrl-C."""
 
     async def watch(channel: Channel) -> None:
-        await _watch(channel, address, json)
+        await _watch(channel, endpoint.address, json)
 
-    return with_bus(NodeEndpoint(address, secret_file, tls), "tail", watch)
+    return with_bus(endpoint, "tail", watch)
 
 
 async def _watch(channel: Channel, address: str, json: bool) -> None:

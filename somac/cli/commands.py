@@ -8,8 +8,15 @@ from typing import Annotated
 import typer
 
 from .. import __version__
+from .bus_client import NodeEndpoint
 from .help_groups import GroupedCommands
-from .node_commands import BusAddress, Json, SecretFile, TlsCa, TlsCert, TlsKey, auth, bus, calls
+from .node_commands import (
+    Json,
+    auth,
+    bus,
+    calls,
+    connects_to_node,
+)
 from .process_setup import exit_code
 from .shell_completion import (
     ServeCommand,
@@ -437,93 +444,61 @@ def cluster_options() -> None:
 
 
 @cluster.command("status")
-def cluster_status(
-    address: BusAddress,
-    secret_file: SecretFile = None,
-    tls_cert: TlsCert = None,
-    tls_key: TlsKey = None,
-    tls_ca: TlsCa = None,
-    json: Json = False,
-) -> None:
+@connects_to_node
+def cluster_status(endpoint: NodeEndpoint, json: Json = False) -> None:
     """Show members, leader and replica lag, as one node sees them."""
-    from .bus_client import NodeEndpoint
     from .cluster import show_status
 
-    _done(show_status(NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), json))
+    _done(show_status(endpoint, json))
 
 
 @cluster.command("remove")
+@connects_to_node
 def cluster_remove(
-    address: BusAddress,
+    endpoint: NodeEndpoint,
     member: Annotated[str, typer.Argument(metavar="ID", help="A dead or stopped member.")],
-    secret_file: SecretFile = None,
-    tls_cert: TlsCert = None,
-    tls_key: TlsKey = None,
-    tls_ca: TlsCa = None,
 ) -> None:
     """Remove a dead or stopped member from the cluster."""
-    from .bus_client import NodeEndpoint
     from .cluster import run_admin_command
 
-    _done(
-        run_admin_command(
-            NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), "remove", member
-        )
-    )
+    _done(run_admin_command(endpoint, "remove", member))
 
 
 @cluster.command("recover")
+@connects_to_node
 def cluster_recover(
-    address: BusAddress,
+    endpoint: NodeEndpoint,
     lost: Annotated[
         list[str] | None, typer.Option(metavar="ID", help="A permanently lost member.")
     ] = None,
-    secret_file: SecretFile = None,
-    tls_cert: TlsCert = None,
-    tls_key: TlsKey = None,
-    tls_ca: TlsCa = None,
 ) -> None:
     """Recover from permanent loss of quorum (a dry run without --lost)."""
-    from .bus_client import NodeEndpoint
     from .cluster import run_admin_command
 
-    endpoint = NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca))
     _done(run_admin_command(endpoint, "recover", ",".join(lost or [])))
 
 
 @cluster.command("leave")
-def cluster_leave(
-    address: BusAddress,
-    secret_file: SecretFile = None,
-    tls_cert: TlsCert = None,
-    tls_key: TlsKey = None,
-    tls_ca: TlsCa = None,
-) -> None:
+@connects_to_node
+def cluster_leave(endpoint: NodeEndpoint) -> None:
     """Decommission a node: hand over its data, then stop it."""
-    from .bus_client import NodeEndpoint
     from .cluster import run_admin_command
 
-    _done(
-        run_admin_command(NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), "leave")
-    )
+    _done(run_admin_command(endpoint, "leave"))
 
 
 @app.command()
+@connects_to_node
 def backup(
-    address: BusAddress,
+    endpoint: NodeEndpoint,
     output: Annotated[
         str, typer.Option("-o", "--output", metavar="FILE", help="The backup file to write.")
     ],
-    secret_file: SecretFile = None,
-    tls_cert: TlsCert = None,
-    tls_key: TlsKey = None,
-    tls_ca: TlsCa = None,
 ) -> None:
     """Write a consistent backup of a running node."""
     from .backup import back_up
-    from .bus_client import NodeEndpoint
 
-    _done(back_up(NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), output))
+    _done(back_up(endpoint, output))
 
 
 @app.command()

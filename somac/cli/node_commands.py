@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import wraps
+from inspect import Signature, signature
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
+
+from .bus_client import NodeEndpoint
 
 Json = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 BusAddress = Annotated[str, typer.Argument(metavar="HOST:PORT", help="Bus or HTTP address.")]
@@ -17,6 +22,36 @@ TlsKey = Annotated[str | None, typer.Option(metavar="FILE", help="The certificat
 TlsCa = Annotated[
     str | None, typer.Option(metavar="FILE", help="The cluster's certificate authority.")
 ]
+
+
+def _endpoint(
+    address: BusAddress,
+    secret_file: SecretFile = None,
+    tls_cert: TlsCert = None,
+    tls_key: TlsKey = None,
+    tls_ca: TlsCa = None,
+) -> NodeEndpoint:
+    return NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca))
+
+
+def connects_to_node(command: Callable[..., None]) -> Callable[..., None]:
+    """Replace a command's first parameter, a `NodeEndpoint`, by the address and the bus options.
+
+    Typer has no option groups: it reads a command's options from its signature.
+    """
+    shared = signature(_endpoint, eval_str=True).parameters
+    address, *options = shared.values()
+    _, *own = signature(command, eval_str=True).parameters.values()
+
+    @wraps(command)
+    def expanded(**values: Any) -> None:
+        command(_endpoint(**{name: values.pop(name) for name in shared}), **values)
+
+    parameters = [address, *own, *options]
+    parameters.sort(key=lambda one: one.name == "json")  # `--json` is listed last
+    vars(expanded)["__signature__"] = Signature(parameters)
+    expanded.__annotations__ = {one.name: one.annotation for one in parameters}
+    return expanded
 
 
 def _done(code: int) -> None:
@@ -32,18 +67,12 @@ def bus_options() -> None:
 
 
 @bus.command("tail")
-def bus_tail(
-    address: BusAddress,
-    secret_file: SecretFile = None,
-    tls_cert: TlsCert = None,
-    tls_key: TlsKey = None,
-    tls_ca: TlsCa = None,
-    json: Json = False,
-) -> None:
+@connects_to_node
+def bus_tail(endpoint: NodeEndpoint, json: Json = False) -> None:
     """Print the messages that a node sends and receives."""
     from .bus_tail import tail_bus
 
-    _done(tail_bus(address, secret_file, (tls_cert, tls_key, tls_ca), json))
+    _done(tail_bus(endpoint, json))
 
 
 auth = typer.Typer(no_args_is_help=True, help="Manage API keys.")
@@ -82,56 +111,39 @@ def calls_options() -> None:
 
 
 @calls.command("list")
-def calls_list(
-    address: BusAddress,
-    secret_file: SecretFile = None,
-    tls_cert: TlsCert = None,
-    tls_key: TlsKey = None,
-    tls_ca: TlsCa = None,
-    json: Json = False,
-) -> None:
+@connects_to_node
+def calls_list(endpoint: NodeEndpoint, json: Json = False) -> None:
     """List jobs, starting with the dead-letter queue."""
-    from .bus_client import NodeEndpoint
     from .jobs import show_jobs
 
-    _done(show_jobs(NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca)), json))
+    _done(show_jobs(endpoint, json))
 
 
 @calls.command("retry")
+@connects_to_node
 def calls_retry(
-    address: BusAddress,
+    endpoint: NodeEndpoint,
     key: CallKey = None,
     all_of_them: Annotated[
         bool, typer.Option("--all", help="The whole dead-letter queue.")
     ] = False,
-    secret_file: SecretFile = None,
-    tls_cert: TlsCert = None,
-    tls_key: TlsKey = None,
-    tls_ca: TlsCa = None,
 ) -> None:
     """Retry a job in the dead-letter queue."""
-    from .bus_client import NodeEndpoint
     from .jobs import retry_or_drop
 
-    endpoint = NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca))
     _done(retry_or_drop(endpoint, "retry", key, all_of_them))
 
 
 @calls.command("drop")
+@connects_to_node
 def calls_drop(
-    address: BusAddress,
+    endpoint: NodeEndpoint,
     key: CallKey = None,
     all_of_them: Annotated[
         bool, typer.Option("--all", help="The whole dead-letter queue.")
     ] = False,
-    secret_file: SecretFile = None,
-    tls_cert: TlsCert = None,
-    tls_key: TlsKey = None,
-    tls_ca: TlsCa = None,
 ) -> None:
     """Delete a job from the dead-letter queue."""
-    from .bus_client import NodeEndpoint
     from .jobs import retry_or_drop
 
-    endpoint = NodeEndpoint(address, secret_file, (tls_cert, tls_key, tls_ca))
     _done(retry_or_drop(endpoint, "drop", key, all_of_them))
