@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from .check import foreign_syntax_warnings
 from .compile_pipeline import compile_in_memory, read_runnable
 from .process_setup import INTERRUPTED, with_deep_stack
+from .source_discovery import log_path_of
 from .terminal import print_error, print_hint, print_stderr
 
 if TYPE_CHECKING:
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
     from .handler_selection import InteriorRun
 
 DATA_DIR = ".soma_data"
-LOG_SUFFIX = ".somalog"
 
 
 def run_program(
@@ -87,7 +87,7 @@ def _run(path: str, args: list[str], signal: str | None, record: bool) -> int:
     if isinstance(call, InteriorRun):
         return _run_interior(spec, call)
     recorded = record or is_recorded(unit.program, call)
-    return _call(unit.program, spec, call, Path(path).with_suffix(LOG_SUFFIX) if recorded else None)
+    return _call(unit.program, spec, call, log_path_of(path) if recorded else None)
 
 
 def _run_interior(spec: ProgramSpec, tour: InteriorRun) -> int:

@@ -3,65 +3,20 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
+
+from ..base.graphs import strongly_connected_components
 
 Graph = Mapping[int, Iterable[int]]
 
 
 def strong_components(edges: Graph) -> list[list[int]]:
-    """The strongly connected components of more than one node (Tarjan 1972, without recursion)."""
-    index: dict[int, int] = {}
-    low: dict[int, int] = {}
-    path: list[int] = []
-    on_path: set[int] = set()
-    found: list[list[int]] = []
-    for root in sorted(edges):
-        if root in index:
-            continue
-        work: list[tuple[int, Iterator[int]]] = []
-        _enter(root, edges, index, low, path, on_path, work)
-        while work:
-            node, rest = work[-1]
-            for other in rest:
-                if other not in index:
-                    _enter(other, edges, index, low, path, on_path, work)
-                    break
-                if other in on_path:
-                    low[node] = min(low[node], index[other])
-            else:
-                work.pop()
-                if work:
-                    low[work[-1][0]] = min(low[work[-1][0]], low[node])
-                if low[node] == index[node]:
-                    _leave(node, path, on_path, found)
-    return found
-
-
-def _enter(
-    node: int,
-    edges: Graph,
-    index: dict[int, int],
-    low: dict[int, int],
-    path: list[int],
-    on_path: set[int],
-    work: list[tuple[int, Iterator[int]]],
-) -> None:
-    index[node] = low[node] = len(index)
-    path.append(node)
-    on_path.add(node)
-    work.append((node, iter(edges.get(node, ()))))
-
-
-def _leave(node: int, path: list[int], on_path: set[int], found: list[list[int]]) -> None:
-    component: list[int] = []
-    while True:
-        other = path.pop()
-        on_path.discard(other)
-        component.append(other)
-        if other == node:
-            break
-    if len(component) > 1:
-        found.append(component)
+    """Return the strongly connected components that have more than one node."""
+    nodes = sorted({*edges, *(target for targets in edges.values() for target in targets)})
+    numbers = {node: number for number, node in enumerate(nodes)}
+    successors = [[numbers[target] for target in edges.get(node, ())] for node in nodes]
+    found = strongly_connected_components(successors, [True] * len(nodes))
+    return [[nodes[number] for number in component] for component in found if len(component) > 1]
 
 
 def shortest_cycle(edges: Graph, component: list[int]) -> list[int]:

@@ -460,13 +460,7 @@ class Database:
 
     def row(self, table: Table, key: Key, entry: TableEntry) -> Row:
         """The row of an entry. Raises SomaError for what has no stored form."""
-        stored = entry.value
-        if stored.__class__ is str and stored.isascii():  # as `encode` has it, only sooner
-            tag = "string"
-        elif stored.__class__ is int:
-            tag, stored = "int", str(stored)
-        else:
-            tag, stored = encode(stored)
+        tag, stored = encode(entry.value)
         value: str | bytes = stored
         if table.rules.encrypted:
             place = f"{table.name}\0{key}"
