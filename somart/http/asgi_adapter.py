@@ -97,15 +97,3 @@ class HostedResponse:
         self._head = encode_hosted_head(
             self.status, headers, self._more, self._request, self.keep_alive, self._chunked
         )
-
-
-async def collect_response(application: Application, request: Request) -> tuple[int, bytes]:
-    """The status and the body that an application gives: for those who have no client."""
-    parts: list[bytes] = []
-
-    async def write(data: bytes) -> None:
-        parts.append(data)
-
-    hosting = HostedResponse(request, write, False)
-    await hosting.run(application)
-    return hosting.status, b"".join(parts).partition(b"\r\n\r\n")[2]

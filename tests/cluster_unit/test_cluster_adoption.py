@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -11,13 +12,38 @@ from shells import Bystander
 
 from somart import App, Cell, ProgramSpec, SlotDecl, SomaError, StandaloneEngine, handler
 from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.eventual.replicated_memory import describe_local_data
+from somart.backends.eventual.replicated_memory import ReplicatedStore
 from somart.backends.eventual.standalone_import import quarantine_database
 from somart.model.program_spec import Prop, ScaleSpec
 from somart.values import Value
 
 pytestmark = pytest.mark.slow
 KEYS = ("a", "b", "c")
+
+
+@dataclass(slots=True)
+class DataInventory:
+    """Entries per replicated table that a node has brought with it."""
+
+    entries: dict[str, int] = field(default_factory=dict)
+
+    @property
+    def total(self) -> int:
+        return sum(self.entries.values())
+
+    def __str__(self) -> str:
+        listed = ", ".join(f"{name}: {number}" for name, number in sorted(self.entries.items()))
+        return f"{self.total} entries ({listed})" if listed else "no entries"
+
+
+def describe_local_data(shared: ReplicatedStore) -> DataInventory:
+    """What an opened data directory holds of the memory that its program shares."""
+    found = DataInventory()
+    for name in shared.replica.tables:
+        table = shared.replicated(name)
+        if table is not None and table[0].visible():
+            found.entries[name] = table[0].visible()
+    return found
 
 
 def alone(folder: Path) -> App:

@@ -13,7 +13,7 @@ from somart.backends.sqlite.engine import StandaloneEngine
 from somart.executor.app import App
 from somart.http.access_log import ServerLog
 from somart.http.application import Site, SiteOptions, served_cell
-from somart.http.asgi_adapter import collect_response
+from somart.http.asgi_adapter import Application, HostedResponse
 from somart.http.message import Request, Response
 
 
@@ -57,3 +57,15 @@ def _compare(wanted: dict[str, Any], response: Response) -> None:
     headers = {"Content-Type": response.content_type, **dict(response.headers)}
     for name, value in wanted.get("headers", {}).items():
         assert headers.get(name) == value, f"{what}: {json.dumps(headers)}"
+
+
+async def collect_response(application: Application, request: Request) -> tuple[int, bytes]:
+    """Run an ASGI application and return the status and body of its response."""
+    parts: list[bytes] = []
+
+    async def write(data: bytes) -> None:
+        parts.append(data)
+
+    hosting = HostedResponse(request, write, False)
+    await hosting.run(application)
+    return hosting.status, b"".join(parts).partition(b"\r\n\r\n")[2]

@@ -53,7 +53,6 @@ from ..sqlite.group_commit import Told
 from ..sqlite.undo_log import Undo
 from .remote_reads import RemoteFetcher, RemoteReader
 from .standalone_import import (
-    DataInventory,
     VersionedTable,
     adopt,
     convert_to_string_keys,
@@ -492,16 +491,6 @@ class ReplicatedStore:
     def on_durable(self, ticket: int, told: Told) -> None:
         """Calls back when a ticket is stored or lost, at once if it is; in the order of tickets."""
         self._commits.on_durable(ticket, told)
-
-
-def describe_local_data(shared: ReplicatedStore) -> DataInventory:
-    """What an opened data directory holds of the memory that its program shares."""
-    found = DataInventory()
-    for name in shared.replica.tables:
-        table = shared.replicated(name)
-        if table is not None and table[0].visible():
-            found.entries[name] = table[0].visible()
-    return found
 
 
 def key_encodes_version(key: str, version: Version, entry: TableEntry | None) -> bool:

@@ -9,7 +9,6 @@ standalone in between, new ones for what differs.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -39,21 +38,6 @@ class VersionedTable(NamedTuple):
     table: Table
     stamps: Table
     stamped: bool
-
-
-@dataclass(slots=True)
-class DataInventory:
-    """Entries per replicated table that a node has brought with it."""
-
-    entries: dict[str, int] = field(default_factory=dict)
-
-    @property
-    def total(self) -> int:
-        return sum(self.entries.values())
-
-    def __str__(self) -> str:
-        listed = ", ".join(f"{name}: {number}" for name, number in sorted(self.entries.items()))
-        return f"{self.total} entries ({listed})" if listed else "no entries"
 
 
 def row_checksum(row: Row) -> int:
