@@ -98,8 +98,19 @@ FEATURES = (
     ),
     Feature(
         markers=("soma_stores",),
-        boundary={"jobs.dispatcher": ("JobDispatcher", "JobRef", "transact")},
+        boundary={
+            "jobs.dispatcher": ("JobDispatcher", "JobRef", "transact"),
+            "txn.job_outbox": (
+                *("FailedJobs", "Job", "cancel", "decode_job"),
+                *("due_at", "enqueue_job", "job_id_of"),
+            ),
+        },
         error="this package cannot run jobs because its program enqueues none",
+    ),
+    Feature(
+        markers=("webhooks",),
+        boundary={"http.auth.webhook_signatures": ("WebhookVerifier",)},
+        error="this package cannot verify webhooks because its soma.toml configures none",
     ),
     Feature(
         markers=("indexes",),

@@ -67,7 +67,7 @@ FULL = {
     "format_date": (86_400,),
     "format_time": (0, "Asia/Tokyo", "%H:%M"),
     "parse_time": ("12:30", "Asia/Tokyo", "%H:%M"),
-    "from_csv": ("a,a;b\n1,2;3", ";"),
+    "from_csv": ("a,b\n1,2", ";"),
     "to_csv": ([{"a": 1, "b": 2}], ";"),
     "sha256": ("a", "base64"),
     "sha512": ("a", "base64"),
@@ -83,7 +83,7 @@ FULL = {
     "write_file": ("made.txt", "text"),
     "write_csv": ("made.csv", ROWS),
     "read_file": ("a.txt", "bytes"),
-    "read_csv": ("missing",),
+    "read_csv": ("a.csv", ";"),
     "read_files": (".", 1),
     "par_read_files": (".", 1),
 }
@@ -127,6 +127,7 @@ def test_every_builtin_has_its_count():
 def test_all_arguments_count_and_others_do_not(name, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "a.txt").write_text("a")
+    (tmp_path / "a.csv").write_text("a,b\n1,2")
     builtin = BUILTINS[name]
     if builtin.min_args == builtin.max_args:  # it is none with fewer
         named = [

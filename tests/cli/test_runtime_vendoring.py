@@ -24,6 +24,7 @@ COUNTER = """cell Counter {
     on bump(key: String) {
         let n = (counts.get(key) ?? 0) + 1
         counts.set(key, n)
+        next_id()
         return n
     }
 }
@@ -121,7 +122,7 @@ def test_the_smallest_runtime_serves_operators(dist, soma, tmp_path):
     try:
         assert server.call("/bump", {"key": "a"}) == {"result": 1}
         assert server.call("/__soma/cluster")["members"][0]["status"] == "alive"
-        for route in ("/__soma/", "/__soma/metrics", "/openapi.json", "/docs"):
+        for route in ("/__soma/", "/__soma/state", "/__soma/metrics", "/openapi.json", "/docs"):
             with urllib.request.urlopen(server.url + route, timeout=30) as response:
                 assert response.status == 200
         bus = "127.0.0.1:" + re.search(r"bus: listening on :(\d+)", "".join(server.log))[1]
