@@ -70,8 +70,8 @@ def _families(context: CheckContext, body: Body, families: set[str]) -> Iterator
             families.add(name)
             yield advice(
                 "A305",
-                f"'{name}' belongs to the family of {info.family}, which this version does not"
-                " carry out: a call is a run-time error",
+                f"'{name}' belongs to the family of {info.family}, which are not part of Soma:"
+                " a call is a run-time error",
                 node,
                 f"do without `{name}`, or catch the error: `try {{ {name}(…) }}`",
             )
