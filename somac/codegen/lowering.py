@@ -913,8 +913,10 @@ class RoutineLowering:
         needed = operation.arguments
         if len(values) < needed:
             return self.after(values, self.type_error(operation.missing))
-        listed = ", ".join(v.text for v in values[:needed])
-        text = f"{self.slot_path(*found)}.{operation.name}({listed})"
+        listed = [v.text for v in values[:needed]]
+        if operation.name == "set" and isinstance(args[0], n.Unit):
+            listed[0] = string("null")  # meant as a key; `set` rejects a `()` that was computed
+        text = f"{self.slot_path(*found)}.{operation.name}({', '.join(listed)})"
         ex = self.awaited(text, self.routines.shares(*found), operation.result or k.ANY)
         surplus = [v for v in values[needed:] if not v.pure]
         return self.before(ex, surplus) if surplus else ex
