@@ -135,6 +135,8 @@ class ClusterEngine:
 
     def sweep(self) -> None:
         """Forgets expired entries, and some time later their versions."""
+        if self.halted:
+            return
         self.local.sweep()
         self.shared.replica.expire()
         self.agreed.sweep()

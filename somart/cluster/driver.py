@@ -223,13 +223,19 @@ class NodeDriver:
         elif isinstance(message, Signal):
             self._feed.receive(message)
         else:
-            self.core.receive(peer, message)
+            try:
+                self.core.receive(peer, message)
+            except SomaError as error:
+                self._halt_or_raise(error)
 
     def tick(self) -> None:
         """The time of `next_wakeup` has come."""
         now = self._clock.monotonic()
         if self.core.next_wakeup() <= now:
-            self.core.tick()
+            try:
+                self.core.tick()
+            except SomaError as error:
+                self._halt_or_raise(error)
             self._begin_consensus()  # also again, if the disk has lost the word that it has begun
         service = self.log.service
         if service is None or self.engine.halted:
@@ -269,6 +275,14 @@ class NodeDriver:
     def take(self) -> list[Output]:
         """What is to be done now. Parts are asked only if they have said that they have something,
         or their time has come."""
+        try:
+            return self._take()
+        except SomaError as error:
+            self._halt_or_raise(error)
+            self._host.wake()  # for its farewell
+            return []
+
+    def _take(self) -> list[Output]:
         if not self._begun:
             self._begin_consensus()
         log, service = self.log, self.log.service
@@ -279,12 +293,7 @@ class NodeDriver:
             raft.owes = self._debt  # others have said what they know: who owes nothing votes
         if self.agreement is not None and now >= self.agreement.look_at:
             self.agreement.look(now)
-        try:
-            log.drive(now)
-        except SomaError:
-            if not self._halt_on_fault():
-                raise
-            return self.core.take()  # an entry needs a damaged row
+        log.drive(now)
         if raft.leader != self._led:
             self._notify_leader_change(raft)
         context = self.core.context
@@ -296,6 +305,11 @@ class NodeDriver:
             outputs.append(Send(member_of(to), message))
         log.outbox.clear()
         return outputs
+
+    def _halt_or_raise(self, error: SomaError) -> None:
+        """Replication may be the first to read a damaged row; that must not end the process."""
+        if not self._halt_on_fault():
+            raise error
 
     def _halt_on_fault(self) -> bool:
         """Halt the node if its data are damaged or have diverged; return whether it is halted.

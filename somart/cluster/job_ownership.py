@@ -50,11 +50,13 @@ class ClusterJobOwnership:
                 self._leads_since.setdefault(strong, self._engine.clock())
             else:
                 self._leads_since.pop(strong, None)
-        return leads, self._core.membership.live(), self._is_caught_up()
+        return leads, self._core.membership.live(), self._is_caught_up(), self._engine.halted
 
     def owns_job(self, owner: Cell, stored_by: str) -> bool:
         """Whether this node is now to carry out a call of the cell `owner` that the node
         `stored_by` has stored."""
+        if self._engine.halted:
+            return False  # it could not store the outcome, and others take its jobs over
         scale = type(owner).soma_scale
         if scale is None:
             return True

@@ -6,6 +6,7 @@ import pytest
 from programs import compiled, program
 from scripted import Stage
 
+from somart.backends.sqlite.disk_health import damaged_error
 from somart.base.timer_ticks import BACKUP_TIME, RESTORED_TICKS
 from somart.cluster.redundancy_gate import RedundancyGate
 from somart.cluster.replication.status import raft_status
@@ -88,6 +89,29 @@ def test_a_leader_with_damaged_rows_halts_and_the_others_go_on():
         await assert_only_halted(stage, leader, "damaged data: Some.slot")
 
     Stage(program("strong")[0], 3, seed=5).direct(script)
+
+
+@pytest.mark.parametrize("consistency", ["eventual", "strong"])
+def test_a_member_halts_when_replication_reads_a_damaged_row(tmp_path, monkeypatch, consistency):
+    async def script(stage):
+        await stage.wait(8_000)
+        healthy, damaged, _ = stage.machines
+        member = stage.member(damaged)
+
+        def fail(*_args):
+            member.engine.local.database.condition.damaged["Notes.notes"] = "a bit"
+            raise damaged_error("Notes.notes")
+
+        monkeypatch.setattr(member.engine.log.tables, "has", fail)
+        monkeypatch.setattr(member.engine.shared, "apply", fail)
+        assert (await stage.ask(healthy, "fill")).status == OK
+        await stage.until(lambda: member.engine.halted)
+        assert (await stage.ask(damaged, "fill")).status == ERROR
+        assert not member.job_ownership.owns_job(member.app.top_level[0], damaged.name)
+        await stage.wait(5_000)
+        assert (await stage.ask(healthy, "size")).result == 60
+
+    notes(tmp_path, consistency).direct(script)
 
 
 async def until_ready(stage, machine):
