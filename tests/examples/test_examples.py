@@ -57,7 +57,10 @@ def test_it_checks_without_errors(name: str, capsys: pytest.CaptureFixture[str])
     assert run_command(["check", app(name)]) == 0
     out, err = capsys.readouterr()
     assert "error" not in out.replace("no errors", "")
-    assert err == ""
+    if name in ("jobqueue", "pricing", "pricing-paper"):  # they declare `shard` under `strong`
+        assert (err.count("warning:"), err.endswith("soma explain A166\n")) == (1, True)
+    else:
+        assert err == ""
 
 
 @pytest.mark.slow
