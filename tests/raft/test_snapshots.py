@@ -9,7 +9,6 @@ from mutant_detectors import chunk_upto, lead, member, turn
 from service_cluster import MemoryTables, World
 
 from somart.protocols.raft.follower_progress import PIECES
-from somart.protocols.raft.leader import send_entries
 from somart.protocols.raft.messages import (
     Append,
     AppendReply,
@@ -101,7 +100,7 @@ def test_a_chunk_that_is_asked_for_twice_asks_for_no_others() -> None:
     progress.send_snapshot(0)
     for _ in range(3):
         progress.waiting = False
-        send_entries(service.raft, "c")
+        service.raft._send_entries("c")
     sent = [chunk for now in range(100) for chunk in pieces_at(service, now)]
     assert len({chunk.offset for chunk in sent}) == len(sent) == PIECES
 
@@ -122,7 +121,7 @@ def times_of_pieces(reading: bool) -> list[int]:
         service.read(lambda _: None, begin)  # nobody answers
     other = next(name for name in world.nodes if name != service.node)
     service.raft.progress[other].send_snapshot(0)
-    send_entries(service.raft, other)
+    service.raft._send_entries(other)
     times, now = [], begin
     assert not pieces_at(service, now)
     while len(times) < PIECES:

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 from enum import Enum
 from random import Random
 
-from . import leader
 from .config_entries import configuration_entry
 from .follower_progress import Progress
 from .log import RaftLog
@@ -166,7 +165,7 @@ class Raft:
         self._saved = state
         self._incoming: tuple[int, int] = (0, 0)
         self._signed = now
-        self.reset_deadline()
+        self._reset_deadline()
 
     # --- what is asked of it ---------------------------------------------------------------------
 
@@ -178,7 +177,7 @@ class Raft:
     def take(self) -> RaftOutput:
         """What the driver has to do, since the last call."""
         if self.role is RaftRole.LEADER:
-            leader.broadcast_commit(self)
+            self._broadcast_commit()
         if self.term != self._saved.term or self.vote != self._saved.vote:
             self._saved = self.out.state = HardState(self.term, self.vote)
             self.out.messages[:0] = self.out.early  # no word of a term that may be forgotten
@@ -197,7 +196,7 @@ class Raft:
             if now < self.beat:
                 return []
             self.now = now
-            return leader.heartbeats(self)
+            return self._urgent_heartbeats()
         if now < self._signed + 2 * self.config.heartbeat_ms:
             return []
         self._signed = now
@@ -236,9 +235,9 @@ class Raft:
         """Time has passed."""
         self.now = now
         if self.role is RaftRole.LEADER:
-            leader.tick(self)
+            self._tick_leader()
         elif now >= self.deadline:
-            self.reset_deadline()
+            self._reset_deadline()
             if self._is_promotable() and self._may_campaign:
                 self.campaign(pre=True)
             else:
@@ -261,7 +260,7 @@ class Raft:
         self.now = now
         if self.role is not RaftRole.LEADER or self.transferee:
             return None
-        return leader.append(self, Entry(self.log.last + 1, self.term, "data", data))
+        return self._append_entry(Entry(self.log.last + 1, self.term, "data", data))
 
     def change_configuration(
         self, voters: tuple[str, ...], learners: tuple[str, ...], now: int
@@ -277,15 +276,15 @@ class Raft:
         wanted = Configuration(voters, (), learners)
         if set(voters) != set(current.voters):
             wanted = Configuration(voters, current.voters, learners)
-        return leader.configure(self, wanted)
+        return self._append_configuration(wanted)
 
     def read(self, number: int, now: int) -> None:
         """Asks for an index at which a read is linearizable (§6.4); see `RaftOutput.reads`."""
         self.now = now
         if self.role is RaftRole.LEADER:
-            leader.read(self, self.node, number)
+            self._handle_read(self.node, number)
         elif self.leader:
-            self.send(self.leader, ReadRequest(self.term, self.node, number))
+            self._send(self.leader, ReadRequest(self.term, self.node, number))
         else:
             self.out.reads.append((number, 0))
 
@@ -298,7 +297,7 @@ class Raft:
         if not self.configuration.votes(to):
             return False
         self.transferee, self.transfer_deadline = to, now + self.config.election_ms
-        leader.transfer_leadership(self)
+        self._continue_transfer()
         return True
 
     def persisted(self, index: int, term: int, now: int) -> None:
@@ -308,13 +307,13 @@ class Raft:
         if self.log.term(index) == term and index > self.stable:
             self.stable = index
         if self.role is RaftRole.LEADER:
-            leader.persisted(self)
+            self._count_own_log()
 
     def send_snapshot_chunk(self, to: str, chunk: SnapshotChunk, now: int) -> None:
         """A piece of a snapshot that was asked for in `RaftOutput.snapshots`."""
         self.now = now
         if self.role is RaftRole.LEADER:
-            leader.send_chunk(self, to, chunk)
+            self._send_chunk(to, chunk)
 
     def lacks(self, chunk: SnapshotChunk) -> bool:
         """Whether the snapshot has entries that this log lacks. If not, it must not replace
@@ -330,7 +329,7 @@ class Raft:
         self.stable = self.commit = self.applied = chunk.index
         self.out.truncate, self.out.entries, self.out.apply = None, [], []
         reply = AppendReply(self.term, self.node, True, chunk.index, 0, 0, chunk.round)
-        self.send(chunk.sender, reply)
+        self._send(chunk.sender, reply)
 
     def compact(self, index: int) -> None:
         """Forgets the entries up to an applied index, which the stored state contains."""
@@ -371,7 +370,7 @@ class Raft:
                 if message.round != NO_ANSWER:
                     self._signed = self.now
                     reply = HeartbeatReply(self.term, self.node, message.round, self.log.last)
-                    self.send(message.sender, reply)
+                    self._send(message.sender, reply)
             case SnapshotChunk():
                 self._accept_leader(message)
                 self._handle_snapshot_chunk(message)
@@ -383,9 +382,9 @@ class Raft:
                     self.campaign(pre=False, transfer=True)
             case _:
                 if self.role is RaftRole.LEADER:
-                    leader.step(self, message)
+                    self._step_leader(message)
                 elif isinstance(message, ReadRequest):
-                    self.send(message.sender, ReadReply(self.term, self.node, message.number, 0))
+                    self._send(message.sender, ReadReply(self.term, self.node, message.number, 0))
 
     def _handle_higher_term(self, message: RaftMessage) -> bool:
         """Whether to go on with a message of a later term. Takes over that term, unless it is only
@@ -409,10 +408,10 @@ class Raft:
     def _handle_stale_term(self, message: RaftMessage) -> None:
         """Tells a former leader, or a candidate, that there is a later term."""
         if isinstance(message, VoteRequest):
-            self.send(message.sender, VoteReply(self.term, self.node, False, message.pre))
+            self._send(message.sender, VoteReply(self.term, self.node, False, message.pre))
         elif isinstance(message, Append | Heartbeat | SnapshotChunk):
             reply = AppendReply(self.term, self.node, False, 0, self.log.last, 0, 0)
-            self.send(message.sender, reply)
+            self._send(message.sender, reply)
 
     # --- elections (§3.4, §9.6) ------------------------------------------------------------------
 
@@ -420,7 +419,7 @@ class Raft:
         """Asks for votes; with `pre` only asks whether the others would vote for this member."""
         self.leader, self.votes = "", {}
         self.transferee = ""
-        self.reset_deadline(self.config.election_ms // 2)  # a split vote is soon tried again
+        self._reset_deadline(self.config.election_ms // 2)  # a split vote is soon tried again
         term = self.term + 1
         if pre:
             self.role = RaftRole.PRECANDIDATE
@@ -430,7 +429,7 @@ class Raft:
         request = VoteRequest(term, self.node, self.log.last, self.log.last_term, pre, transfer)
         for node in self.configuration.members():
             if node != self.node and self.configuration.votes(node):
-                self.send(node, request)
+                self._send(node, request)
         self._tally_vote(self.node, granted=True)
 
     def _handle_vote_request(self, request: VoteRequest) -> None:
@@ -443,9 +442,9 @@ class Raft:
         granted = free and fresh
         if granted and not request.pre:
             self.vote = request.sender
-            self.reset_deadline()
+            self._reset_deadline()
         term = request.term if granted else self.term
-        self.send(request.sender, VoteReply(term, self.node, granted, request.pre))
+        self._send(request.sender, VoteReply(term, self.node, granted, request.pre))
 
     def _handle_vote_reply(self, reply: VoteReply) -> None:
         wanted = RaftRole.PRECANDIDATE if reply.pre else RaftRole.CANDIDATE
@@ -460,7 +459,7 @@ class Raft:
             if self.role is RaftRole.PRECANDIDATE:
                 self.campaign(pre=False)
             else:
-                leader.begin(self)
+                self._become_leader()
             return
         rest = {n for n in self.configuration.members() if n not in self.votes}
         if not self.configuration.is_quorum(yes | rest):
@@ -476,11 +475,11 @@ class Raft:
         self.rounds, self.early_reads = [], []
         self.role, self.leader, self.transferee = RaftRole.FOLLOWER, leader, ""
         self.progress = {}
-        self.reset_deadline()
+        self._reset_deadline()
 
     def _reject_reads(self, reads: list[tuple[str, int]]) -> None:
         for node, number in reads:
-            self.reply_read_index(node, number, 0)
+            self._reply_read_index(node, number, 0)
 
     # --- following (§3.5) ------------------------------------------------------------------------
 
@@ -490,7 +489,7 @@ class Raft:
         self.leader, self.contact = message.sender, self.now
         if self.lacks_acked_entries and not self.vote:
             self.vote = message.sender  # it may have voted in this term, and have forgotten it
-        self.reset_deadline()
+        self._reset_deadline()
 
     def _find_divergence(self, message: RaftMessage) -> str:
         """Return how a message of the current leader contradicts this log, or an empty string."""
@@ -536,7 +535,7 @@ class Raft:
             reply = AppendReply(
                 self.term, self.node, False, message.previous, hint, term, message.round
             )
-            self.send(message.sender, reply)
+            self._send(message.sender, reply)
             return
         self._store(message.entries)
         last = message.entries[-1].index if message.entries else message.previous
@@ -545,7 +544,7 @@ class Raft:
     def _ack_append(self, message: Append, match: int) -> None:
         self._advance_commit(min(message.commit, match))
         reply = AppendReply(self.term, self.node, True, match, 0, 0, message.round)
-        self.send(message.sender, reply)
+        self._send(message.sender, reply)
 
     def _store(self, entries: tuple[Entry, ...]) -> None:
         """Adds new entries. If one conflicts with the log, the log is cut before it, which never
@@ -558,7 +557,7 @@ class Raft:
                 continue
             if known is not None:
                 self._truncate(entry.index)
-            self.keep(entries[position:])
+            self._keep(entries[position:])
             return
 
     def _truncate(self, index: int) -> None:
@@ -569,7 +568,7 @@ class Raft:
         before = self.out.truncate
         self.out.truncate = index if before is None else min(before, index)
 
-    def keep(self, entries: tuple[Entry, ...]) -> None:
+    def _keep(self, entries: tuple[Entry, ...]) -> None:
         """Adds entries to the log, and to those that the driver has to store."""
         self.log.append(entries)
         self.out.entries.extend(entries)
@@ -581,38 +580,331 @@ class Raft:
         if not self.lacks(chunk):
             self._advance_commit(chunk.index)
             reply = AppendReply(self.term, self.node, True, self.commit, 0, 0, chunk.round)
-            self.send(chunk.sender, reply)
+            self._send(chunk.sender, reply)
             return
         index, offset = self._incoming
         if chunk.offset == 0:
             index, offset = chunk.index, 0
         if chunk.index != index or chunk.offset != offset:
             wanted = offset if chunk.index == index else 0
-            self.send(chunk.sender, self._snapshot_reply(chunk, wanted))
+            self._send(chunk.sender, self._snapshot_reply(chunk, wanted))
             return
         self._incoming = (index, offset + len(chunk.data))
         self.out.chunks.append(chunk)
         if not chunk.done:
-            self.send(chunk.sender, self._snapshot_reply(chunk, self._incoming[1]))
+            self._send(chunk.sender, self._snapshot_reply(chunk, self._incoming[1]))
 
     def _snapshot_reply(self, chunk: SnapshotChunk, offset: int) -> SnapshotReply:
         return SnapshotReply(self.term, self.node, chunk.index, offset, chunk.round)
 
+    # --- leading ----------------------------------------------------------------------------------
+
+    def _become_leader(self) -> None:
+        """This member has won the election."""
+        self.role, self.leader = RaftRole.LEADER, self.node
+        self.votes, self.leases = {}, True
+        self.rounds, self.early_reads, self.round_started = [], [], {}
+        self.progress = {}
+        self._sync_progress()
+        self.quorum_check = self.now + self.config.election_ms
+        self.beat = self.now + self.config.heartbeat_ms
+        # An entry of the own term, so that those of earlier terms can be committed (§3.6.2, §6.4).
+        # The mark tells it from that of a second leader of this term, after a disk has lost a vote.
+        mark = f"{self.node} {self.now}".encode()
+        self._append_entry(Entry(self.log.last + 1, self.term, "noop", mark))
+
+    def _tick_leader(self) -> None:
+        """Sends heartbeats, and steps down if a quorum no longer answers (§6.2)."""
+        if self.now >= self.quorum_check:
+            self.quorum_check = self.now + self.config.election_ms
+            alive = {node for node, progress in self.progress.items() if progress.active}
+            for node, progress in self.progress.items():
+                progress.active = node == self.node
+            if not self.configuration.is_quorum(alive | {self.node}):
+                self.become_follower(self.term, "")
+                return
+        if self.transferee and self.now >= self.transfer_deadline:
+            self.transferee = ""
+        if self.now >= self.beat:
+            self._send_heartbeats()
+
+    def _broadcast_commit(self) -> None:
+        """Tells members at once which entries are committed, since a client of theirs may wait for
+        that. Members to which entries are on their way hear it with these."""
+        eager = self.eager
+        for node, progress in self.progress.items():
+            if eager is not None and eager.get(node, 0) < self.now:
+                continue
+            commit = min(progress.match, self.commit)
+            if progress.told < commit and node != self.node and progress.state == "replicate":
+                progress.told = commit
+                self.out.early.append((node, Heartbeat(self.term, self.node, commit, NO_ANSWER)))
+
+    def _send_heartbeats(self) -> None:
+        self.beat = self.now + self.config.heartbeat_ms
+        for node, progress in self.progress.items():
+            if node != self.node:
+                # Never more than it has: what follows there may be of another leader.
+                progress.told = commit = min(progress.match, self.commit)
+                self._send(node, Heartbeat(self.term, self.node, commit, self.round))
+
+    def _urgent_heartbeats(self) -> list[tuple[str, RaftMessage]]:
+        """Heartbeats to be sent at once, before all other messages."""
+        held, self.out.messages = self.out.messages, []
+        self._send_heartbeats()
+        found, self.out.messages = self.out.messages, held
+        return found
+
+    # --- leading: replication (§3.5) --------------------------------------------------------------
+
+    def _append_entry(self, entry: Entry) -> int:
+        """Adds an entry to the leader's log, and sends it to the others."""
+        self._keep((entry,))
+        self._broadcast_entries()
+        return entry.index
+
+    def _append_configuration(self, configuration: Configuration) -> int:
+        """Adds a configuration, which is in force at once (§4.1)."""
+        entry = configuration_entry(self.log.last + 1, self.term, configuration)
+        self._keep((entry,))
+        self._sync_progress()
+        self._broadcast_entries()
+        return entry.index
+
+    def _sync_progress(self) -> None:
+        members = self.configuration.members()
+        for node in members:
+            if node not in self.progress:
+                self.progress[node] = Progress(next=self.log.last + 1)
+        for node in [node for node in self.progress if node not in members]:
+            if node != self.node:
+                del self.progress[node]
+        own = self.progress.setdefault(self.node, Progress(next=self.log.last + 1))
+        own.match = self.stable
+
+    def _broadcast_entries(self) -> None:
+        for node in self.progress:
+            if node != self.node:
+                self._send_entries(node)
+
+    def _send_entries(self, node: str, empty: bool = False) -> None:
+        """Sends the entries that a member lacks, as many as its window allows. `empty`: sends a
+        message even if it lacks none."""
+        progress = self.progress[node]
+        while not progress.paused(self.config.window):
+            previous = progress.next - 1
+            term = self.log.term(previous)
+            if term is None or progress.state == "snapshot":
+                self._send_snapshot(node, progress)
+                return
+            entries = self.log.slice(progress.next, self.log.last, self.config.append_bytes)
+            if not entries and not empty:
+                return
+            checksum = self.log.checksum(previous) if progress.state == "probe" else 0
+            message = Append(
+                self.term, self.node, previous, term, self.commit, self.round, entries, checksum
+            )
+            self.out.early.append((node, message))
+            if not entries:
+                return
+            if progress.state == "replicate":
+                progress.told = max(progress.told, self.commit)
+            else:
+                size = sum(len(entry.data) for entry in entries if entry.kind != "noop")
+                progress.patience = size // self.config.append_bytes
+            progress.sent(entries[-1].index)
+
+    def _send_snapshot(self, node: str, progress: Progress) -> None:
+        if progress.state != "snapshot":
+            progress.send_snapshot(0)
+        progress.waiting = True
+        wanted = (node, progress.snapshot_index, progress.ahead, self.round)
+        self.out.snapshots.append(wanted)
+
+    def _send_chunk(self, to: str, chunk: SnapshotChunk) -> None:
+        """Sends a piece of a snapshot that the driver has read."""
+        progress = self.progress.get(to)
+        if progress is not None and progress.state == "snapshot":
+            end = chunk.offset + len(chunk.data)
+            if progress.should_send_chunk(chunk.index, chunk.offset, end, chunk.done):
+                self._send(to, chunk)
+                self._send_entries(to)
+
+    def _count_own_log(self) -> None:
+        """The leader's own log is durable up to `self.stable`, and counts for the quorum up to
+        there (§10.2.1)."""
+        own = self.progress[self.node]
+        if own.agreed(self.stable):
+            self._commit_quorum()
+
+    # --- leading: replies and commitment (§3.6.2) -------------------------------------------------
+
+    def _step_leader(self, message: RaftMessage) -> None:
+        if isinstance(message, ReadRequest):
+            self._handle_read(message.sender, message.number)
+            return
+        progress = self.progress.get(message.sender)
+        if progress is None:
+            return
+        progress.active, progress.heard = True, self.now
+        match message:
+            case AppendReply():
+                self._handle_append_reply(message, progress)
+            case HeartbeatReply():
+                self._ack_read_round(progress, message.round)
+                if progress.match < self.log.last:
+                    progress.on_heartbeat_reply(self.config.window)
+                    self._send_entries(message.sender, empty=True)
+            case SnapshotReply():
+                self._ack_read_round(progress, message.round)
+                if progress.received(message.index, message.offset):
+                    self._send_entries(message.sender)
+
+    def _handle_append_reply(self, reply: AppendReply, progress: Progress) -> None:
+        self._ack_read_round(progress, reply.round)
+        if not reply.success:
+            self._handle_append_rejection(reply, progress)
+            return
+        if reply.match > self.log.last:  # a leader has every committed entry
+            self._send(reply.sender, Heartbeat(self.term, self.node, 0, NO_ANSWER, diverged=True))
+            return
+        news = progress.agreed(reply.match)
+        if progress.state == "probe" or (
+            progress.state == "snapshot" and progress.match >= self.log.snapshot_index
+        ):
+            progress.replicate()
+        if news:
+            self._commit_quorum()
+        if self.role is not RaftRole.LEADER:
+            return
+        if self.transferee == reply.sender:
+            self._continue_transfer()
+        if reply.sender in self.progress:
+            self._send_entries(reply.sender)
+
+    def _handle_append_rejection(self, reply: AppendReply, progress: Progress) -> None:
+        """Goes back to where the logs may agree, using the member's hint to do so in few steps
+        (§5.3)."""
+        if progress.state == "snapshot" or reply.match < progress.match:
+            return  # an old answer
+        if progress.state == "probe" and reply.match != progress.next - 1:
+            return
+        index, _ = self.log.find_conflict_by_term(reply.hint, reply.hint_term)
+        index = min(index, reply.hint)  # who needs a snapshot is not sent entries first, in vain
+        index = min(index, reply.match - 1) if index >= reply.match else index
+        progress.probe()
+        progress.next = max(index, progress.match) + 1
+        self._send_entries(reply.sender, empty=True)
+
+    def _commit_quorum(self) -> None:
+        """Commits the entries that a quorum has, if the last of them is of this term (§3.6.2)."""
+        configuration = self.configuration
+        match = {node: progress.match for node, progress in self.progress.items()}
+        index = configuration.agreed(match)
+        if index <= self.commit or self.log.term(index) != self.term:
+            return
+        self.commit = index
+        for node, number in self.early_reads:
+            self._begin_read(node, number)
+        self.early_reads = []
+        if self.log.last_configuration_index <= self.commit:
+            self._on_configuration_committed(configuration)
+
+    def _on_configuration_committed(self, configuration: Configuration) -> None:
+        """The latest configuration is committed. Ends joint consensus or, if this member has no
+        vote in it, its leadership (§4.2.2)."""
+        if configuration.is_joint:
+            self._append_configuration(
+                Configuration(configuration.voters, (), configuration.learners)
+            )
+        elif self.node not in configuration.voters:
+            self._broadcast_entries()
+            self._send_heartbeats()
+            self.become_follower(self.term, "")
+
+    def _continue_transfer(self) -> None:
+        """Has the chosen member begin an election when it has the whole log (§3.10)."""
+        progress = self.progress[self.transferee]
+        if progress.match == self.log.last:
+            self.leases = False  # it may be elected in spite of them, however late this arrives
+            self._send(self.transferee, TimeoutNow(self.term, self.node))
+        else:
+            self._send_entries(self.transferee)
+
+    # --- leading: reads (§6.4) --------------------------------------------------------------------
+
+    def _handle_read(self, node: str, number: int) -> None:
+        """Gets an index for a read, but not before an entry of this term is committed."""
+        if self.transferee:
+            self._reply_read_index(node, number, 0)
+        elif self.log.term(self.commit) != self.term:
+            self.early_reads.append((node, number))
+        else:
+            self._begin_read(node, number)
+
+    def _begin_read(self, node: str, number: int) -> None:
+        if self.configuration.is_quorum({self.node}) or self._has_lease():
+            self._reply_read_index(node, number, self.commit)
+            return
+        newest = self.rounds[-1] if self.rounds else None
+        if newest is not None and newest.number > self.round:  # not begun yet: join it
+            newest.reads.append((node, number))
+            newest.index = self.commit
+            return
+        waiting = ReadRound(self.round + 1, self.commit, [(node, number)])
+        self.rounds.append(waiting)
+        if len(self.rounds) == 1:
+            self._begin_round()
+
+    def _begin_round(self) -> None:
+        self.round += 1
+        self.round_started[self.round] = self.now
+        self._send_heartbeats()
+
+    def _ack_read_round(self, progress: Progress, number: int) -> None:
+        """A member has answered a message of this round, so it knew of no later leader then."""
+        if number <= progress.round:
+            return
+        progress.round = number
+        if not self.rounds or self.rounds[0].number > number:
+            return
+        done = self.rounds[0].number
+        who = {node for node, other in self.progress.items() if other.round >= done}
+        if not self.configuration.is_quorum(who | {self.node}):
+            return
+        for waiting in [waiting for waiting in self.rounds if waiting.number <= done]:
+            for node, read_number in waiting.reads:
+                self._reply_read_index(node, read_number, waiting.index)
+        self.rounds = [waiting for waiting in self.rounds if waiting.number > done]
+        for old in [old for old in self.round_started if old < done]:
+            del self.round_started[old]
+        if self.rounds:
+            self._begin_round()
+
+    def _has_lease(self) -> bool:
+        """Whether a quorum has answered so lately that no other leader can exist (§6.4.1)."""
+        drift = self.config.lease_reads_assuming_clock_drift_below_ms
+        if drift is None or not self.round_started or not self.leases:
+            return False
+        done = max((waiting.number - 1 for waiting in self.rounds[:1]), default=self.round)
+        started = self.round_started.get(done)
+        return started is not None and self.now < started + self.config.election_ms - drift
+
     # --- shared ----------------------------------------------------------------------------------
 
-    def send(self, to: str, message: RaftMessage) -> None:
+    def _send(self, to: str, message: RaftMessage) -> None:
         self.out.messages.append((to, message))
 
-    def reply_read_index(self, node: str, number: int, index: int) -> None:
+    def _reply_read_index(self, node: str, number: int, index: int) -> None:
         if node == self.node:
             self.out.reads.append((number, index))
             return
         progress = self.progress.get(node)
         if progress is not None and not progress.match:
             index = 0  # its log is not compared yet: it may have applied other entries up to there
-        self.send(node, ReadReply(self.term, self.node, number, index))
+        self._send(node, ReadReply(self.term, self.node, number, index))
 
-    def reset_deadline(self, span: int | None = None) -> None:
+    def _reset_deadline(self, span: int | None = None) -> None:
         span = max(1, self.config.election_ms if span is None else span)
         self.deadline = self.now + span + self.rng.randrange(span)
 
