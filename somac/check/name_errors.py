@@ -142,15 +142,15 @@ class NameChecker:
         hint: str | None
         edits: tuple[Edit, ...] = ()
         bound = {var.name for var in self.resolution.scopes(self.body).all_variables}
-        habit = None if name in bound else foreign_syntax_of(node)
-        if habit is not None:
-            edits = habit.edits
+        suggestion = None if name in bound else foreign_syntax_of(node)
+        if suggestion is not None:
+            edits = suggestion.edits
         known = bound | self.program.variants.keys() | self.context.slot_names
         if name in self.context.slot_names:
             hint = f"a slot is no value: write `{name}.values`, `{name}.get(key)` …"
             fix = f"call an operation of slot '{name}'"
-            if habit is not None and habit.edits:
-                hint, fix = habit.message, habit.fix or fix
+            if suggestion is not None and suggestion.edits:
+                hint, fix = suggestion.message, suggestion.fix or fix
         elif (name in BUILTINS or name in self.handlers_below) and not edits:
             hint = f"a function is no value: call it, `{name}(…)`"
             fix = f"write `{name}(…)`"
@@ -159,8 +159,8 @@ class NameChecker:
             fix = "write `()`"
         elif name == "yield":
             hint, fix = "there are no generators", "collect the items in a List, and `return` it"
-        elif habit is not None:
-            hint, fix = habit.message, habit.fix or "leave it out"
+        elif suggestion is not None:
+            hint, fix = suggestion.message, suggestion.fix or "leave it out"
         else:
             near = nearest(name, known)
             hint = f"did you mean '{near}'?" if near else None
@@ -245,11 +245,11 @@ class NameChecker:
                 foreign_syntax_of(node),
             )
         near = nearest(name, self.handlers_below | BUILTINS.keys())
-        habit = None if near in self.handlers_below else foreign_syntax_of(node)
-        if habit is not None and habit.edits:
-            fix = f"{habit.fix} in cell '{self.body.cell.name}'"
+        suggestion = None if near in self.handlers_below else foreign_syntax_of(node)
+        if suggestion is not None and suggestion.edits:
+            fix = f"{suggestion.fix} in cell '{self.body.cell.name}'"
             message = f"undefined function: {name}"
-            return self._error("E202", message, node, fix, habit.message, habit.edits)
+            return self._error("E202", message, node, fix, suggestion.message, suggestion.edits)
         elsewhere = foreign_function_names()
         if name in elsewhere and near not in self.handlers_below:
             near = elsewhere[name]
@@ -315,10 +315,10 @@ class NameChecker:
         if operation is None:
             near = nearest(node.name, OPERATIONS)
             message = f"unknown method '{node.name}' on memory slot '{slot.name}'"
-            habit = _method_suggestion(node)
-            if habit is not None and habit.edits:
-                fix = habit.fix or ""
-                yield self._error("E204", message, node, fix, habit.message, habit.edits)
+            suggestion = _method_suggestion(node)
+            if suggestion is not None and suggestion.edits:
+                fix = suggestion.fix or ""
+                yield self._error("E204", message, node, fix, suggestion.message, suggestion.edits)
                 return
             hint = f"did you mean '{near}'?" if near else None
             fix = f"use one of {', '.join(OPERATIONS)} on slot '{slot.name}'"
@@ -347,11 +347,11 @@ class NameChecker:
             if found is not None:
                 yield _with_suggestion(found, _method_suggestion(node))
             return
-        habit = _method_suggestion(node)
-        if habit is not None and habit.edits:
-            fix = habit.fix or ""
+        suggestion = _method_suggestion(node)
+        if suggestion is not None and suggestion.edits:
+            fix = suggestion.fix or ""
             message = f"no value has a method '{name}'"
-            yield self._error("E204", message, node, fix, habit.message, habit.edits)
+            yield self._error("E204", message, node, fix, suggestion.message, suggestion.edits)
             return
         near = nearest(name, argument_counts.METHODS)
         hint = f"did you mean '{near}'?" if near else None
@@ -392,13 +392,13 @@ def foreign_syntax_of(node: n.Node) -> SyntaxProblem | None:
     return foreign_syntax_at(source.text, start)
 
 
-def _with_suggestion(found: Diagnostic, habit: SyntaxProblem | None) -> Diagnostic:
+def _with_suggestion(found: Diagnostic, suggestion: SyntaxProblem | None) -> Diagnostic:
     """A finding, with the way out for those who call a function as in another language."""
-    if habit is None or not habit.edits:
+    if suggestion is None or not suggestion.edits:
         return found
     text = "" if found.span is None else found.span.source.text
-    edits = tuple(_minimal_edit(text, edit) for edit in habit.edits)
-    return replace(found, hint=habit.message, fix=habit.fix, edits=edits)
+    edits = tuple(_minimal_edit(text, edit) for edit in suggestion.edits)
+    return replace(found, hint=suggestion.message, fix=suggestion.fix, edits=edits)
 
 
 def _common_prefix_length(one: str, other: str) -> int:

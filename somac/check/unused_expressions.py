@@ -65,17 +65,17 @@ def _default(node: n.Binary) -> Iterator[Diagnostic]:
 
 def _indexing(statement: n.Node) -> Iterator[Diagnostic]:
     span = statement.span
-    habit = foreign_syntax_at(span.source.text, span.start)
-    if habit is not None and habit.edits:
+    suggestion = foreign_syntax_at(span.source.text, span.start)
+    if suggestion is not None and suggestion.edits:
         yield Diagnostic(
             "A340",
             Severity.WARNING,
             "brackets behind a value are a list of their own, which nobody uses",
             span,
-            hint=habit.hint or habit.message,
-            fix=habit.fix,
+            hint=suggestion.hint or suggestion.message,
+            fix=suggestion.fix,
             counted=False,
-            edits=habit.edits,
+            edits=suggestion.edits,
         )
 
 
@@ -112,17 +112,17 @@ def _failing(node: n.Node, what: str, place: int) -> Iterator[Diagnostic]:
 
 def suggest_foreign_syntax(node: n.Node, message: str, place: int = -1) -> Iterator[Diagnostic]:
     """What another language means there, if it is known how to write that here."""
-    habit = foreign_syntax_at(node.span.source.text, node.span.start if place < 0 else place)
-    if habit is not None and habit.edits:
+    suggestion = foreign_syntax_at(node.span.source.text, node.span.start if place < 0 else place)
+    if suggestion is not None and suggestion.edits:
         yield Diagnostic(
             "A342",
             Severity.WARNING,
             message,
             node.span,
-            hint=habit.hint or habit.message,
-            fix=habit.fix,
+            hint=suggestion.hint or suggestion.message,
+            fix=suggestion.fix,
             counted=False,
-            edits=habit.edits,
+            edits=suggestion.edits,
         )
 
 

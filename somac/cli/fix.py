@@ -25,13 +25,13 @@ def _fix(path: str, as_json: bool) -> int:
     except OSError as error:
         print_error(f"cannot read '{path}': {os_message(error)}")
         return 1
-    habits, text = repair_foreign_syntax(text, path)
+    suggestions, text = repair_foreign_syntax(text, path)
     loaded = load_text(text, path)
     if report_diagnostics(loaded.diagnostics) or loaded.program is None:
         return 1
     fixes = find_fixes(loaded.program)
     fixed = apply_edits(text, (e for f in fixes for e in f.edits))
-    fixes = (*habits, *fixes)
+    fixes = (*suggestions, *fixes)
     if fixes:
         if load_text(fixed, path).program is None:
             print_error(f"the fixes would leave '{path}' unreadable: nothing was changed")

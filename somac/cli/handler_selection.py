@@ -152,8 +152,8 @@ def _checked(
     if not _has_untyped_arguments(program, entry, handler):
         try:
             args = ContractRegistry(spec).of(info).values(args)
-        except ValidationError as unfit:
-            return CallRejection(f"{handler.name}(): {unfit}")
+        except ValidationError as invalid:
+            return CallRejection(f"{handler.name}(): {invalid}")
     if info.requests:
         args = with_request(info, args, request_value(COMMAND_LINE))
     return replace(entry, args=tuple(args))

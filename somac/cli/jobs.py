@@ -40,14 +40,14 @@ def show_jobs(door: NodeEndpoint, as_json: bool) -> int:
     return 0
 
 
-def retry_or_drop(door: NodeEndpoint, deed: str, key: str | None, all_of_them: bool) -> int:
+def retry_or_drop(door: NodeEndpoint, action: str, key: str | None, all_of_them: bool) -> int:
     """Has one call tried again or dropped, or all that wait for a person."""
     from somart.jobs.job_admin import DROP, RETRY
 
     if (key is None) != all_of_them:
         print_error("name one KEY of `soma calls list`, or say --all")
         return MISUSE
-    return run_admin_command(door, RETRY if deed == "retry" else DROP, key or "")
+    return run_admin_command(door, RETRY if action == "retry" else DROP, key or "")
 
 
 def _print(call: Mapping[str, Any]) -> None:

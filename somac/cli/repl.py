@@ -49,7 +49,9 @@ class InteractiveSession:
     engine: StandaloneEngine
     cells: dict[str, str] = field(default_factory=dict)
     variables: dict[str, Any] = field(default_factory=dict)
-    habits: list[Diagnostic] = field(default_factory=list)  # of other languages, in the last input
+    suggestions: list[Diagnostic] = field(
+        default_factory=list
+    )  # of other languages, in the last input
 
     def line(self, text: str) -> None:
         """Carries out one input; its errors are printed and end nothing."""
@@ -103,7 +105,7 @@ class InteractiveSession:
         if self._compile("on _line() { () }", text) is None:
             self.cells = before
         else:
-            report_diagnostics(self.habits)
+            report_diagnostics(self.suggestions)
 
     def _evaluate(self, text: str) -> None:
         names = list(self.variables)
@@ -128,7 +130,7 @@ class InteractiveSession:
             report_diagnostics([_relative_to_line(loaded.diagnostics[0], line)])
             return None
         first = source.rfind(line)
-        self.habits = [
+        self.suggestions = [
             _relative_to_line(found, line)
             for found in foreign_syntax_warnings(loaded.program)
             if found.span is not None and first <= found.span.start < first + len(line)
@@ -145,10 +147,10 @@ class InteractiveSession:
             result = app.call("ReplSession", "_line", [END, *self.variables.values()])
         except SomaError as error:
             print_error(str(error))
-            for found in self.habits[:1]:
+            for found in self.suggestions[:1]:
                 print_hint(found)
             return
-        report_diagnostics(self.habits)
+        report_diagnostics(self.suggestions)
         if isinstance(result, list) and result and result[0] == END:
             _, result, *values = result
             self.variables = dict(zip(names, values, strict=True))

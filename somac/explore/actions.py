@@ -48,7 +48,7 @@ class EntryPoint:
         self.cut = False
         """Whether there were more calls than are tried."""
 
-    def deeds(self, world: ModelWorld, ids: tuple[str, ...]) -> list[Action]:
+    def actions(self, world: ModelWorld, ids: tuple[str, ...]) -> list[Action]:
         """All calls of it, when these ids are there."""
         found = self._known.get(ids)
         if found is None:
@@ -110,9 +110,9 @@ class ActionGenerator:
         """Handlers whose parameters there are no values for."""
         self._more_ids = False
         self._records = records_of(world.app.spec.records)
-        entrances = list(self._find_entry_points(program, values))
-        self.entrances = [one for one in entrances if one.info.changes]
-        self._asked = [one for one in entrances if not one.info.changes]
+        entry_points = list(self._find_entry_points(program, values))
+        self.entry_points = [one for one in entry_points if one.info.changes]
+        self._asked = [one for one in entry_points if not one.info.changes]
         self._named: dict[str, Action] = {}
         self.times = TimeActions(world, program)
 
@@ -157,27 +157,27 @@ class ActionGenerator:
     @property
     def complete(self) -> bool:
         """Whether nothing was left out so far: without that, nothing is proved."""
-        cut = any(entrance.cut for entrance in self.entrances)
+        cut = any(entrance.cut for entrance in self.entry_points)
         return not (self.left_out or self._more_ids or cut)
 
     @property
     def sampled(self) -> bool:
         """Whether a parameter takes more values than can be tried."""
-        domains = (values for entrance in self.entrances for values in entrance.values)
+        domains = (values for entrance in self.entry_points for values in entrance.values)
         return any(values not in (None, [True, False]) for values in domains)
 
     def calls(self, state: State) -> Iterator[Action]:
         """What clients can call to change something."""
         ids = self._client_ids(state)
-        for entrance in self.entrances:
-            yield from entrance.deeds(self.world, ids)
+        for entrance in self.entry_points:
+            yield from entrance.actions(self.world, ids)
         yield from self._named.values()
 
     def read_actions(self, state: State) -> Iterator[Action]:
         """What clients can ask of memory. It leads nowhere, but may fail."""
         ids = self._client_ids(state)
         for entrance in self._asked:
-            yield from entrance.deeds(self.world, ids)
+            yield from entrance.actions(self.world, ids)
 
     def all(self, state: State) -> Iterator[Action]:
         """What can happen next; calls of clients first."""
@@ -187,7 +187,7 @@ class ActionGenerator:
     # --- calls beyond the small data -------------------------------------------------------------
 
     def _entry_point_of(self, call: TraceEvent) -> EntryPoint | None:
-        for entrance in self.entrances:
+        for entrance in self.entry_points:
             fits = len(entrance.info.given.params) == len(call.args)
             if fits and (entrance.cell.soma_path, entrance.info.name) == (call.cell, call.handler):
                 return entrance
@@ -199,10 +199,10 @@ class ActionGenerator:
             if (entrance := self._entry_point_of(call)) is not None:
                 self._named[call.title] = entrance.called(self.world, call.args, call.user)
 
-    def series(self, deed: Action) -> Iterator[Iterator[Action]]:
+    def series(self, action: Action) -> Iterator[Iterator[Action]]:
         """A call for ever: as it is, and with another name each time for one of its texts."""
-        yield itertools.repeat(deed)
-        call = deed.happening
+        yield itertools.repeat(action)
+        call = action.happening
         entrance = self._entry_point_of(call)
         if entrance is None:
             return

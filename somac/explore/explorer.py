@@ -167,8 +167,8 @@ class ProgramExplorer:
         if one.kind == MISHAPS:
             from .fault_injection import FaultInjector
 
-            deeds = FaultInjector(self.world, self.program, values)
-            with self._search_context(deeds, lasting, budget) as search:
+            actions = FaultInjector(self.world, self.program, values)
+            with self._search_context(actions, lasting, budget) as search:
                 return replace(search.run(), failing=[])
         return self._deep_search(
             ActionGenerator(self.world, self.program, values), demands, budget, one.kind
@@ -184,31 +184,37 @@ class ProgramExplorer:
     ) -> SearchResult:
         """One search of all states. Without `alike`, nothing is left out for being the same with
         other ids."""
-        deeds = ActionGenerator(self.world, self.program, ValueGenerator(self.hints, edges, count))
-        self._left_out = deeds.left_out
+        actions = ActionGenerator(
+            self.world, self.program, ValueGenerator(self.hints, edges, count)
+        )
+        self._left_out = actions.left_out
         wanted = self.demands.all if demands is None else demands
-        with self._search_context(deeds, wanted, budget, alike) as search:
+        with self._search_context(actions, wanted, budget, alike) as search:
             return search.run()
 
     def _deep_search(
-        self, deeds: ActionGenerator, demands: list[StateProperty], budget: SearchBudget, kind: str
+        self,
+        actions: ActionGenerator,
+        demands: list[StateProperty],
+        budget: SearchBudget,
+        kind: str,
     ) -> SearchResult:
         """One search that passes over states. What it finds is gone again with fewer steps."""
         end = time.thread_time() + (budget.seconds if demands else budget.aside)
         if kind == AGAIN:
             budget = replace(budget, seconds=budget.seconds / 2, depth=BEFORE_REPEATING)
-        with self._search_context(deeds, demands, budget, far=True) as search:
+        with self._search_context(actions, demands, budget, far=True) as search:
             found = search.run()
             if kind == AGAIN:
                 search.repeat(self.hints.limit, end)
             else:
-                found.broken = [minimize_trace(one, self.world, deeds) for one in found.broken]
+                found.broken = [minimize_trace(one, self.world, actions) for one in found.broken]
         return found
 
     @contextmanager
     def _search_context(
         self,
-        deeds: ActionGenerator,
+        actions: ActionGenerator,
         demands: list[StateProperty],
         budget: SearchBudget,
         alike: bool = True,
@@ -218,7 +224,9 @@ class ProgramExplorer:
         world.load_state(frozenset())
         world.passed = set()
         with sandboxed(world.luck), world.patience.watching():
-            search = StateSearch(world, deeds, demands, budget, self._words if alike else None, far)
+            search = StateSearch(
+                world, actions, demands, budget, self._words if alike else None, far
+            )
             search.found.passed = world.passed
             yield search
 
@@ -231,9 +239,9 @@ class ProgramExplorer:
         world.luck.answer = self.world.luck.answer
         demands = StateProperties(world, self._rules, self._manifest).all
         wanted = [demand for demand in demands if demand.name in names]
-        deeds = ActionGenerator(world, self.program, ValueGenerator(self.hints, False, count))
+        actions = ActionGenerator(world, self.program, ValueGenerator(self.hints, False, count))
         with sandboxed(world.luck), world.patience.watching():
-            yield ReplicaSearch(world, deeds, wanted)
+            yield ReplicaSearch(world, actions, wanted)
         world.close()
 
     def volatile_dependencies(self, broken: Violation) -> list[str]:
@@ -244,11 +252,11 @@ class ProgramExplorer:
         if not names or broken.needs_fault or any(step.node for step in broken.steps):
             return []
         titles = [title for step in broken.steps for title in (RESTART, step.title)]
-        deeds = FaultInjector(self.world, self.program, ValueGenerator(self.hints))
-        deeds.allow(titles)
+        actions = FaultInjector(self.world, self.program, ValueGenerator(self.hints))
+        actions.allow(titles)
         with sandboxed(self.world.luck), suppress(ValueError):
             if (
-                bool(replay_violation(broken.demand, titles, self.world, deeds))
+                bool(replay_violation(broken.demand, titles, self.world, actions))
                 is not broken.demand.wish
             ):
                 return []

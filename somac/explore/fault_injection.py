@@ -61,28 +61,28 @@ class FaultInjector(ActionGenerator):
     def __init__(self, world: ModelWorld, program: Program, values: ValueGenerator) -> None:
         super().__init__(world, program, values)
         self._forgotten = volatile_tables(world)
-        self._stepping = {one.info.name for one in self.entrances if one.info.steps}
+        self._stepping = {one.info.name for one in self.entry_points if one.info.steps}
         self._stepping |= {""} if has_each_loop(program) else set()  # timers have no name
 
     def all(self, state: State) -> Iterator[Action]:
         """What can happen next; the mishaps last."""
         usual = list(super().all(state))
         yield from usual
-        for deed in usual:
-            if deed.happening.handler in self._stepping and not deed.happening.wait:
-                yield from (self._interrupted_action(deed, after) for after in STOPS)
+        for action in usual:
+            if action.happening.handler in self._stepping and not action.happening.wait:
+                yield from (self._interrupted_action(action, after) for after in STOPS)
         if self._forgotten:
             yield self.restart()
 
-    def _interrupted_action(self, deed: Action, after: int) -> Action:
+    def _interrupted_action(self, action: Action, after: int) -> Action:
         def do(bad: bool, look: Look) -> ActionResult:
             self.world.stop_after = after
             try:
-                return deed.do(bad, look)
+                return action.do(bad, look)
             finally:
                 self.world.stop_after = 0
 
-        return Action(replace(deed.happening, stopped=after), do)
+        return Action(replace(action.happening, stopped=after), do)
 
     def restart(self) -> Action:
         """The process ends, and another one begins."""

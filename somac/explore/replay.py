@@ -37,13 +37,13 @@ def broken_after(source: Path, demand: str, steps: Sequence[str]) -> str:
     if any(map(_ON_NODES.search, steps)):
         place.world.close()
         with place.nodes(2, {demand}) as nodes:
-            nodes.deeds.allow(steps)
+            nodes.actions.allow(steps)
             return nodes.violation_after(steps)
     world = place.world
-    deeds = FaultInjector(world, program, ValueGenerator(place.hints, count=len(IDS)))
-    deeds.allow(steps)
+    actions = FaultInjector(world, program, ValueGenerator(place.hints, count=len(IDS)))
+    actions.allow(steps)
     try:
         with sandboxed(world.luck):
-            return replay_violation(wanted, steps, world, deeds)
+            return replay_violation(wanted, steps, world, actions)
     finally:
         world.close()

@@ -99,10 +99,10 @@ class ReplicaSearch:
     """A search through what calls on two nodes can lead to."""
 
     def __init__(
-        self, world: ModelWorld, deeds: ActionGenerator, demands: Sequence[StateProperty]
+        self, world: ModelWorld, actions: ActionGenerator, demands: Sequence[StateProperty]
     ) -> None:
         self._world = world
-        self.deeds = deeds
+        self.actions = actions
         self._open = [demand for demand in demands if not demand.wish]
         spec = world.app.spec
         self._merged = merged_tables(spec)
@@ -117,7 +117,7 @@ class ReplicaSearch:
         self._everywhere |= {world.taken.name, world.names.name}
         self._versions: dict[str, Version] = {}
         self._ways: dict[ClusterState, Way | None] = {}
-        self.found = SearchResult(ids=deeds.usual, sampled=deeds.sampled)
+        self.found = SearchResult(ids=actions.usual, sampled=actions.sampled)
 
     def run(self, budget: SearchBudget) -> SearchResult:
         """Walks as far as the budget lets it, the nearest first."""
@@ -143,7 +143,7 @@ class ReplicaSearch:
             found.depth += 1
             level = after
             found.states = len(self._ways)
-        found.whole = not level and self.deeds.complete
+        found.whole = not level and self.actions.complete
         return found
 
     def violation_after(self, steps: Sequence[str]) -> str:
@@ -169,8 +169,8 @@ class ReplicaSearch:
             if step == _delivery_event(at).title:
                 return True
             self._world.load_state(joint.nodes[at].facts)
-            for deed in self._actions_of(at, joint.nodes[at]):
-                there = replace(deed.happening, node="" if deed.happening.wait else name)
+            for action in self._actions_of(at, joint.nodes[at]):
+                there = replace(action.happening, node="" if action.happening.wait else name)
                 if step in (there.title, replace(there, bad=True).title):
                     return True
         return False
@@ -196,16 +196,16 @@ class ReplicaSearch:
         for at, name in enumerate(NODES):
             node = joint.nodes[at]
             self._world.load_state(node.facts)
-            for deed in self._actions_of(at, node):
-                if deed.happening.wait:
-                    reached = self._advance_time(joint, deed.happening.wait)
-                    yield reached, deed.happening, self._seen(reached.nodes[at].facts, at)
+            for action in self._actions_of(at, node):
+                if action.happening.wait:
+                    reached = self._advance_time(joint, action.happening.wait)
+                    yield reached, action.happening, self._seen(reached.nodes[at].facts, at)
                     break  # the shortest one passes over no timer
                 for bad in (False, True):
                     self.found.calls += 1
-                    called, asked = self._call(joint, at, deed, bad), self._world.luck.asked
+                    called, asked = self._call(joint, at, action, bad), self._world.luck.asked
                     if called is not None:
-                        yield called[0], replace(deed.happening, node=name, bad=bad), called[1]
+                        yield called[0], replace(action.happening, node=name, bad=bad), called[1]
                     if not asked:
                         break
             coming = joint.coming[at]
@@ -217,8 +217,8 @@ class ReplicaSearch:
         """What can happen on the node whose facts lie in the tables. The first one runs the timers,
         as the leader of a cluster does; each carries out the calls that it has stored."""
         if at == 0:
-            return list(self.deeds.all(node.facts))
-        return [*self.deeds.calls(node.facts), *self.deeds.times.stored()]
+            return list(self.actions.all(node.facts))
+        return [*self.actions.calls(node.facts), *self.actions.times.stored()]
 
     def _seen(self, facts: State, at: int) -> list[tuple[StateProperty, str]]:
         """The demands that do not hold by what a node knows."""
@@ -227,18 +227,18 @@ class ReplicaSearch:
 
     def _property_checker(self, where: str) -> Callable[[State], list[tuple[StateProperty, str]]]:
         def look(state: State) -> list[tuple[StateProperty, str]]:
-            ids = self.deeds.ids(state)
+            ids = self.actions.ids(state)
             found = [(demand, demand.broken(ids)) for demand in self._open]
             return [(demand, f"{why} on {where}") for demand, why in found if why]
 
         return look
 
     def _call(
-        self, joint: ClusterState, at: int, deed: Action, bad: bool
+        self, joint: ClusterState, at: int, action: Action, bad: bool
     ) -> tuple[ClusterState, list[tuple[StateProperty, str]]] | None:
         """Runs a handler on a node; None when it changes nothing there."""
         world, node = self._world, joint.nodes[at]
-        outcome = deed.do(bad, self._property_checker(NODES[at]))
+        outcome = action.do(bad, self._property_checker(NODES[at]))
         if outcome.state == node.facts:
             return None
         stamp = tick(HlcTimestamp(0, node.clock, ""), 0, NODES[at])

@@ -56,7 +56,7 @@ class ParentLink(NamedTuple):
     """How a state was reached: from which one, and by what."""
 
     start: State
-    deed: Action
+    action: Action
     bad: bool
 
 
@@ -119,7 +119,7 @@ class StateSearch:
     def __init__(
         self,
         world: ModelWorld,
-        deeds: ActionGenerator,
+        actions: ActionGenerator,
         demands: list[StateProperty],
         budget: SearchBudget,
         alike: frozenset[str] | None,
@@ -128,10 +128,10 @@ class StateSearch:
         """With `far` it goes on from states that look new only: many steps, and not all states.
         `alike` are the words of a program that treats all ids alike (`symmetry`)."""
         self._world = world
-        self._deeds = deeds
+        self._actions = actions
         self._open = list(demands)
         self._budget = budget
-        self._twins = id_swaps(world, deeds.usual, alike) if alike is not None else ()
+        self._twins = id_swaps(world, actions.usual, alike) if alike is not None else ()
         self._ways: dict[State, ParentLink | None] = {}
         quick = far or not (demands or budget.thorough)
         self._looks = NoveltyFilter(world, in_order=not far) if quick else None
@@ -142,7 +142,7 @@ class StateSearch:
         self._failed: set[tuple[str, str, str, bool]] = set()
         self._told = 0
         """How many calls had run when the last failure was found."""
-        self.found = SearchResult(ids=deeds.usual, sampled=deeds.sampled)
+        self.found = SearchResult(ids=actions.usual, sampled=actions.sampled)
         self._asked = 0
 
     def run(self) -> SearchResult:
@@ -168,7 +168,9 @@ class StateSearch:
             level = after or (looks.take_deferred() if looks is not None else [])
             found.states = len(self._ways)
         found.dry = not level
-        found.whole = not (level or (looks and looks.any) or self._unseen) and self._deeds.complete
+        found.whole = (
+            not (level or (looks and looks.any) or self._unseen) and self._actions.complete
+        )
         found.depth -= not level  # the last round has found nothing new
         return found
 
@@ -186,11 +188,11 @@ class StateSearch:
         """The new states that one step leads to."""
         world = self._world
         world.load_state(state)
-        for deed in list(self._deeds.all(state)):
-            if deed.happening.handler in self._endless:
+        for action in list(self._actions.all(state)):
+            if action.happening.handler in self._endless:
                 continue
             for bad in (False, True):
-                reached = self._try_action(state, deed, bad)
+                reached = self._try_action(state, action, bad)
                 if reached is not None:
                     yield reached
                 if not world.luck.asked:
@@ -202,30 +204,30 @@ class StateSearch:
         """Tries the handlers that only read. They do not use up the patience for other calls."""
         self._asked += 1
         before = self._world.patience.begun
-        for deed in self._deeds.read_actions(state) if self._asked <= ASKED_MAX else ():
-            known = deed.memory and self._world.recall(deed.memory) is not None
-            if not (known or deed.happening.handler in self._endless):
-                error, told = deed.do(False, _noop).error, self._told
+        for action in self._actions.read_actions(state) if self._asked <= ASKED_MAX else ():
+            known = action.memory and self._world.recall(action.memory) is not None
+            if not (known or action.happening.handler in self._endless):
+                error, told = action.do(False, _noop).error, self._told
                 if error is not None:
-                    self._record_error(state, deed, False, error)
+                    self._record_error(state, action, False, error)
                 if self._told != told:
                     before = self._told
         self._told += self._world.patience.begun - before
 
-    def _try_action(self, state: State, deed: Action, bad: bool) -> State | None:
+    def _try_action(self, state: State, action: Action, bad: bool) -> State | None:
         self.found.calls += 1
-        if deed.memory:
-            known = self._world.recall(deed.memory)
+        if action.memory:
+            known = self._world.recall(action.memory)
             if known is not None and self._is_known(known):
                 self._world.luck.asked = False
                 return None
-        outcome = deed.do(bad, self._check_state)
+        outcome = action.do(bad, self._check_state)
         if outcome.error is not None:
-            self._record_error(state, deed, bad, outcome.error)
+            self._record_error(state, action, bad, outcome.error)
         reached = outcome.state
         if reached in self._ways or outcome.found is None:
             return None
-        self._ways[reached] = ParentLink(state, deed, bad)
+        self._ways[reached] = ParentLink(state, action, bad)
         if outcome.found:
             self._judge(outcome.found, self.steps_to(reached))
         return reached
@@ -241,15 +243,18 @@ class StateSearch:
                 if not self._budget.pace.may_continue_walk():
                     return
                 world.load_state(state)
-                deed = rng.choice(list(self._deeds.all(state)))
-                if deed.happening.handler in self._endless:
+                action = rng.choice(list(self._actions.all(state)))
+                if action.happening.handler in self._endless:
                     break
                 bad = rng.random() < 0.2
-                outcome = deed.do(bad, self._check_initial_state)
+                outcome = action.do(bad, self._check_initial_state)
                 self.found.calls += 1
                 if outcome.error is not None:
                     continue
-                state, steps = outcome.state, (*steps, _trace_event(deed, bad and world.luck.asked))
+                state, steps = outcome.state, (
+                    *steps,
+                    _trace_event(action, bad and world.luck.asked),
+                )
                 if outcome.found:
                     self._judge(outcome.found, steps)
                     break
@@ -259,26 +264,26 @@ class StateSearch:
         thread. A limit of ten seats is further away than any search of all states gets."""
         for state in list(self._ways):
             self._world.load_state(state)
-            for deed in list(self._deeds.calls(state)):
-                for series in self._deeds.series(deed):
+            for action in list(self._actions.calls(state)):
+                for series in self._actions.series(action):
                     if time.thread_time() > end or self._budget.pace.stopped:
                         return
-                    if deed.happening.handler not in self._endless:
+                    if action.happening.handler not in self._endless:
                         self._follow(state, itertools.islice(series, times))
 
     def _follow(self, state: State, series: Iterable[Action]) -> None:
         """Goes on from a state for as long as each step changes something."""
         steps = list(self.steps_to(state))
-        for deed in series:
+        for action in series:
             self._world.load_state(state)
-            outcome = deed.do(False, self._check_initial_state)
+            outcome = action.do(False, self._check_initial_state)
             self.found.calls += 1
             if outcome.error is not None and _REFUSED in outcome.error.message:
-                self._add_failure(FailedCall(True, outcome.error, (*steps, deed.happening)))
+                self._add_failure(FailedCall(True, outcome.error, (*steps, action.happening)))
             if outcome.state == state:
                 return
             state = outcome.state
-            steps.append(deed.happening)
+            steps.append(action.happening)
             self._judge(outcome.found, tuple(steps))
 
     # --- demands ---------------------------------------------------------------------------------
@@ -295,7 +300,7 @@ class StateSearch:
     def _check_initial_state(self, state: State) -> list[tuple[StateProperty, str]]:
         if not self._open:
             return []
-        ids = self._deeds.ids(state)
+        ids = self._actions.ids(state)
         found = []
         for demand in self._open:
             why = demand.broken(ids)
@@ -310,18 +315,18 @@ class StateSearch:
 
     # --- calls that fail -------------------------------------------------------------------------
 
-    def _record_error(self, state: State, deed: Action, bad: bool, error: SomaError) -> None:
+    def _record_error(self, state: State, action: Action, bad: bool, error: SomaError) -> None:
         refused = _REFUSED in error.message
         self._unseen |= error.kind == FINAL or error.message == ENDLESS
         if error.message == ENDLESS:
-            self._endless.add(deed.happening.handler)
+            self._endless.add(action.happening.handler)
         if not refused and (self._world.luck.asked or _is_rejection(error)):
             return
         present = self._world.keys(state, machines=False)
-        strange = [one for one in self._deeds.usual if one not in present]
+        strange = [one for one in self._actions.usual if one not in present]
         unknown = not refused and error.message != ENDLESS
-        unknown = unknown and any(arg in strange for arg in deed.happening.args)
-        steps = (*self.steps_to(state), _trace_event(deed, bad))
+        unknown = unknown and any(arg in strange for arg in action.happening.args)
+        steps = (*self.steps_to(state), _trace_event(action, bad))
         self._add_failure(FailedCall(refused, error, steps, unknown))
 
     def _add_failure(self, failing: FailedCall) -> None:
@@ -336,13 +341,13 @@ class StateSearch:
         """The shortest way to a state that was reached."""
         steps = []
         while (way := self._ways[state]) is not None:
-            steps.append(_trace_event(way.deed, way.bad))
+            steps.append(_trace_event(way.action, way.bad))
             state = way.start
         return tuple(reversed(steps))
 
 
-def _trace_event(deed: Action, bad: bool) -> TraceEvent:
-    return replace(deed.happening, bad=True) if bad else deed.happening
+def _trace_event(action: Action, bad: bool) -> TraceEvent:
+    return replace(action.happening, bad=True) if bad else action.happening
 
 
 def _is_rejection(error: SomaError) -> bool:

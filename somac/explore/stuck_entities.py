@@ -25,28 +25,28 @@ STATES_MAX = 200
 class StateGraph:
     """All states of a program with the steps between them, the nearest first; or too many."""
 
-    def __init__(self, world: ModelWorld, deeds: ActionGenerator) -> None:
+    def __init__(self, world: ModelWorld, actions: ActionGenerator) -> None:
         self._world = world
         self.states: list[State] = [frozenset()]
         self._numbers = {self.states[0]: 0}
         self._ways: list[tuple[TraceEvent, ...]] = [()]
         self._successors: list[list[int]] = []
-        self.whole = all(self._expand(at, deeds) for at, _ in enumerate(self.states))
-        self.whole &= deeds.complete
+        self.whole = all(self._expand(at, actions) for at, _ in enumerate(self.states))
+        self.whole &= actions.complete
 
-    def _expand(self, at: int, deeds: ActionGenerator) -> bool:
+    def _expand(self, at: int, actions: ActionGenerator) -> bool:
         """Takes all steps from a state. False when there is no telling where they may lead."""
         world, targets = self._world, []
         world.load_state(self.states[at])
-        for deed in list(deeds.all(world.state)):
+        for action in list(actions.all(world.state)):
             for bad in (False, True):
-                reached, error, _ = deed.do(bad, lambda _: None)
+                reached, error, _ = action.do(bad, lambda _: None)
                 if error is not None and (error.kind == FINAL or error.message == ENDLESS):
                     return False
                 if reached not in self._numbers:
                     self._numbers[reached] = len(self.states)
                     self.states.append(reached)
-                    self._ways.append((*self._ways[at], replace(deed.happening, bad=bad)))
+                    self._ways.append((*self._ways[at], replace(action.happening, bad=bad)))
                 targets.append(self._numbers[reached])
                 if not world.luck.asked:
                     break

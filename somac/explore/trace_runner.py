@@ -12,7 +12,7 @@ from .search import Violation
 
 
 def replay_violation(
-    demand: StateProperty, steps: Sequence[str], world: ModelWorld, deeds: ActionGenerator
+    demand: StateProperty, steps: Sequence[str], world: ModelWorld, actions: ActionGenerator
 ) -> str:
     """Why a demand does not hold after steps with these titles; empty when it holds. A step that
     the program refuses changes nothing. Raises ValueError for one that cannot happen there."""
@@ -20,13 +20,13 @@ def replay_violation(
 
     def look(state: State) -> None:
         nonlocal why
-        why = demand.broken(deeds.ids(state))
+        why = demand.broken(actions.ids(state))
 
     world.load_state(frozenset())
     world.run(_noop, look=look)
     for step in steps:
-        deed, bad = _find_action(deeds, world.state, step)
-        world.load_state(deed.do(bad, look).state)
+        action, bad = _find_action(actions, world.state, step)
+        world.load_state(action.do(bad, look).state)
     return why
 
 
@@ -34,21 +34,21 @@ def _noop() -> None:
     return
 
 
-def _find_action(deeds: ActionGenerator, state: State, step: str) -> tuple[Action, bool]:
-    for deed in deeds.all(state):
+def _find_action(actions: ActionGenerator, state: State, step: str) -> tuple[Action, bool]:
+    for action in actions.all(state):
         for bad in (False, True):
-            if replace(deed.happening, bad=bad).title == step:
-                return deed, bad
+            if replace(action.happening, bad=bad).title == step:
+                return action, bad
     raise ValueError(f"this cannot happen here: {step}")
 
 
-def minimize_trace(broken: Violation, world: ModelWorld, deeds: ActionGenerator) -> Violation:
+def minimize_trace(broken: Violation, world: ModelWorld, actions: ActionGenerator) -> Violation:
     """The same without the steps that it does not take."""
     steps = list(broken.steps)
     for at in reversed(range(len(steps))):
         fewer = steps[:at] + steps[at + 1 :]
         try:
-            why = replay_violation(broken.demand, [step.title for step in fewer], world, deeds)
+            why = replay_violation(broken.demand, [step.title for step in fewer], world, actions)
         except ValueError:
             continue
         if bool(why) is not broken.demand.wish:

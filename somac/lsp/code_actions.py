@@ -57,18 +57,18 @@ class CannotRename(Exception):
     """Why a name stays; for whoever asked."""
 
 
-def rename(atlas: SymbolIndex, symbol: Symbol, new: str) -> list[tuple[Occurrence, str]]:
+def rename(symbol_index: SymbolIndex, symbol: Symbol, new: str) -> list[tuple[Occurrence, str]]:
     """The places that change, with their new texts. Raises CannotRename."""
     if not NAME.match(new):
         raise CannotRename(f"'{new}' is no name: letters, digits and _")
-    taken = [s for s in atlas.named(new, [symbol.kind]) if s.owner == symbol.owner]
+    taken = [s for s in symbol_index.named(new, [symbol.kind]) if s.owner == symbol.owner]
     if taken:
         raise CannotRename(f"{symbol.owner} has a {symbol.kind.value} '{new}' already")
-    changes = [(mention, new) for mention in atlas.mentions[symbol]]
+    changes = [(mention, new) for mention in symbol_index.mentions[symbol]]
     if symbol.kind is SymbolKind.HANDLER:  # results of a stored call go by its name
         for old_end, new_end in zip(
             job_callback_names(symbol.name), job_callback_names(new), strict=True
         ):
-            for other in atlas.named(old_end, [SymbolKind.HANDLER]):
-                changes += [(mention, new_end) for mention in atlas.mentions[other]]
+            for other in symbol_index.named(old_end, [SymbolKind.HANDLER]):
+                changes += [(mention, new_end) for mention in symbol_index.mentions[other]]
     return changes

@@ -59,32 +59,37 @@ def complete_at(document: Document, offset: int) -> list[CompletionCandidate]:
     before = document.text[max(0, offset - LOOK_BACK) : offset]
     line = before.rpartition("\n")[2]
     found = document.understood
-    atlas = SymbolIndex() if found is None else found.atlas
+    symbol_index = SymbolIndex() if found is None else found.symbol_index
     program = None if found is None else found.program
     start = _start_of_cell(document.text, offset)
     if _STATE.search(before):
-        return _symbols(atlas, SymbolKind.STATE)
+        return _symbols(symbol_index, SymbolKind.STATE)
     if member := _MEMBER.search(line):
-        return _members(program, atlas, document.text[start:offset], member[1])
+        return _members(program, symbol_index, document.text[start:offset], member[1])
     if _PROPERTY.match(line) and _inside(before, "memory"):
         return [
             CompletionCandidate(info.name, "property", info.promise) for info in (*BUILT_IN, *ADDED)
         ]
     if _TYPE.search(line) and not _within_call(line):
         types = [CompletionCandidate(name, "type") for name in TYPES]
-        return [*_symbols(atlas, SymbolKind.TYPE), *types]
+        return [*_symbols(symbol_index, SymbolKind.TYPE), *types]
     if _depth(document.text[start:offset]) <= 1:
         return [CompletionCandidate(word, "keyword", what) for word, what in SECTIONS.items()]
-    return _names(atlas, document.text[start:offset], piped=line.rstrip(" ").endswith("|>"))
+    return _names(symbol_index, document.text[start:offset], piped=line.rstrip(" ").endswith("|>"))
 
 
-def _names(atlas: SymbolIndex, cell: str, piped: bool) -> list[CompletionCandidate]:
-    functions = [*_symbols(atlas, SymbolKind.HANDLER), *_builtins(piped)]
+def _names(symbol_index: SymbolIndex, cell: str, piped: bool) -> list[CompletionCandidate]:
+    functions = [*_symbols(symbol_index, SymbolKind.HANDLER), *_builtins(piped)]
     if piped:
         return functions
     words = [CompletionCandidate(word, "keyword") for word in STATEMENTS]
     variables = [CompletionCandidate(name, "variable") for name in _variables(cell)]
-    return [*variables, *_symbols(atlas, SymbolKind.SLOT, SymbolKind.VARIANT), *functions, *words]
+    return [
+        *variables,
+        *_symbols(symbol_index, SymbolKind.SLOT, SymbolKind.VARIANT),
+        *functions,
+        *words,
+    ]
 
 
 def _builtins(piped: bool) -> Iterator[CompletionCandidate]:
@@ -94,9 +99,9 @@ def _builtins(piped: bool) -> Iterator[CompletionCandidate]:
             yield CompletionCandidate(name, "builtin", entry.signature, entry.text)
 
 
-def _symbols(atlas: SymbolIndex, *kinds: SymbolKind) -> list[CompletionCandidate]:
+def _symbols(symbol_index: SymbolIndex, *kinds: SymbolKind) -> list[CompletionCandidate]:
     found: dict[str, Symbol] = {}
-    for symbol in atlas.mentions:
+    for symbol in symbol_index.mentions:
         if symbol.kind in kinds:
             found.setdefault(symbol.name, symbol)
     return [
@@ -105,10 +110,10 @@ def _symbols(atlas: SymbolIndex, *kinds: SymbolKind) -> list[CompletionCandidate
 
 
 def _members(
-    program: Program | None, atlas: SymbolIndex, cell: str, name: str
+    program: Program | None, symbol_index: SymbolIndex, cell: str, name: str
 ) -> list[CompletionCandidate]:
     """Operations of a slot; else the fields that records of this type, or any, have."""
-    if name not in _variables(cell) and atlas.named(name, [SymbolKind.SLOT]):
+    if name not in _variables(cell) and symbol_index.named(name, [SymbolKind.SLOT]):
         operations = {operation.name: operation for operation in OPERATIONS.values()}
         return [
             CompletionCandidate(

@@ -23,7 +23,7 @@ class DocumentAnalysis:
     text: str
     diagnostics: tuple[Diagnostic, ...]
     program: Program | None = None
-    atlas: SymbolIndex = field(default_factory=SymbolIndex)
+    symbol_index: SymbolIndex = field(default_factory=SymbolIndex)
 
 
 def analyze_document(path: str, text: str, unsaved: Mapping[Path, str]) -> DocumentAnalysis:

@@ -20,12 +20,12 @@ _WORD = re.compile(r"\w+")
 def hover(document: Document, offset: int, proofs: VerifyReport | None = None) -> str:
     """The text to show, empty when nothing is known."""
     found = document.exact or document.understood
-    atlas = SymbolIndex() if found is None else found.atlas
-    mention = atlas.at(document.path, offset) if document.exact else None
+    symbol_index = SymbolIndex() if found is None else found.symbol_index
+    mention = symbol_index.at(document.path, offset) if document.exact else None
     word = word_at(document.text, offset)
-    symbol = mention.symbol if mention else next(iter(atlas.named(word)), None)
+    symbol = mention.symbol if mention else next(iter(symbol_index.named(word)), None)
     if symbol is not None and found is not None and found.program is not None:
-        return _describe_symbol(found.program, atlas, symbol, proofs)
+        return _describe_symbol(found.program, symbol_index, symbol, proofs)
     if word in entries():
         entry = entries()[word]
         result = f"\n// {entry.result}" if entry.result else ""
@@ -44,10 +44,10 @@ def word_at(text: str, offset: int) -> str:
 
 
 def _describe_symbol(
-    program: Program, atlas: SymbolIndex, symbol: Symbol, proofs: VerifyReport | None
+    program: Program, symbol_index: SymbolIndex, symbol: Symbol, proofs: VerifyReport | None
 ) -> str:
     parts = [_code(symbol.declaration or symbol.name)]
-    declared = atlas.declaration(symbol)
+    declared = symbol_index.declaration(symbol)
     if declared is not None:
         parts.append(comment_above(declared.source, declared.start))
     if symbol.kind is SymbolKind.HANDLER:

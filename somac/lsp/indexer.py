@@ -34,7 +34,7 @@ class _SymbolIndexer:
     def __init__(self, program: Program) -> None:
         self.program = program
         self.resolution: Resolution = resolve(program)
-        self.atlas = SymbolIndex()
+        self.symbol_index = SymbolIndex()
         self.handlers: dict[int, Symbol] = {}
         self.slots: dict[int, Symbol] = {}
         self.types: dict[str, Symbol] = {}
@@ -55,7 +55,7 @@ class _SymbolIndexer:
             self._use_signals(cell)
         for body in self.resolution.bodies():
             self._index_body(body)
-        return self.atlas
+        return self.symbol_index
 
     # --- declarations ----------------------------------------------------------------------------
 
@@ -101,8 +101,8 @@ class _SymbolIndexer:
             if symbol is None:
                 symbol = Symbol(SymbolKind.STATE, name, machine.name, f"state of {machine.name}")
                 self.states[id(cell), name] = symbol
-            first = not self.atlas.mentions.get(symbol)
-            self.atlas.note(Occurrence(span.source, start, start + len(name), symbol, first))
+            first = not self.symbol_index.mentions.get(symbol)
+            self.symbol_index.note(Occurrence(span.source, start, start + len(name), symbol, first))
 
     # --- what declarations name ------------------------------------------------------------------
 
@@ -219,7 +219,7 @@ class _SymbolIndexer:
         self, symbol: Symbol, span: Span, offset: int, length: int, declares: bool = False
     ) -> None:
         start = span.start + offset
-        self.atlas.note(Occurrence(span.source, start, start + length, symbol, declares))
+        self.symbol_index.note(Occurrence(span.source, start, start + length, symbol, declares))
 
 
 def _is_get_status(node: n.Node) -> bool:

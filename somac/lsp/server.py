@@ -242,14 +242,14 @@ async def _occurrence_at(ls: SomaServer, params: Any) -> tuple[DocumentAnalysis,
     document = await ls.analyzed(uri)
     if document.exact is None:
         return None
-    found = document.exact.atlas.at(document.path, ls.offset(uri, params.position))
+    found = document.exact.symbol_index.at(document.path, ls.offset(uri, params.position))
     return None if found is None else (document.exact, found)
 
 
 @server.feature(lsp.TEXT_DOCUMENT_DEFINITION)
 async def definition(ls: SomaServer, params: lsp.DefinitionParams) -> lsp.Location | None:
     found = await _occurrence_at(ls, params)
-    declared = None if found is None else found[0].atlas.declaration(found[1].symbol)
+    declared = None if found is None else found[0].symbol_index.declaration(found[1].symbol)
     return None if declared is None else ls.location(declared)
 
 
@@ -258,7 +258,7 @@ async def references(ls: SomaServer, params: lsp.ReferenceParams) -> list[lsp.Lo
     found = await _occurrence_at(ls, params)
     if found is None:
         return []
-    mentions = found[0].atlas.mentions[found[1].symbol]
+    mentions = found[0].symbol_index.mentions[found[1].symbol]
     wanted = params.context.include_declaration
     return [ls.location(mention) for mention in mentions if wanted or not mention.declares]
 
@@ -277,7 +277,7 @@ async def on_rename(ls: SomaServer, params: lsp.RenameParams) -> lsp.WorkspaceEd
             "mend the errors of the program first: until then its names are unsure"
         )
     try:
-        places = code_actions.rename(found[0].atlas, found[1].symbol, params.new_name)
+        places = code_actions.rename(found[0].symbol_index, found[1].symbol, params.new_name)
     except code_actions.CannotRename as error:
         raise JsonRpcInvalidParams(str(error)) from error
     changes: dict[str, list[lsp.TextEdit]] = {}

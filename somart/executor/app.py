@@ -80,8 +80,8 @@ class App:
         self.spec = spec
         self.engine: Engine = StandaloneEngine() if engine is None else engine
         self.events = EventHub()
-        self.tallies = CallMetrics(self.engine.clock, spec.source_map)
-        self.steering = OperatorActions(self)
+        self.call_metrics = CallMetrics(self.engine.clock, spec.source_map)
+        self.operator_actions = OperatorActions(self)
         self.sessions = SessionRegistry(spec, self.engine)
         self.calls = ReentrantCalls()
         self.links: Links | None = None
@@ -94,7 +94,7 @@ class App:
         """Every cell by its path."""
         self.outboxes: dict[Cell, Table] = {}
         """Where cells store calls, if they do."""
-        self.troubled: dict[Table, FailedJobs] = {}
+        self.failed_jobs: dict[Table, FailedJobs] = {}
         """Which of these calls have failed."""
         self.calls_running: Container[tuple[Table, Key]] = ()
         """The stored calls that run on this node now, by their tables and keys."""
@@ -121,7 +121,7 @@ class App:
             self.cells.setdefault(cell.soma_path, cell)
             self.counter(cell)
             if cell.soma_stores or cell.soma_timers:
-                self.steering.add(cell)
+                self.operator_actions.add(cell)
             if cell.soma_stores:
                 slots = [rules_of(slot.props) for slot in cell.soma_slots.values()]
                 sealed = any(rules.encrypted for rules in slots)
@@ -129,7 +129,7 @@ class App:
                 outbox = self.engine.table(f"{cell.soma_path}.{OUTBOX}", rules)
                 outbox.looked_through = True
                 self.outboxes[cell] = outbox
-                self.troubled[outbox] = outbox.census = FailedJobs()
+                self.failed_jobs[outbox] = outbox.state_counts = FailedJobs()
         self._sharded = any(
             isinstance(slot, SharedSlot) and slot.sharded
             for cell in self._every_cell(cells)
@@ -269,7 +269,7 @@ class App:
         finally:
             CURRENT.reset(token)
         self._make_durable(ticket)
-        self.tallies.count(transaction.cause, failure)
+        self.call_metrics.count(transaction.cause, failure)
         if failure is not None:
             raise failure
         self.events.deliver(transaction.events, agreed=transaction.agreed)
@@ -288,7 +288,7 @@ class App:
             except Conflict:
                 pass
             except SomaError as error:
-                self.tallies.count(ended[0].cause, error)
+                self.call_metrics.count(ended[0].cause, error)
                 raise
             else:
                 return self.end(ended)
@@ -320,7 +320,7 @@ class App:
         cause = transaction.cause
         if cause is None or cause.goes_on:
             return await run_batches(self, owner, result, transaction.has_effects)
-        with self.tallies.steps(cause):
+        with self.call_metrics.steps(cause):
             return await run_batches(self, owner, result, transaction.has_effects)
 
     async def settled(
@@ -345,7 +345,7 @@ class App:
                     await _sleep(pause)
             raise _too_many_conflicts()
         except SomaError as error:
-            self.tallies.count(CAUSE.get(), error)
+            self.call_metrics.count(CAUSE.get(), error)
             raise
 
     async def _run_once(
@@ -415,7 +415,7 @@ class App:
         """The result of a run whose commit is durable. Raises the SomaError that it ended with."""
         transaction, result, _, failure = ended
         if type(result) is not Steps:
-            self.tallies.count(transaction.cause, failure)
+            self.call_metrics.count(transaction.cause, failure)
         if failure is not None:
             try:
                 raise failure
@@ -470,7 +470,7 @@ class App:
         for lost in range(limits.OPTIMISTIC_RUNS):
             async with self._turns.together():
                 try:
-                    return await self._attempt_async(body, args, patient=not lost)
+                    return await self._attempt_async(body, args, retryable=not lost)
                 except Conflict:
                     continue
         async with self._turns.alone():
@@ -485,10 +485,10 @@ class App:
         args: Sequence[Value],
         tracking: bool = True,
         caller: Transaction | None = None,
-        patient: bool = False,
+        retryable: bool = False,
     ) -> Ended:
         transaction = Transaction(self, tracking, caller)
-        transaction.patient = patient
+        transaction.retryable = retryable
         token = CURRENT.set(transaction)
         try:
             result = await body(*args)

@@ -157,7 +157,7 @@ class Site:
         )
         self._secret = credentials.secret
         self._static = StaticFolder(options.static_root)
-        self.console = Dashboard(
+        self.dashboard = Dashboard(
             app,
             self.cell,
             self.gate,
@@ -182,14 +182,14 @@ class Site:
 
     def open(self) -> None:
         """Lets requests through: `on init` has run."""
-        self.console.prepare()
+        self.dashboard.prepare()
         self.ready = True
         self._opened.set()
 
     def stop(self) -> None:
         """Says that no new work is welcome. Requests that wait for `open` go on."""
         self.ready = False
-        self.console.stopping = True
+        self.dashboard.stopping = True
         self._opened.set()
 
     async def respond(self, request: Request, local: bool, sender: str = "") -> Response:
@@ -211,15 +211,15 @@ class Site:
             else:
                 near = local and not is_forwarded(request)
                 if isinstance(route, SystemPage) and route.name not in _PLAIN:
-                    response = await self.console.respond(route.name, request, local, sender)
+                    response = await self.dashboard.respond(route.name, request, local, sender)
                 else:
                     response = self._serve_page(route, request, near)
         except RequestRejected as refusal:
             response = rejection_reply(
                 refusal.status, refusal.reason, refusal.closes, refusal.headers
             )
-        except ValidationError as unfit:
-            response = validation_reply(unfit)
+        except ValidationError as invalid:
+            response = validation_reply(invalid)
         except reentrant_calls.CallDepthExceeded:
             response = rejection_reply(508, "too many calls of this server wait for this one")
         except Exception as error:  # of the program or of the runtime: the client gets its text
@@ -380,7 +380,7 @@ class Site:
         """
         if not self._opened.is_set() or self.log.verbose:
             return None
-        known = request.shortcut
+        known = request.fast_path
         try:
             if not known.is_open and not self._allows_fast_path(known, request, sender):
                 return None
@@ -407,11 +407,11 @@ class Site:
             return True
         return trace_context.CURRENT.get() is not None
 
-    def _allows_fast_path(self, shortcut: FastPath, request: Request, sender: str) -> bool:
+    def _allows_fast_path(self, fast_path: FastPath, request: Request, sender: str) -> bool:
         """Whether the head of a request lets `attempt` go on; notes what else it settles."""
-        if shortcut.is_open is None:
+        if fast_path.is_open is None:
             headers = request.headers
-            shortcut.is_open = not (
+            fast_path.is_open = not (
                 request.method == "HEAD"
                 or headers.get(SITE) == CROSS_SITE
                 or _CALL_HEADER in headers
@@ -420,12 +420,12 @@ class Site:
                 or self.gate.may_have_session(request)
                 or (self._causal is not None and _TOKEN in headers)
             )
-            shortcut.is_traced = _TRACE_HEADER in headers
-            shortcut.by = self.gate.address(request, sender)
-            contract = shortcut.contract = self._router.direct(request)
+            fast_path.is_traced = _TRACE_HEADER in headers
+            fast_path.by = self.gate.address(request, sender)
+            contract = fast_path.contract = self._router.direct(request)
             if contract is not None:
-                shortcut.ready = self.app.ready(self.cell, contract.name)
-        return shortcut.is_open
+                fast_path.ready = self.app.ready(self.cell, contract.name)
+        return fast_path.is_open
 
     def answer(
         self,
@@ -438,7 +438,7 @@ class Site:
         request.entity = ended[0].entity
         try:
             if failure is not None:
-                self.app.tallies.count(ended[0].cause, as_soma_error(failure))
+                self.app.call_metrics.count(ended[0].cause, as_soma_error(failure))
                 raise failure
             response = self._reply(request, ended[0], self.app.end(ended), sender)
             if self._causal is not None:

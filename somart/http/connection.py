@@ -173,7 +173,7 @@ class HttpConnection:
         server = self._server
         if not request.keep_alive or server.stopping:
             return LEAVE
-        started, alone = time.perf_counter(), server.settler.is_alone(self)
+        started, alone = time.perf_counter(), server.commit_waiter.is_alone(self)
         ended = server.site.attempt(request, self._pipe.address)
         if ended is None:
             return LEAVE
@@ -181,12 +181,12 @@ class HttpConnection:
         ticket = ended[2]
         settled, failure = ticket == DURABLE, None
         if alone and ticket > DURABLE:  # those below wait for other nodes
-            settled, failure = server.settler.at_once(ticket)
+            settled, failure = server.commit_waiter.at_once(ticket)
         if settled:
             response = server.site.answer(request, ended, failure, self._pipe.address)
             return self._finish((request, response, started))
         self._running = (request, ended, started)
-        server.settler.add(ticket, self)
+        server.commit_waiter.add(ticket, self)
         return HOLD
 
     def settled(self, failure: Exception | None) -> None:

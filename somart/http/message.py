@@ -28,11 +28,11 @@ Headers = tuple[tuple[str, str], ...]
 
 
 class Request:
-    """One received request. `target` is the URL as sent; header names are in lower case. `route`
-    is kept for whoever goes on with it. `secure`: it is known to have come by HTTPS. `trace` is the
+    """One received request. `target` is the URL as sent; header names are in lower case. `route` is
+    kept for whoever goes on with it. `secure`: it is known to have come by HTTPS. `trace` is the
     one that it belongs to, `span` its part of it, where that is recorded. `entity` is the one that
-    its handler asked or moved a lifecycle for. `shortcut` is shared by the requests of a connection
-    that have the same head.
+    its handler asked or moved a lifecycle for. `fast_path` is shared by the requests of a
+    connection that have the same head.
     """
 
     secure = False
@@ -40,6 +40,7 @@ class Request:
     __slots__ = (
         "body",
         "entity",
+        "fast_path",
         "headers",
         "http10",
         "keep_alive",
@@ -47,7 +48,6 @@ class Request:
         "path",
         "query",
         "route",
-        "shortcut",
         "span",
         "target",
         "trace",
@@ -73,7 +73,7 @@ class Request:
         self.trace: TraceContext | None = None
         self.span: TraceSpan | None = None
         self.entity: str | None = None
-        self.shortcut = FastPath()
+        self.fast_path = FastPath()
 
     def again(self, body: bytes) -> Request:
         """A request with the same head and another body."""
@@ -87,7 +87,7 @@ class Request:
         new.keep_alive = self.keep_alive
         new.http10 = self.http10
         new.route = new.trace = new.span = new.entity = None
-        new.shortcut = self.shortcut
+        new.fast_path = self.fast_path
         return new
 
 

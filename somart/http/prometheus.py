@@ -58,8 +58,8 @@ def metrics(app: App, ready: bool, status: Mapping[str, Any]) -> Iterator[Metric
 
 
 def _calls(app: App) -> Iterator[MetricFamily]:
-    tallies = app.tallies.handlers
-    named = [({"cell": n.cell, "handler": n.handler}, tally) for n, tally in tallies.items()]
+    call_metrics = app.call_metrics.handlers
+    named = [({"cell": n.cell, "handler": n.handler}, tally) for n, tally in call_metrics.items()]
     yield MetricFamily(
         "soma_calls",
         COUNTER,

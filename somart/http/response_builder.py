@@ -170,16 +170,16 @@ def rejection_reply(
     return Response(status, body, headers=headers, error=reason, close=close)
 
 
-def validation_reply(unfit: ValidationError) -> Response:
+def validation_reply(invalid: ValidationError) -> Response:
     """422 with each field that does not fit: nothing has been called."""
-    return Response(422, _encode(validation_message(unfit)), error=str(unfit))
+    return Response(422, _encode(validation_message(invalid)), error=str(invalid))
 
 
-def validation_message(unfit: ValidationError) -> str:
+def validation_message(invalid: ValidationError) -> str:
     """What a client is told of input that does not fit, by HTTP or WebSocket."""
-    found: dict[str, Value] = {"error": str(unfit)}
-    if unfit.problems:
-        found["fields"] = [problem._asdict() for problem in unfit.problems]
+    found: dict[str, Value] = {"error": str(invalid)}
+    if invalid.problems:
+        found["fields"] = [problem._asdict() for problem in invalid.problems]
     return to_json(found)
 
 

@@ -48,7 +48,7 @@ class HttpServer:
         self.limits = limits
         self.stopping = False
         self.now = 0.0
-        self.settler = CommitWaiter(site.app.engine)
+        self.commit_waiter = CommitWaiter(site.app.engine)
         self._poller: Poller | None = None
         self._connections: set[HttpConnection] = set()
         self._reserved: dict[trio.CancelScope, None] = {}
@@ -107,7 +107,7 @@ class HttpServer:
     ) -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._reap)
-            nursery.start_soon(self.settler.run)
+            nursery.start_soon(self.commit_waiter.run)
             if poller is not None:
                 nursery.start_soon(poller.run)
             with self._accepting:

@@ -76,8 +76,8 @@ class SocketAccess:
             ):
                 result = await site.invoke(HANDLER, args, by=caller.user or self._sender)
             return None if result is None else json_or_text(result)
-        except ValidationError as unfit:
-            return validation_message(unfit)
+        except ValidationError as invalid:
+            return validation_message(invalid)
         except Exception as error:  # of the program or of the runtime: the client gets its text
             failure = as_soma_error(error)
             place = site.error_location(failure)

@@ -111,7 +111,7 @@ class JobDispatcher:
         for table in self._app.outboxes.values():
             table.observer = self._on_row_change
             self._unread[table] = True
-        self._app.steering.on_change.append(self._rescan)
+        self._app.operator_actions.on_change.append(self._rescan)
 
     def _rescan(self) -> None:
         """Calls may have been paused, or go on."""
@@ -179,7 +179,7 @@ class JobDispatcher:
     def _is_paused(self, place: JobRef, call: Job) -> bool:
         """Whether a person has paused the calls of this handler."""
         owner, name = self._owners[place.table], f"{call.cell}.{call.handler}"
-        return self._app.steering.is_paused(owner, QUEUE, name)
+        return self._app.operator_actions.is_paused(owner, QUEUE, name)
 
     def _is_owned(self, place: JobRef, call: Job) -> bool:
         return self._duty is None or self._duty.owns_job(self._owners[place.table], call.node)

@@ -56,7 +56,7 @@ async def _update_jobs(
     app: App,
     mark: str,
     change: Callable[[Job], Job | None],
-    deed: str,
+    action: str,
     by: str,
 ) -> int:
     wanted = [
@@ -74,7 +74,7 @@ async def _update_jobs(
                 call = change(decode_job(present.value))
                 entry = None if call is None else TableEntry(call.row())
                 transaction.write(place.table, place.key, entry)
-                app.steering.note(owner, QUEUE, name, deed, by)
+                app.operator_actions.note(owner, QUEUE, name, action, by)
 
         await transact(app, owner, rewrite)
     return len(wanted)

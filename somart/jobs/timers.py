@@ -122,7 +122,7 @@ def schedule_of(app: App) -> TimerSchedule:
 def decide_timer(app: App, gate: TimerGate | None, timer: Timer) -> TimerDecision:
     """What to do about a timer whose time seems to have come on this node."""
     verdict = RUN if gate is None else gate.judge(timer)
-    if verdict.run and app.steering.is_paused(timer.cell, PAUSABLE, timer.info.title):
+    if verdict.run and app.operator_actions.is_paused(timer.cell, PAUSABLE, timer.info.title):
         return LATER if verdict.tick is None else verdict._replace(run=False)
     if timer.info.kind != "every" or verdict.tick is not None or verdict.then is not None:
         return verdict
@@ -247,7 +247,7 @@ async def sweep(app: App) -> None:
         while True:
             await trio.sleep(limits.SWEEP_SECONDS)
             app.engine.sweep()
-            app.tallies.mark()
+            app.call_metrics.mark()
 
 
 async def _build_indexes(app: App) -> None:

@@ -216,7 +216,7 @@ class ServerNode:
         self._begins_anew = False
         self._engine: StandaloneEngine
         self._app: App | None = None
-        self._console: Dashboard
+        self._dashboard: Dashboard
         self._ask_member: Ask
 
     def _join(self, stopper: ShutdownController) -> ClusterNode | None:
@@ -307,9 +307,9 @@ class ServerNode:
         self._log.node = self._name()
         bus = self._bus(app, bus_listeners)
         site = self._site(app)
-        self._console = site.console
+        self._dashboard = site.dashboard
         if self._member is not None:
-            site.console.neighbours.ask = self._ask_member
+            site.dashboard.neighbors.ask = self._ask_member
         server = HttpServer(site, self._options.limits)
         banner(self._log, app, self._cell, self._options, self.http_port)
         self._log.line(bus_line)
@@ -524,7 +524,7 @@ class ServerNode:
     async def _run_admin_command(self, app: App, wanted: Command) -> Done | Status:
         """Carries out the command of an operator."""
         if wanted.name == TROUBLES:
-            return Status(self._console.troubles())
+            return Status(self._dashboard.troubles())
         if wanted.name == LIST:
             return Status(json.dumps(list_jobs(app)))
         if wanted.name in (RETRY, DROP):

@@ -177,8 +177,8 @@ class StoredTable(Table):
         self._loader = self._rest = self._sorted = None
         self._hidden, self._expiry, self.loading = 0, [], False
         self._disk, self.entry, self.has = disk, disk.entry, disk.has
-        if self.census is not None:  # it counts what is in memory
-            self.census.clear()
+        if self.state_counts is not None:  # it counts what is in memory
+            self.state_counts.clear()
         if not same:
             self._notify_reset()
         elif self.indexes is not None:

@@ -214,7 +214,6 @@ class Table:
         "agreed",
         "beside",
         "by_key",
-        "census",
         "dead",
         "entry",
         "going_back",
@@ -234,6 +233,7 @@ class Table:
         "rows_only",
         "rules",
         "shape",
+        "state_counts",
         "textual",
         "ticket",
         "version",
@@ -283,7 +283,7 @@ class Table:
         self._bind()
         self.order = self._new_order()
         """Who makes room for others; None when nothing is evicted."""
-        self.census: EntryCounter | None = None
+        self.state_counts: EntryCounter | None = None
         """Counts the entries by their values, if somebody wants to know."""
         self.observer: Callable[[Table, Key | None], None] | None = None
         """Is told of each key that is written or deleted, and without one of a table whose entries
@@ -330,8 +330,8 @@ class Table:
         self.order = self._new_order()
         self.version += 1
         self.shape += 1
-        if self.census is not None:
-            self.census.clear()
+        if self.state_counts is not None:
+            self.state_counts.clear()
         if self.observer is not None:
             self.observer(self, None)
         for watcher in self.watchers:
@@ -387,8 +387,8 @@ class Table:
         self.shape += 1
         for key in compress(rows, map(attrgetter("expires"), rows.values())):
             heappush(self._expiry, (rows[key].expires, key))
-        if self.census is not None:
-            self.census.loaded(rows)
+        if self.state_counts is not None:
+            self.state_counts.loaded(rows)
 
     def _continue_log(self, last: Key) -> None:
         if last.__class__ is int:
@@ -476,8 +476,8 @@ class Table:
             self._added(key)
         if self.order is not None and not is_reserved_key(key):
             self.order.wrote(key, entry.written)
-        if self.census is not None:
-            self.census.changed(key, old, entry)
+        if self.state_counts is not None:
+            self.state_counts.changed(key, old, entry)
         if self.observer is not None:
             self.observer(self, key)
         for watcher in self.watchers:
@@ -497,8 +497,8 @@ class Table:
             self._hidden -= 1
         elif self._sorted is not None:
             del self._sorted[bisect_left(self._sorted, key)]
-        if self.census is not None:
-            self.census.changed(key, old, None)
+        if self.state_counts is not None:
+            self.state_counts.changed(key, old, None)
         if self.observer is not None:
             self.observer(self, key)
         for watcher in self.watchers:

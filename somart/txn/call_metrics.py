@@ -132,7 +132,7 @@ class _MetricsSnapshot(NamedTuple):
     """What had been counted at a time."""
 
     at: float
-    tallies: dict[HandlerName, tuple[int, int, int, list[int]]]
+    call_metrics: dict[HandlerName, tuple[int, int, int, list[int]]]
 
 
 class CallMetrics:
@@ -216,7 +216,7 @@ class CallMetrics:
         seconds = max(perf_counter() - before.at, 1.0)
         found = {}
         for name, tally in self.handlers.items():
-            old = before.tallies.get(name, (0, 0, 0, [0] * len(tally.buckets)))
+            old = before.call_metrics.get(name, (0, 0, 0, [0] * len(tally.buckets)))
             buckets = [now - then for now, then in zip(tally.buckets, old[3], strict=True)]
             calls = tally.calls - old[0]
             found[name] = RecentMetrics(

@@ -44,14 +44,14 @@ class Machine:
         self.past = EntityHistory(
             engine, self.table, cell.soma_path, cell.app.spec.manifest.history
         )
-        self.census = DiskStateCounts(
+        self.state_counts = DiskStateCounts(
             self.table, engine.clock, decl.initial, decl.states, decl.final, self.past.is_manual
         )
         self.home = home = _entity_table(cell)
         """Where the entities lie that have not moved yet."""
-        if home is not None and home.census is None:
-            home.census = InitialStateTracker(
-                self.census, self.census.excludes_initial, engine.clock
+        if home is not None and home.state_counts is None:
+            home.state_counts = InitialStateTracker(
+                self.state_counts, self.state_counts.excludes_initial, engine.clock
             )
         self._limit = _max_instances(decl.props)
 
@@ -147,13 +147,13 @@ class Machine:
     def sample_state_durations(self, state: str) -> None:
         """Looks up in some histories how long entities stay in their states, once, where nobody has
         left a state since the start of the process."""
-        census = self.census
-        if census.usual(state) is not None or census.learnt:
+        state_counts = self.state_counts
+        if state_counts.usual(state) is not None or state_counts.learnt:
             return
-        stays = self.past.stays(sorted(census.sample()), self.cell.app.engine.clock())
+        stays = self.past.stays(sorted(state_counts.sample()), self.cell.app.engine.clock())
         for known, times in stays.items():
-            census.learn(known, times)
-        census.learnt = True
+            state_counts.learn(known, times)
+        state_counts.learnt = True
 
     def _targets(self, current: str) -> list[Value]:
         return [arrow.target for arrow in self.decl.arrows if arrow.source in (current, "*")]

@@ -165,9 +165,9 @@ class Transaction:
     wait. `agreed`: other nodes get its events with the log. `uses` are the places that entries had
     in the order of eviction before it used them, and those that they got. `session` holds whom the
     answer signs in (an entry with the user and the roles) or out (None), under `SESSION`. `trial`:
-    all that it does will be taken back. `final`: it has done what nobody can take back. `patient`:
-    it may run again, for having let others run while it waited. `cause` is the call from outside
-    that it belongs to; `entity` the one whose lifecycle it has asked for.
+    all that it does will be taken back. `final`: it has done what nobody can take back.
+    `retryable`: it may run again, for having let others run while it waited. `cause` is the call
+    from outside that it belongs to; `entity` the one whose lifecycle it has asked for.
     """
 
     __slots__ = (
@@ -186,7 +186,7 @@ class Transaction:
         "marked",
         "near",
         "part_reads",
-        "patient",
+        "retryable",
         "session",
         "shape_reads",
         "token",
@@ -224,7 +224,7 @@ class Transaction:
         self.session: PendingWrites | None = None
         self.trial = False
         self.final = False
-        self.patient = False
+        self.retryable = False
         self.entity: str | None = None
         self.key_reads: dict[tuple[Table, Key], int] = {} if tracking else _NOTED_BY_NOBODY
         self.shape_reads: dict[Table, int] = {} if tracking else _NOTED_BY_NOBODY
@@ -238,7 +238,7 @@ class Transaction:
 
     def may_retry(self) -> bool:
         """Whether others may change what it has read, since it could then run again."""
-        if self.patient and not self.final:
+        if self.retryable and not self.final:
             return True
         return not (self.key_reads or self.shape_reads or self.value_reads or self.part_reads)
 

@@ -25,7 +25,7 @@ def arguments_of(
     try:
         values = from_python({**given, **named})
         return contract.arguments((), (), values or None)
-    except ValidationError as unfit:
-        raise SomaError(str(unfit)) from unfit
+    except ValidationError as invalid:
+        raise SomaError(str(invalid)) from invalid
     except RecursionError:  # a list that holds itself
         raise stack_overflow() from None

@@ -97,8 +97,8 @@ def test_a_unauthenticated_client_learns_nothing_of_parameters(shop: Served, tar
         assert len({answer.body for answer in answers}) == 1
         assert answers[0].json.keys() == {"error"}
     admin = {"Authorization": f"Bearer {ADMIN}"}
-    unfit = shop.ask("POST", target, f'{{"order": {DOES_NOT}}}', admin)
-    assert (unfit.status, unfit.json["fields"][0]["field"]) == (422, "order.amount")
+    invalid = shop.ask("POST", target, f'{{"order": {DOES_NOT}}}', admin)
+    assert (invalid.status, invalid.json["fields"][0]["field"]) == (422, "order.amount")
     assert shop.ask("POST", target, f'{{"order": {FITS}}}', admin).status == 200
 
 

@@ -98,9 +98,11 @@ def test_rejections_say_what_is_wrong(package: tuple[ModuleType, Server]) -> Non
         assert (missing.value.status, missing.value.fields) == (404, [])
         with pytest.raises(
             client.ServiceError, match=r"422: order\.share: expected Float"
-        ) as unfit:
+        ) as invalid:
             shop.place({**ORDER, "share": "much"})
-        assert unfit.value.fields == [{"field": "order.share", "got": '"much"', "wanted": "Float"}]
+        assert invalid.value.fields == [
+            {"field": "order.share", "got": '"much"', "wanted": "Float"}
+        ]
         with pytest.raises(client.ServiceError, match="500: division by zero"):
             shop.fail_()
     with pytest.raises(ValueError, match="no address of a service: 'localhost:80'"):

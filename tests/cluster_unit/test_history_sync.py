@@ -52,15 +52,15 @@ def stream(node: Node, other: Node) -> list[tuple[str, str]]:
 
 @settings(deadline=None, max_examples=25)
 @given(st.lists(DEEDS, max_size=20), st.sampled_from([Node.tell, stream]))
-def test_all_nodes_end_with_the_same_histories(deeds: list[tuple[str, str]], tell) -> None:
+def test_all_nodes_end_with_the_same_histories(actions: list[tuple[str, str]], tell) -> None:
     clock = ManualClock()
     nodes = {name: Node(name, clock=clock) for name in NAMES}
-    for number, (name, deed) in enumerate(deeds):
+    for number, (name, action) in enumerate(actions):
         clock.now += number % 2
-        if deed.isupper():
-            (tell if number % 3 else Node.tell)(nodes[name], nodes[deed.lower()])
+        if action.isupper():
+            (tell if number % 3 else Node.tell)(nodes[name], nodes[action.lower()])
         else:
-            move(nodes[name], deed)
+            move(nodes[name], action)
     for _ in NAMES:
         for one in nodes.values():
             for other in nodes.values():

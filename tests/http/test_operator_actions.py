@@ -51,8 +51,8 @@ class Desk:
             if holds(state):
                 return state
 
-    async def act(self, deed: dict[str, str], *headers: str) -> tuple[int, Any]:
-        body = json.dumps(deed).encode()
+    async def act(self, action: dict[str, str], *headers: str) -> tuple[int, Any]:
+        body = json.dumps(action).encode()
         status, _, answer = await self.client.ask("POST", "/__soma/act", body, *headers)
         return status, json.loads(answer)
 
@@ -120,12 +120,15 @@ def test_a_dead_letter_job_is_retried(at_the_desk: Callable[[Test], None]) -> No
 
 def test_a_dead_letter_job_is_cancelled(at_the_desk: Callable[[Test], None]) -> None:
     async def test(desk: Desk) -> None:
-        deed = {"do": "drop", "key": stopped(await desk.state())}
-        assert await desk.act(deed, desk.shows("ann")) == (200, {"done": "The call was cancelled."})
+        action = {"do": "drop", "key": stopped(await desk.state())}
+        assert await desk.act(action, desk.shows("ann")) == (
+            200,
+            {"done": "The call was cancelled."},
+        )
         state = await desk.state()
         assert (calls(state), state["stored"]) == ([], {"waiting": 0})
         assert "Till.pay cancelled by ann" in state["changes"][0]["what"]
-        again = await desk.act(deed, desk.shows("ann"))
+        again = await desk.act(action, desk.shows("ann"))
         assert again == (200, {"done": "No such call waits for a person."})
 
     at_the_desk(test)
@@ -158,7 +161,7 @@ def test_operator_actions_reject_other_users_and_cross_origin_pages(
     at_the_desk: Callable[[Test], None],
 ) -> None:
     async def test(desk: Desk) -> None:
-        deed = {"do": "drop", "key": stopped(await desk.state())}
+        action = {"do": "drop", "key": stopped(await desk.state())}
         for status, headers in (
             (401, ()),
             (401, ("Authorization: Bearer soma_wrong",)),
@@ -166,9 +169,9 @@ def test_operator_actions_reject_other_users_and_cross_origin_pages(
             (403, (desk.shows("ann"), "Origin: http://elsewhere.example")),
             (403, (desk.shows("ann"), "Sec-Fetch-Site: cross-site")),
         ):
-            assert (await desk.act(deed, *headers))[0] == status, headers
-        assert stopped(await desk.state()) == deed["key"]
+            assert (await desk.act(action, *headers))[0] == status, headers
+        assert stopped(await desk.state()) == action["key"]
         own = (desk.shows("ann"), "Origin: http://here")
-        assert (await desk.act(deed, *own))[0] == 200
+        assert (await desk.act(action, *own))[0] == 200
 
     at_the_desk(test)

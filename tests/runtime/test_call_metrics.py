@@ -49,7 +49,7 @@ def attempt(app: App, handler: str, *args: object) -> None:
 
 def test_each_call_counts_once(shop: App) -> None:
     attempt(shop, "put", "a", 1)
-    tally = shop.tallies.handlers[HandlerName("Shop", "put")]
+    tally = shop.call_metrics.handlers[HandlerName("Shop", "put")]
     assert (tally.calls, tally.refused, tally.failed, sum(tally.buckets)) == (3, 0, 0, 3)
     assert 0 < tally.seconds < 60
 
@@ -58,9 +58,9 @@ def test_rejections_and_faults_are_counted_separately_with_locations(shop: App) 
     attempt(shop, "take", "a")
     shop.call("Shop", "put", ["a", 1])
     attempt(shop, "take", "a")
-    tally = shop.tallies.handlers[HandlerName("Shop", "take")]
+    tally = shop.call_metrics.handlers[HandlerName("Shop", "take")]
     assert (tally.calls, tally.refused, tally.failed) == (6, 3, 3)
-    found = {place.at: errors for place, errors in shop.tallies.errors.items()}
+    found = {place.at: errors for place, errors in shop.call_metrics.errors.items()}
     assert {at: (e.count, e.refusal) for at, e in found.items()} == {
         "app.cell:6": (3, True),
         "app.cell:7": (3, False),
@@ -70,7 +70,7 @@ def test_rejections_and_faults_are_counted_separately_with_locations(shop: App) 
 
 def test_a_call_in_steps_counts_once_when_all_are_done(shop: App) -> None:
     trio.run(shop.invoke, "Shop", "fill", [5])
-    assert shop.tallies.handlers[HandlerName("Shop", "fill")].calls == 1
+    assert shop.call_metrics.handlers[HandlerName("Shop", "fill")].calls == 1
 
 
 @given(st.lists(st.floats(0.00001, 50), min_size=1), st.floats(0.01, 0.99))

@@ -63,31 +63,31 @@ DEEDS = st.tuples(
 
 @settings(max_examples=80, deadline=None)
 @given(st.lists(DEEDS, min_size=8, max_size=40), st.sampled_from([0, 2_000]))
-def test_the_numbers_are_those_of_the_rows(deeds: list[tuple[str, str]], cache: int) -> None:
+def test_the_numbers_are_those_of_the_rows(actions: list[tuple[str, str]], cache: int) -> None:
     """Whatever happens while they are being counted."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(limits, "ROWS_PER_PAGE", 2)
         node, there = Node(cache), dict[str, tuple[str, int]]()
-        for deed, lamp in deeds:
-            if deed == "count":
+        for action, lamp in actions:
+            if action == "count":
                 node.app.engine.index_some()
-            elif deed == "restart":
+            elif action == "restart":
                 node.start()
             else:
-                node.disk.full = deed == "lose"
+                node.disk.full = action == "lose"
                 try:
-                    node.turn(lamp, "lit" if deed == "lose" else deed)
+                    node.turn(lamp, "lit" if action == "lose" else action)
                 except SomaError:
                     continue
                 finally:
                     node.disk.full = False
-                there[lamp] = deed, node.clock.now
+                there[lamp] = action, node.clock.now
         node.catch_up()
-    census = node.machine.census
-    assert census.counted
-    assert +Counter(census.counts) == Counter(state for state, _ in there.values())
+    state_counts = node.machine.state_counts
+    assert state_counts.counted
+    assert +Counter(state_counts.counts) == Counter(state for state, _ in there.values())
     lit = {lamp: since for lamp, (state, since) in there.items() if state == "lit"}
-    assert census.late("lit", node.clock.now + 1).number == len(lit)
+    assert state_counts.late("lit", node.clock.now + 1).number == len(lit)
 
 
 def test_only_the_oldest_waiting_entities_are_in_memory_and_the_rest_load(
@@ -98,17 +98,17 @@ def test_only_the_oldest_waiting_entities_are_in_memory_and_the_rest_load(
     node.catch_up()
     for lamp in lamps:
         node.turn(lamp, "lit")
-    census = node.machine.census
+    state_counts = node.machine.state_counts
     for lamp in lamps:
         node.clock.now += limits.RECOUNT_MS
-        census.oldest("lit")
+        state_counts.oldest("lit")
         node.catch_up()
-        oldest = census.oldest("lit")
+        oldest = state_counts.oldest("lit")
         assert oldest is not None
         assert oldest[0] == lamp
-        assert len(census._waiting["lit"]) <= 8
+        assert len(state_counts._waiting["lit"]) <= 8
         node.turn(lamp, "broken")
-    assert census.counts == {"dark": 0, "lit": 0, "broken": 30}
+    assert state_counts.counts == {"dark": 0, "lit": 0, "broken": 30}
 
 
 def test_numbers_that_are_not_complete_report_it() -> None:
@@ -129,4 +129,4 @@ def test_an_entity_that_moves_before_it_is_stored_counts_once() -> None:
     node = Node(limits.CACHE_BYTES)
     node.turn("a", "lit")
     node.app.call("Lamps", "buy", ["a"])
-    assert node.machine.census.counts == {"dark": 0, "lit": 1, "broken": 0}
+    assert node.machine.state_counts.counts == {"dark": 0, "lit": 1, "broken": 0}

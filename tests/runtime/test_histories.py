@@ -112,22 +112,22 @@ def test_histories_have_a_length_and_an_end(opened: Callable[..., App]) -> None:
 
 @settings(deadline=None, max_examples=60)
 @given(st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from(["buy", "sell", "lit", "dark"]))))
-def test_the_numbers_are_those_of_the_entities(deeds: list[tuple[str, str]]) -> None:
+def test_the_numbers_are_those_of_the_entities(actions: list[tuple[str, str]]) -> None:
     there: dict[str, str] = {}
     with App(SPEC) as app:
-        for entity, deed in deeds:
+        for entity, action in actions:
             try:
-                if deed in ("buy", "sell"):
-                    app.call("Lamps", deed, [entity])
+                if action in ("buy", "sell"):
+                    app.call("Lamps", action, [entity])
                 else:
-                    there[entity] = app.call("Lamps", "turn", [entity, deed])
+                    there[entity] = app.call("Lamps", "turn", [entity, action])
             except SomaError:
                 continue
-            if deed == "buy":
+            if action == "buy":
                 there.setdefault(entity, "dark")
-            elif deed == "sell" and app.Lamps.soma_bound[0].table.entry(entity) is None:
+            elif action == "sell" and app.Lamps.soma_bound[0].table.entry(entity) is None:
                 there.pop(entity, None)  # who has moved is still in a state
-        counted = app.Lamps.soma_bound[0].census.counts
+        counted = app.Lamps.soma_bound[0].state_counts.counts
         assert {state: n for state, n in counted.items() if n} == Counter(there.values())
 
 
@@ -225,7 +225,7 @@ def test_a_paused_timer_stays_so_after_a_restart(opened: Callable[..., App]) -> 
     with opened() as app:
         [timer] = schedule_of(app).timers
         assert decide_timer(app, None, timer).run
-        trio.run(app.steering.pause, app.Lamps, TIMER, timer.info.title, "ann", False)
+        trio.run(app.operator_actions.pause, app.Lamps, TIMER, timer.info.title, "ann", False)
     with opened() as app:
         [timer] = schedule_of(app).timers
         assert not decide_timer(app, None, timer).run
@@ -233,5 +233,5 @@ def test_a_paused_timer_stays_so_after_a_restart(opened: Callable[..., App]) -> 
         assert "paused by ann" in state["changes"][0]["what"]
         [paused] = state["attention"]  # though it has not run since the start
         assert (paused["kind"], paused["what"], paused["by"]) == ("paused", "every 1000ms", "ann")
-        trio.run(app.steering.pause, app.Lamps, TIMER, timer.info.title, "ann", True)
+        trio.run(app.operator_actions.pause, app.Lamps, TIMER, timer.info.title, "ann", True)
         assert decide_timer(app, None, timer).run

@@ -483,14 +483,14 @@ def test_backoff_holds_under_load(provider: Provider) -> None:
         for number in range(30):
             await shop.call("bill", str(number))
         await shop.until(5)
-        await shop.app.steering.pause(cell, QUEUE, "Shop.sneaky", "ann", on=False)
+        await shop.app.operator_actions.pause(cell, QUEUE, "Shop.sneaky", "ann", on=False)
         told: list[str] = []
-        shop.app.steering.on_change.append(lambda: told.append("look at all calls"))
+        shop.app.operator_actions.on_change.append(lambda: told.append("look at all calls"))
         assert await retry_jobs(shop.app, "") == 30
         assert not told, "no pause has begun or ended"
         await shop.until(10)
         assert [call["tried"] for call in shop.waiting()] == [0] * 30
-        await shop.app.steering.pause(cell, QUEUE, "Shop.sneaky", "ann", on=True)
+        await shop.app.operator_actions.pause(cell, QUEUE, "Shop.sneaky", "ann", on=True)
         await shop.until(15)
         assert [call["tried"] for call in shop.waiting()] == [1] * 30
 

@@ -160,8 +160,8 @@ def disagreement(seed: int) -> str | None:
     )
     values = ValueGenerator(hints_of(program), edges=False)
     place.world.load_state(frozenset())
-    deeds = ActionGenerator(place.world, program, values).all(frozenset())
-    calls = [(deed.happening.handler, deed.happening.args) for deed in deeds]
+    actions = ActionGenerator(place.world, program, values).all(frozenset())
+    calls = [(action.happening.handler, action.happening.args) for action in actions]
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
     runs = Runs(spec, calls, values.ids).all()
     if runs is None:

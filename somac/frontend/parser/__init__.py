@@ -69,7 +69,7 @@ def repair_syntax(text: str) -> RepairedSource:
         parser.run(thorough=False)
         return parser.problems
 
-    from ..suggestions import repair_source  # see `habits`
+    from ..suggestions import repair_source  # see `suggestions`
 
     with _raised_recursion_limit():
         return repair_source(text, first_problems)
@@ -78,11 +78,11 @@ def repair_syntax(text: str) -> RepairedSource:
 def _with_suggestions(source: Source, problems: list[SyntaxProblem]) -> list[SyntaxProblem]:
     """What is wrong with a text: first what is a habit, then what is wrong without these."""
     result = repair_syntax(source.text)
-    if not result.habits:
+    if not result.suggestions:
         return problems
     parser = _Parser(Source(source.path, result.text))
     parser.run()
-    found = list(result.habits)
+    found = list(result.suggestions)
     lines = {source.position(p.start)[0] for p in found}
     for problem in parser.problems:
         start, end = result.origin[problem.start], result.origin[problem.end]

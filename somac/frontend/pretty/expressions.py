@@ -279,8 +279,8 @@ class ExpressionPrinter:
     def _expr_stmt(self, expr: n.Expr, closed: bool) -> str:
         text = self.expr(expr)
         word = _IDENTIFIER.match(text)
-        unfit = text[0] == "-" or _AMOUNT_START.match(text) or isinstance(expr, n.IfExpr)
-        if closed or unfit or (word and word.group() in ("emit", "signal", "later", "cancel")):
+        invalid = text[0] == "-" or _AMOUNT_START.match(text) or isinstance(expr, n.IfExpr)
+        if closed or invalid or (word and word.group() in ("emit", "signal", "later", "cancel")):
             return f"({text})"
         return text
 

@@ -60,7 +60,7 @@ Attempt = Callable[[str], list[SyntaxProblem]]
 class RepairedSource(NamedTuple):
     """The habits of a text, in its own positions, and the text without them."""
 
-    habits: list[SyntaxProblem]
+    suggestions: list[SyntaxProblem]
     repaired: TrackedText
     steps: list[RepairStep]
 
@@ -83,9 +83,9 @@ def repair_source(text: str, attempt: Attempt) -> RepairedSource:
         more = search.find_repairs(state, state.rank, _TOGETHER)
         if not more:
             break
-        for habit in more:
-            told = steps_of(habit, state.text, state.problems[0])
-            state = state.after(habit, attempt, len(steps))
+        for suggestion in more:
+            told = steps_of(suggestion, state.text, state.problems[0])
+            state = state.after(suggestion, attempt, len(steps))
             steps += told
             if not state.problems:
                 break
@@ -106,25 +106,25 @@ class _RepairSearch:
         if state.problems[0].code in _HOPELESS:
             return []
         tried = []
-        for habit in _candidates(ForeignTokens(state.text.text), state.problems[0]):
+        for suggestion in _candidates(ForeignTokens(state.text.text), state.problems[0]):
             if self.left < 0:
                 return []
             self.left -= len(state.text.text)
-            following = state.after(habit, self.attempt, 0)
+            following = state.after(suggestion, self.attempt, 0)
             if following.rank > rank:
-                return [habit]
-            tried.append((habit, following))
+                return [suggestion]
+            tried.append((suggestion, following))
         if depth > 1:
-            for habit, following in tried[:_TRIED]:
+            for suggestion, following in tried[:_TRIED]:
                 if more := self.find_repairs(following, rank, depth - 1):
-                    return [habit, *more]
+                    return [suggestion, *more]
         return []
 
 
 def foreign_syntax_at(text: str, position: int) -> SyntaxProblem | None:
     """The habit behind a name that means nothing, in a text that is a program."""
     tokens = _tokens(text)
-    for habit in (
+    for suggestion in (
         *suggest_comment(text, position),
         *suggest_sql(text, position),
         *suggest_import(text, position),
@@ -134,13 +134,13 @@ def foreign_syntax_at(text: str, position: int) -> SyntaxProblem | None:
         *suggest_expressions(text, position),
         *_at(tokens, tokens.scan.token_at(position)),
     ):
-        parts = habit.parts or ((habit.start, habit.start + 1 + position, ""),)
+        parts = suggestion.parts or ((suggestion.start, suggestion.start + 1 + position, ""),)
         if any(start <= position < end for start, end, _ in parts):
             before = TrackedText.original(text)
             found = report_repairs(
-                text, before.changed(habit.edits, 0), steps_of(habit, before, None)
+                text, before.changed(suggestion.edits, 0), steps_of(suggestion, before, None)
             )
-            return replace(found[0], edits=habit.edits)
+            return replace(found[0], edits=suggestion.edits)
     return None
 
 
@@ -163,8 +163,8 @@ class _RepairState(NamedTuple):
         unknown = sum(p.code in _LEXICAL for p in self.problems)
         return -unknown, self.text.origin[min(self.problems[0].start, len(self.text.text))]
 
-    def after(self, habit: Suggestion, attempt: Attempt, number: int) -> _RepairState:
-        made = self.text.changed(habit.edits, number)
+    def after(self, suggestion: Suggestion, attempt: Attempt, number: int) -> _RepairState:
+        made = self.text.changed(suggestion.edits, number)
         return _RepairState(made, attempt(made.text))
 
 

@@ -23,7 +23,7 @@ def suggest_multi_param_lambda(t: ForeignTokens, i: int) -> Suggestion | None:
     listed = ", ".join(f"{name}: Any" for name in names)
     made = f"on {t.word(i + 1)}({listed}) {body}\n{t.indentation(outer)}"
     reason = "a function of several parameters is a handler of its own"
-    return t.habit(i + 3, close + 1, reason, t.insert(outer, made), t.drop(i, stop))
+    return t.suggestion(i + 3, close + 1, reason, t.insert(outer, made), t.drop(i, stop))
 
 
 def suggest_call_parentheses(t: ForeignTokens, i: int) -> Suggestion | None:
@@ -46,7 +46,7 @@ def suggest_call_parentheses(t: ForeignTokens, i: int) -> Suggestion | None:
         return None
     stop = t.value_stop(i + 1)
     reason = f"arguments stand in parentheses: `{name}(…)`"
-    return t.habit(i, i + 1, reason, t.replace(i, stop, f"{name}({t.source(i + 1, stop)})"))
+    return t.suggestion(i, i + 1, reason, t.replace(i, stop, f"{name}({t.source(i + 1, stop)})"))
 
 
 def suggest_range(t: ForeignTokens, i: int) -> Suggestion | None:
@@ -54,7 +54,7 @@ def suggest_range(t: ForeignTokens, i: int) -> Suggestion | None:
     if t.word(i) != "range" or t.word(i + 1) != "(" or len(t.items(i + 1)) != 1:
         return None
     reason = "numbers in a row are `range(from, to)`, without the last"
-    return t.habit(i, i + 1, reason, t.insert(i + 2, "0, "))
+    return t.suggestion(i, i + 1, reason, t.insert(i + 2, "0, "))
 
 
 CALLING = (

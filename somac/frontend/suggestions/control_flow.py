@@ -19,7 +19,7 @@ def suggest_global(t: ForeignTokens, i: int) -> Suggestion | None:
     if t.word(i) not in ("global", "nonlocal") or not first_in_line(t, i) or not t.is_name(i + 1):
         return None
     reason = "variables belong to their handler, and what all handlers share is a slot of `memory`"
-    return t.habit(i, i + 1, reason, t.drop(i, t.line_stop(i)))
+    return t.suggestion(i, i + 1, reason, t.drop(i, t.line_stop(i)))
 
 
 def suggest_c_style_for(t: ForeignTokens, i: int) -> Suggestion | None:
@@ -34,7 +34,7 @@ def suggest_c_style_for(t: ForeignTokens, i: int) -> Suggestion | None:
     head = Edit(
         t.start(i), found.end(), f"let {start}\n{t.indentation(i)}while {condition.strip()} "
     )
-    return t.habit(i, i + 1, _AGAIN, head, t.insert(close, f"{name} {sign} "))
+    return t.suggestion(i, i + 1, _AGAIN, head, t.insert(close, f"{name} {sign} "))
 
 
 def suggest_do_while(t: ForeignTokens, i: int) -> Suggestion | None:
@@ -46,7 +46,7 @@ def suggest_do_while(t: ForeignTokens, i: int) -> Suggestion | None:
     condition = _bare(t, close + 2, stop)
     leaves = condition if t.word(close + 1) == "until" else f"!({condition})"
     end = t.replace(close, stop, f"if {leaves} {{ break }} }}")
-    return t.habit(i, i + 1, _AGAIN, t.replace(i, i + 1, "while true"), end)
+    return t.suggestion(i, i + 1, _AGAIN, t.replace(i, i + 1, "while true"), end)
 
 
 def suggest_require(t: ForeignTokens, i: int) -> Suggestion | None:
@@ -58,7 +58,7 @@ def suggest_require(t: ForeignTokens, i: int) -> Suggestion | None:
     why = t.source(comma + 1, stop) if t.word(comma) == "," else '"failed"'
     text = f"require {t.source(i + 1, comma)} else {why}"
     reason = 'a handler demands something with `require condition else "why"`'
-    return t.habit(i, i + 1, reason, t.replace(i, stop, text))
+    return t.suggestion(i, i + 1, reason, t.replace(i, stop, text))
 
 
 def _bare(t: ForeignTokens, first: int, stop: int) -> str:

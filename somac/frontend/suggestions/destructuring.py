@@ -53,7 +53,7 @@ def suggest_destructuring(t: ForeignTokens, i: int) -> Suggestion | None:
         known = not declares and _bound(t, name, i)
         lines.append(f"{'' if known else 'let '}{name} = {value}")
     text = f"\n{t.indentation(i)}".join(lines)
-    return t.habit(first, assign + 1, _ONE, t.replace(i, stop + (begin > assign + 1), text))
+    return t.suggestion(first, assign + 1, _ONE, t.replace(i, stop + (begin > assign + 1), text))
 
 
 def suggest_chained_assignment(t: ForeignTokens, i: int) -> Suggestion | None:
@@ -62,12 +62,12 @@ def suggest_chained_assignment(t: ForeignTokens, i: int) -> Suggestion | None:
         return None
     if t.word(i + 2) != "=" and t.lines[i + 2 : i + 3] != [t.lines[i]]:
         put = Edit(t.end(i + 1), t.end(i + 1), " = ()")
-        return t.habit(i, i + 2, "a variable begins with a value: `let x = …`", put)
+        return t.suggestion(i, i + 2, "a variable begins with a value: `let x = …`", put)
     if t.word(i + 2) == t.word(i + 4) == "=" and t.is_name(i + 3):
         inner = f"let {t.word(i + 3)} = "
         stop = t.clause_stop(i + 5, frozenset())
         text = f"{inner}{t.source(i + 5, stop)}\n{t.indentation(i)}let {t.word(i + 1)} = "
-        return t.habit(i, i + 5, _ONE, t.replace(i, stop, text + t.word(i + 3)))
+        return t.suggestion(i, i + 5, _ONE, t.replace(i, stop, text + t.word(i + 3)))
     return None
 
 

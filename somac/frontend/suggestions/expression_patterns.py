@@ -41,13 +41,13 @@ def suggest_indexing(t: ForeignTokens, i: int) -> Suggestion | None:
             f"{whole}.set({key}, {value})" if slot else f"{whole} = {whole} |> with({key}, {value})"
         )
         reason = "a slot is written with `set`" if slot else "a map with another value is a new map"
-        return t.habit(left, close + 1, reason, t.replace(left, stop, text))
+        return t.suggestion(left, close + 1, reason, t.replace(left, stop, text))
     if ":" in t.words[i + 1 : close]:
         return None
     mapped = slot or t.kind(i + 1) == "string"
     if t.word(left - 1) == "del":
         text = f"{whole}.delete({key})" if slot else f"{whole} = {whole} |> without({key})"
-        return t.habit(
+        return t.suggestion(
             left - 1,
             left,
             "what is in a slot goes with `delete`",
@@ -55,7 +55,7 @@ def suggest_indexing(t: ForeignTokens, i: int) -> Suggestion | None:
         )
     text = f"{whole}.get({key})" if mapped else f"nth({whole}, {key})"
     reason = "there are no brackets behind a value: a list has `nth(xs, i)`, a map `m.get(key)`"
-    return t.habit(i, close + 1, reason, t.replace(left, close + 1, text))
+    return t.suggestion(i, close + 1, reason, t.replace(left, close + 1, text))
 
 
 def suggest_return(t: ForeignTokens, i: int) -> Suggestion | None:
@@ -66,12 +66,12 @@ def suggest_return(t: ForeignTokens, i: int) -> Suggestion | None:
     if t.word(comma) == "," and comma + 1 < t.line_stop(i):
         stop = t.clause_stop(comma, frozenset([";"]))
         made = t.replace(i + 1, stop, f"[{t.source(i + 1, stop)}]")
-        return t.habit(comma, comma + 1, "several values are one List: `[a, b]`", made)
+        return t.suggestion(comma, comma + 1, "several values are one List: `[a, b]`", made)
     ends = t.word(i + 1) == "}" or (i + 1 < len(t) and t.lines[i + 1] != t.lines[i])
     if not ends:
         return None
     reason = "`return` needs a value: `return ()`"
-    return t.habit(i, i + 1, reason, t.replace(i, i + 1, "return ()"))._replace(keeps=True)
+    return t.suggestion(i, i + 1, reason, t.replace(i, i + 1, "return ()"))._replace(keeps=True)
 
 
 def suggest_condition_parentheses(t: ForeignTokens, i: int) -> Suggestion | None:
@@ -82,16 +82,18 @@ def suggest_condition_parentheses(t: ForeignTokens, i: int) -> Suggestion | None
     if not asks or t.word(i + 3) == ":":
         return None
     if word := WORDS.get(t.word(i)):
-        return t.habit(i, i + 1, word.reason, t.replace(i, i + 1, word.instead))
+        return t.suggestion(i, i + 1, word.reason, t.replace(i, i + 1, word.instead))
     reason = "a `{` behind a capitalised name opens a record: put the name in parentheses"
-    return t.habit(i, i + 1, reason, t.replace(i, i + 1, f"({t.word(i)})"))._replace(keeps=True)
+    return t.suggestion(i, i + 1, reason, t.replace(i, i + 1, f"({t.word(i)})"))._replace(
+        keeps=True
+    )
 
 
 def suggest_else_if(t: ForeignTokens, i: int) -> Suggestion | None:
     """`} elif n > 1 {`"""
     if t.word(i) not in ("elif", "elsif", "elseif") or t.word(i - 1) != "}":
         return None
-    return t.habit(i, i + 1, WORDS["elif"].reason, t.replace(i, i + 1, "else if"))
+    return t.suggestion(i, i + 1, WORDS["elif"].reason, t.replace(i, i + 1, "else if"))
 
 
 def suggest_duration(t: ForeignTokens, i: int) -> Suggestion | None:
@@ -100,14 +102,14 @@ def suggest_duration(t: ForeignTokens, i: int) -> Suggestion | None:
     if unit is None or t.kind(i - 1) != "number" or t.lines[i] != t.lines[i - 1]:
         return None
     reason = "a duration is one word: `500ms`, `5s`, `10min`, `2h`, `3d`"
-    return t.habit(i - 1, i + 1, reason, t.replace(i - 1, i + 1, t.word(i - 1) + unit))
+    return t.suggestion(i - 1, i + 1, reason, t.replace(i - 1, i + 1, t.word(i - 1) + unit))
 
 
 def suggest_leading_zero(t: ForeignTokens, i: int) -> Suggestion | None:
     """`.5`"""
     if t.word(i) != "." or t.kind(i + 1) != "number" or t.kind(i - 1) != "op":
         return None
-    return t.habit(i, i + 2, "a number begins with a digit: `0.5`", t.insert(i, "0"))
+    return t.suggestion(i, i + 2, "a number begins with a digit: `0.5`", t.insert(i, "0"))
 
 
 def suggest_integer_division(t: ForeignTokens, i: int) -> Suggestion | None:

@@ -27,12 +27,12 @@ def suggest_block(t: ForeignTokens, i: int) -> Suggestion | None:
         if t.word(mark) not in (":", "->", "="):
             return None
         reason = "nothing stands between a head and the brace of its block"
-        return t.habit(mark, mark + 1, reason, t.drop(mark, mark + 1))
+        return t.suggestion(mark, mark + 1, reason, t.drop(mark, mark + 1))
     edits = braces(t, i, stop)
     reason = "a block stands in braces, not behind a colon or in an indentation"
     if edits and t.word(i) == "elif":
         edits = (t.replace(i, i + 1, "else if"), *edits)
-    return t.habit(i, i + 1, reason, *edits) if edits else None
+    return t.suggestion(i, i + 1, reason, *edits) if edits else None
 
 
 def braces(t: ForeignTokens, i: int, stop: int) -> tuple[Edit, ...]:
@@ -93,7 +93,7 @@ def suggest_handler(t: ForeignTokens, i: int) -> Suggestion | None:
         body = (t.replace(arrow, arrow + 1, " {"), Edit(t.end(last - 1), t.end(last - 1), " }"))
     result = _result(t, close, stop)
     reason = "what a cell can do is a handler: `on name(parameter: Type) { … }`"
-    return t.habit(first, i + 1, reason, head, *result, *body)
+    return t.suggestion(first, i + 1, reason, head, *result, *body)
 
 
 def _is_method(t: ForeignTokens, i: int) -> bool:
@@ -151,21 +151,23 @@ def suggest_let(t: ForeignTokens, i: int) -> Suggestion | None:
         edits = [t.replace(i, i + 1, "let")]
         if t.word(i + 2) == ":":
             edits.append(t.replace(i + 2, _assignment(t, i), " ="))
-        return t.habit(i, i + 1, reason, *edits)
+        return t.suggestion(i, i + 1, reason, *edits)
     if word in BINDERS and t.is_name(i + 1) and t.is_name(i + 2) and t.word(i + 3) == "=":
         name = t.word(i + 2 if t.word(i + 1) in TYPES else i + 1)  # `final int n`, `var n int`
-        return t.habit(i, i + 1, reason, t.replace(i, i + 4, f"let {name} ="))
+        return t.suggestion(i, i + 1, reason, t.replace(i, i + 4, f"let {name} ="))
     if word == "let" and t.word(i + 1) in ("mut", "const", "var"):
-        return t.habit(i + 1, i + 2, reason, t.drop(i + 1, i + 2))
+        return t.suggestion(i + 1, i + 2, reason, t.drop(i + 1, i + 2))
     if word == "let" and t.word(i + 2) == ":" and t.word(_assignment(t, i) - 1) == "=":
-        return t.habit(i + 2, i + 3, reason, t.replace(i + 2, _assignment(t, i), " ="))
+        return t.suggestion(i + 2, i + 3, reason, t.replace(i + 2, _assignment(t, i), " ="))
     if word == ":" and t.is_name(i - 1) and first_in_line(t, i - 1):
         if t.word(i + 1) == "=" and t.glued(i + 1):
             name = t.word(i - 1)
-            return t.habit(i, i + 2, reason, t.replace(i - 1, i + 2, f"let {name} ="))
+            return t.suggestion(i, i + 2, reason, t.replace(i - 1, i + 2, f"let {name} ="))
         if t.word(_assignment(t, i) - 1) == "=":
             name = t.word(i - 1)
-            return t.habit(i, i + 1, reason, t.replace(i - 1, _assignment(t, i), f"let {name} ="))
+            return t.suggestion(
+                i, i + 1, reason, t.replace(i - 1, _assignment(t, i), f"let {name} =")
+            )
     return None
 
 
@@ -185,7 +187,7 @@ def suggest_print(t: ForeignTokens, i: int) -> Suggestion | None:
     ):
         opener = next((k for k in range(i, stop) if t.word(k) == "("), None)
         if opener is not None:
-            return t.habit(i, opener, reason, t.replace(i, opener, "print"))
+            return t.suggestion(i, opener, reason, t.replace(i, opener, "print"))
     if (
         word in PRINTERS
         and not t.is_slot(word)
@@ -195,7 +197,7 @@ def suggest_print(t: ForeignTokens, i: int) -> Suggestion | None:
     ):
         last = t.clause_stop(i + 1, frozenset(["}"]))
         text = f"print({t.source(i + 1, last)})"
-        return t.habit(i, i + 1, reason, t.replace(i, last, text))
+        return t.suggestion(i, i + 1, reason, t.replace(i, last, text))
     return None
 
 
@@ -204,14 +206,14 @@ def suggest_arm_arrow(t: ForeignTokens, i: int) -> Suggestion | None:
     if t.word(i) != "=>" or (t.is_name(i - 1) and t.word(i - 1) != "_"):
         return None
     reason = "an arrow between states, or of a `match`, is written `->`"
-    return t.habit(i, i + 1, reason, t.replace(i, i + 1, "->"))
+    return t.suggestion(i, i + 1, reason, t.replace(i, i + 1, "->"))
 
 
 def suggest_deletion(t: ForeignTokens, i: int) -> Suggestion | None:
     """`pass`"""
     if t.word(i) != "pass" or not first_in_line(t, i):
         return None
-    return t.habit(
+    return t.suggestion(
         i, i + 1, "a block may be empty; the value of nothing is `()`", t.replace(i, i + 1, "()")
     )
 

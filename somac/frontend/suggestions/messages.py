@@ -34,22 +34,24 @@ class RepairStep(NamedTuple):
 
 
 def steps_of(
-    habit: Suggestion, before: TrackedText, stumbled: SyntaxProblem | None
+    suggestion: Suggestion, before: TrackedText, stumbled: SyntaxProblem | None
 ) -> list[RepairStep]:
     """A habit as a step, or as several where there are several things to say.
 
     Where the grammar stumbles over a sign of the habit, it keeps its words, and the habit is the
     hint; a foreign word, or an error that shows itself later, has a message of its own.
     """
-    places = tuple(map(before.place, habit.edits))
-    upon = frozenset[int]().union(*map(before.authors, habit.edits))
-    parts = habit.parts or (SuggestionPart(habit.start, habit.end, habit.reason),)
+    places = tuple(map(before.place, suggestion.edits))
+    upon = frozenset[int]().union(*map(before.authors, suggestion.edits))
+    parts = suggestion.parts or (
+        SuggestionPart(suggestion.start, suggestion.end, suggestion.reason),
+    )
     told = [_part_problem(part, before) for part in parts]
     if stumbled is not None:
-        first, last = min(e.start for e in habit.edits), max(e.end for e in habit.edits)
+        first, last = min(e.start for e in suggestion.edits), max(e.end for e in suggestion.edits)
         word = before.text[stumbled.start : stumbled.start + 1]
         own = word.isalpha() or word == "_"
-        if habit.keeps or (first <= stumbled.start <= last and not own):
+        if suggestion.keeps or (first <= stumbled.start <= last and not own):
             near = max((k for k, p in enumerate(parts) if p.start <= stumbled.start), default=0)
             start, end = before.origin[stumbled.start], before.origin[stumbled.end]
             words = stumbled.message

@@ -79,9 +79,9 @@ def suggest_expressions(text: str, position: int) -> Iterator[Suggestion]:
         if made is None:
             index += 1
             continue
-        habit, index = made
-        if habit is not None:
-            yield habit
+        suggestion, index = made
+        if suggestion is not None:
+            yield suggestion
 
 
 def _is_map(tokens: list[ForeignToken], index: int) -> bool:
@@ -322,8 +322,8 @@ def _keyword_statement(
     """`raise ValueError("no")`, `require(ok, "no")`, `del m["a"]`, `++n`"""
     token, word = reader.token, normalize_name(reader.word)
     following = reader.ahead()
-    if habit := _uninitialized_variable(reader):
-        return (habit,)
+    if suggestion := _uninitialized_variable(reader):
+        return (suggestion,)
     if reader.word in ("++", "--") and following.kind == "name":
         reader.take()
         name = reader.take().word

@@ -177,5 +177,5 @@ class ForeignTokens:
             end += 1
         return Edit(self.start(first), end)
 
-    def habit(self, first: int, stop: int, reason: str, *edits: Edit) -> Suggestion:
+    def suggestion(self, first: int, stop: int, reason: str, *edits: Edit) -> Suggestion:
         return Suggestion(self.start(first), self.end(stop - 1), reason, edits)

@@ -31,11 +31,11 @@ def suggest_enclosing_cell(t: ForeignTokens, i: int) -> Suggestion | None:
         edits = made.edits if made else ()
         reason = "handlers belong to a cell: `cell Main { on name(parameter: Type) { … } }`"
         head = t.insert(i, "cell Main {\n")
-        found = t.habit(i, i + 1, reason, head, *edits, Edit(end, end, "\n}"))
+        found = t.suggestion(i, i + 1, reason, head, *edits, Edit(end, end, "\n}"))
         return found._replace(keeps=True)
     reason = "statements stand in a handler of a cell: `cell Main { on run() { … } }`"
     head = t.insert(i, "cell Main { on run() {\n")
-    return t.habit(i, i + 1, reason, head, Edit(end, end, "\n} }"))._replace(keeps=True)
+    return t.suggestion(i, i + 1, reason, head, Edit(end, end, "\n} }"))._replace(keeps=True)
 
 
 ITEMS = (suggest_enclosing_cell,)

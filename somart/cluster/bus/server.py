@@ -339,8 +339,8 @@ class Bus:
             mine = peer.instance in (self._me.instance, self._links.instance)
             return "it is this process itself" if mine else None
         if not self._protection.authenticates and not is_loopback(host):
-            deed = "command" if peer.role == "admin" else "watch"
-            return f"only this machine may {deed} a bus without secret and TLS"
+            action = "command" if peer.role == "admin" else "watch"
+            return f"only this machine may {action} a bus without secret and TLS"
         offered = self._backup if peer.role == "admin" else self._status
         if peer.role in ("status", "admin") and offered is None:
             return "not a node of a cluster"

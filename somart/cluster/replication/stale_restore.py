@@ -49,7 +49,7 @@ class StaleRestoreGuard:
         self.asking = False
         """Whether other members have yet to say what they know of this node, and are still waited
         for."""
-        self.patient = False
+        self.retryable = False
         """Whether the node has started so recently that a member within reach may not have answered
         yet."""
 
@@ -62,11 +62,11 @@ class StaleRestoreGuard:
         but for `patience_ms` at most."""
         self._certain = False
         self._context.replica.doubt(self)
-        self._resumed = self.asking = self.patient = True
+        self._resumed = self.asking = self.retryable = True
         self._context.later(patience_ms, self._stop_waiting)
 
     def _stop_waiting(self) -> None:
-        self.asking = self.patient = False
+        self.asking = self.retryable = False
         self._context.wake()
 
     # --- what others know ------------------------------------------------------------------------

@@ -87,7 +87,7 @@ class StartupGate:
         if self.founding:
             return "founding a cluster, unless members of an earlier one dial this node"
         continuity = self._continuity
-        if continuity.asking or (continuity.patient and self._ids.is_awaiting_block):
+        if continuity.asking or (continuity.retryable and self._ids.is_awaiting_block):
             return "asking the other members what they know of this node"
         return ""
 

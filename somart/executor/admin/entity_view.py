@@ -28,7 +28,7 @@ async def describe_entity(app: App, entity: str) -> list[Json]:
     for cell, machine in machines_of(app):
         machine.table.ready()
         entry = machine.table.entry(entity)
-        if entry is None and not machine.census.is_new(entity):
+        if entry is None and not machine.state_counts.is_new(entity):
             continue
         state = machine.decl.initial if entry is None else entry.value
         told.append(cell)

@@ -50,7 +50,7 @@ def report_of(app: App, build: str, unready: str | None) -> NodeReport:
     """That of this node."""
     well = {
         f"{name.cell}.{name.handler}": to_wall(tally.last)
-        for name, tally in app.tallies.handlers.items()
+        for name, tally in app.call_metrics.handlers.items()
         if not tally.ill and is_timer(app, name) and type(app.cells[name.cell]).soma_scale
     }
     return NodeReport(build, unready, list(_error_stats(app)), well)
@@ -87,12 +87,12 @@ def is_timer(app: App, name: HandlerName) -> bool:
 def _error_stats(app: App) -> Iterator[ErrorStat]:
     """Errors of a timer press until it has succeeded again, others for some minutes. That a program
     refuses something is worth a word only when it happens often."""
-    recent, now = app.tallies.recent(), app.engine.clock()
-    for (name, at), errors in app.tallies.errors.items():
+    recent, now = app.call_metrics.recent(), app.engine.clock()
+    for (name, at), errors in app.call_metrics.errors.items():
         timer, seen = is_timer(app, name), recent[name]
         often = seen.refused >= max(limits.REFUSALS_LEAST, seen.calls * limits.REFUSALS_SHARE)
         fresh = now - errors.last <= limits.ATTENTION_MS and (often or not errors.refusal)
-        pressing = app.tallies.handlers[name].ill if timer else fresh
+        pressing = app.call_metrics.handlers[name].ill if timer else fresh
         told = errors.message, errors.count, errors.first, errors.last
         yield ErrorStat(name.cell, name.handler, at, timer, errors.refusal, pressing, *told)
 

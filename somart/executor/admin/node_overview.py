@@ -43,7 +43,7 @@ def state_of(
     reports = {**heard, str(cluster.get("node")): report_of(app, build, unready)}
     members = cluster.get("members", [])
     now = app.engine.clock()
-    recent = app.tallies.recent()
+    recent = app.call_metrics.recent()
     lifecycles = machine_summaries(app, starting=unready == "")
     paused = _readable(_paused(app))
     attention = [
@@ -60,13 +60,13 @@ def state_of(
         "version": manifest.version,
         "node": cluster.get("node"),
         "now": now,
-        "since": app.tallies.since,
+        "since": app.call_metrics.since,
         "verdict": _health_summary(cluster, unready, attention),
         "attention": attention,
         "lifecycles": lifecycles,
         "calls": [_calls(app, name, seen) for name, seen in recent.items()],
         "paused": paused,
-        "queues": [{"cell": cell, "what": what} for cell, what in app.steering.queues()],
+        "queues": [{"cell": cell, "what": what} for cell, what in app.operator_actions.queues()],
         "stored": {"waiting": count_jobs(app)},
         "phase": cluster.get("phase"),
         "leader": cluster.get("leader"),
@@ -135,7 +135,7 @@ def machine_summaries(app: App, starting: bool = False) -> list[Json]:
 
 def _machine_summary(cell: Cell, machine: Machine, now: int) -> Json:
     machine.table.ready()
-    decl, counts = machine.decl, machine.census.counts
+    decl, counts = machine.decl, machine.state_counts.counts
     return {
         "cell": cell.soma_path,
         "name": decl.name,
@@ -149,20 +149,20 @@ def _machine_summary(cell: Cell, machine: Machine, now: int) -> Json:
 def _state(cell: Cell, machine: Machine, state: str, count: int, now: int) -> Json:
     found: Json = {"name": state, "count": count, "final": state in machine.decl.final}
     on_disk = machine.home is not None and not (machine.home.resident and machine.table.resident)
-    if (on_disk and state == machine.decl.initial) or not machine.census.counted:
+    if (on_disk and state == machine.decl.initial) or not machine.state_counts.counted:
         found["at_least"] = True  # on disk, those that have never moved are not counted
-    oldest = machine.census.oldest(state)
+    oldest = machine.state_counts.oldest(state)
     if oldest is None:
         return found
     found["oldest"] = {"id": oldest[0], "since": oldest[1]}
     machine.sample_state_durations(state)
-    usual = machine.census.usual(state)
+    usual = machine.state_counts.usual(state)
     after = [t.milliseconds + limits.LATE_LEAST_MS for t in cell.soma_timers if t.state == state]
     if usual is not None:
         found["usual"] = usual.median
         after.append(usual.late)
     if after:
-        late: OverdueEntities = machine.census.late(state, now - min(after))
+        late: OverdueEntities = machine.state_counts.late(state, now - min(after))
         found["late"] = late.number
         found["late_ones"] = [{"id": key, "since": since} for key, since in late.oldest]
         found["late_after"] = min(after)
@@ -191,7 +191,7 @@ def _overdue(lifecycles: list[Json]) -> Iterator[Json]:
 
 
 def _calls(app: App, name: HandlerName, seen: RecentMetrics) -> Json:
-    tally = app.tallies.handlers[name]
+    tally = app.call_metrics.handlers[name]
     return {
         **name._asdict(),
         **seen._asdict(),
@@ -203,7 +203,9 @@ def _calls(app: App, name: HandlerName, seen: RecentMetrics) -> Json:
 
 def _errors(app: App, reports: Mapping[str, NodeReport], many: bool) -> Iterator[Json]:
     """Errors by handler and line; with the nodes that have them, if there are `many`."""
-    told = {(row["cell"], row["handler"]) for t in app.troubled.values() for row in t.rows.values()}
+    told = {
+        (row["cell"], row["handler"]) for t in app.failed_jobs.values() for row in t.rows.values()
+    }
     for one, nodes in urgent_errors(reports):
         if (one.cell, one.handler) not in told:  # as a call that was given up
             yield {
@@ -224,9 +226,9 @@ def _failing_jobs(app: App) -> Iterator[Json]:
     """Stored calls that have been given up, and those that fail and are tried again."""
     for owner, table in app.outboxes.items():
         table.ready()
-        troubled = app.troubled[table]
+        failed_jobs = app.failed_jobs[table]
         groups: dict[tuple[str, str, bool], list[tuple[Any, Mapping[str, Any]]]] = {}
-        for key, row in troubled.rows.items():
+        for key, row in failed_jobs.rows.items():
             groups.setdefault((row["cell"], row["handler"], row["stopped"]), []).append((key, row))
         for (cell, handler, stopped), rows in groups.items():
             yield {
@@ -263,10 +265,10 @@ def count_dead_letters(app: App) -> int:
 
 def _paused(app: App) -> Iterator[Json]:
     """Timers and queues that a person has paused."""
-    deeds = app.steering.deeds()
-    last = {(one.cell, one.kind, one.what): one.step for one in deeds if one.step.state == PAUSED}
+    actions = app.operator_actions.actions()
+    last = {(one.cell, one.kind, one.what): one.step for one in actions if one.step.state == PAUSED}
     for (cell, kind, what), step in sorted(last.items()):
-        if app.steering.is_paused(app.cells[cell], kind, what):
+        if app.operator_actions.is_paused(app.cells[cell], kind, what):
             yield {"cell": cell, "kind": kind, "what": what, "by": step.by, "since": step.at}
 
 
@@ -306,8 +308,8 @@ def _changes(app: App, reports: Mapping[str, NodeReport]) -> list[Json]:
     """What has happened, the newest first: to the node, by hand, and the first of each error."""
     news = _readable(app.news.steps())
     found: list[Json] = [{"at": step.at, "what": step.state} for step in news]
-    for deed in _readable(app.steering.deeds()):
-        step, what = deed.step, f"{deed.kind} {deed.cell}: {deed.what}"
+    for action in _readable(app.operator_actions.actions()):
+        step, what = action.step, f"{action.kind} {action.cell}: {action.what}"
         found.append({"at": step.at, "what": f"{what} {step.state} by {step.by or 'an operator'}"})
     for one in faults(reports):
         what = f"{one.cell}.{one.handler} began to fail: {one.message}"

@@ -82,7 +82,7 @@ class OperatorActions:
         asked = ((cells[table], *key.split(" ", 1)) for table, key in self._told)
         return sorted((cell, what) for cell, kind, what in asked if kind == QUEUE)
 
-    def deeds(self) -> Iterator[OperatorAction]:
+    def actions(self) -> Iterator[OperatorAction]:
         """All that is known to have been done, in no order."""
         for cell, table in self.tables.items():
             table.ready()

@@ -88,8 +88,8 @@ class PythonBridge:
             raise type_error(f"{info.name}(): a lambda cannot go to Python")
         try:
             return [to_python(arg) for arg in self._contracts.of(info).values(args)]
-        except ValidationError as unfit:
-            raise type_error(f"{info.name}(): {unfit}") from None
+        except ValidationError as invalid:
+            raise type_error(f"{info.name}(): {invalid}") from None
 
     def result(self, info: HandlerInfo, target: str, value: Value) -> Value:
         """What the function has yielded, of the declared type. Raises SomaError."""

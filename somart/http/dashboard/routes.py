@@ -74,7 +74,7 @@ class Dashboard:
         self._everywhere = everywhere
         self._proofs = proofs_line(app.spec)
         self._build = build_of(app.spec)
-        self.neighbours = PeerReports()
+        self.neighbors = PeerReports()
         self._watchers = 0
         self._latest = (0.0, "")
         self.stopping = False
@@ -104,7 +104,7 @@ class Dashboard:
         """The state of the node as JSON, made anew twice a second at most."""
         now = monotonic()
         if now - self._latest[0] > _SECONDS / 2:
-            others = self.neighbours.reports
+            others = self.neighbors.reports
             found = state_of(self._app, self._cluster(), self._unready(), others, self._build)
             found["proofs"] = self._proofs
             self._latest = now, to_json(found)
@@ -115,7 +115,7 @@ class Dashboard:
         return encode_report(report_of(self._app, self._build, self._unready()))
 
     async def _refresh_peers(self, hurried: bool = False) -> None:
-        if await self.neighbours.hear(self._cluster, hurried):
+        if await self.neighbors.hear(self._cluster, hurried):
             self._latest = (0.0, "")
 
     # --- who may look ----------------------------------------------------------------------------
@@ -175,8 +175,8 @@ class Dashboard:
             raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
         caller = self._gate.admit(_STEERS, request, sender)
         try:
-            deed = json.loads(request.body)
-            wanted = {name: str(value) for name, value in deed.items()}
+            action = json.loads(request.body)
+            wanted = {name: str(value) for name, value in action.items()}
         except (ValueError, AttributeError):
             raise RequestRejected(400, "this takes a JSON object", closes=False) from None
         try:
@@ -190,21 +190,21 @@ class Dashboard:
         self._latest = (0.0, "")
         return _json_response(to_json({"done": done}))
 
-    async def _apply_action(self, deed: Json, by: str) -> str:
+    async def _apply_action(self, action: Json, by: str) -> str:
         """Raises KeyError for what is not there, SomaError for what is refused."""
-        app, what = self._app, deed["do"]
+        app, what = self._app, action["do"]
         if what in ("retry", "drop"):
-            return await self._review_job(deed["key"], what == "retry", by)
-        cell = app.cells[deed["cell"]]
+            return await self._review_job(action["key"], what == "retry", by)
+        cell = app.cells[action["cell"]]
         if what == "move":
-            entity, to = deed["entity"], deed["to"]
-            moved = await manual_transition(app, cell, deed["lifecycle"], entity, to, by)
+            entity, to = action["entity"], action["to"]
+            moved = await manual_transition(app, cell, action["lifecycle"], entity, to, by)
             return f"{entity} went from {moved['from']} to {moved['to']}."
         if what not in ("pause", "resume"):
             raise KeyError(what)
-        kind, name = deed["kind"], deed["what"]
+        kind, name = action["kind"], action["what"]
         _check(app, cell, kind, name)
-        await app.steering.pause(cell, kind, name, by, on=what == "resume")
+        await app.operator_actions.pause(cell, kind, name, by, on=what == "resume")
         return f"{name} of {cell.soma_path} {'goes on' if what == 'resume' else 'is paused'}."
 
     async def _review_job(self, key: str, again: bool, by: str) -> str:
@@ -219,7 +219,10 @@ def _check(app: App, cell: Cell, kind: str, name: str) -> None:
     """Raises KeyError for a timer or a queue that the cell does not have."""
     timers = {info.title for info in cell.soma_timers}
     handlers = {f"{c.soma_path}.{one}" for c in app.cells.values() for one in c.soma_handlers}
-    met = (cell.soma_path, name) in app.steering.queues()  # an earlier build may have stored them
+    met = (
+        cell.soma_path,
+        name,
+    ) in app.operator_actions.queues()  # an earlier build may have stored them
     queue = cell in app.outboxes and (met or name in handlers)
     if not ((kind == TIMER and name in timers) or (kind == QUEUE and queue)):
         raise KeyError(name)

@@ -385,10 +385,10 @@ class IdAllocator:
             self._finish_poll(self._enquiry)
 
     def _finish_poll(self, enquiry: IdRecoveryPoll) -> None:
-        others, patient = frozenset(self._witnesses.others()), self._witnesses.patient
+        others, retryable = frozenset(self._witnesses.others()), self._witnesses.retryable
         rows: dict[tuple[str, str], str | None] = {}
         for name in enquiry.open:
-            passed = enquiry.highest_known_id(name, others, patient)
+            passed = enquiry.highest_known_id(name, others, retryable)
             if passed is not None and not (enquiry.lost and passed == UNKNOWING):
                 counter = self._counters[name]
                 counter.told = max(counter.known(), passed)

@@ -31,7 +31,7 @@ class IdTransport(Protocol):
 class IdWitnesses(Protocol):
     """The members that a keeper asks after a start (`cluster/replication/stale_restore.py`)."""
 
-    patient: bool
+    retryable: bool
     """Whether members that have not answered yet may still do so soon."""
 
     def others(self) -> Iterable[str]:
@@ -77,12 +77,12 @@ class IdRecoveryPoll:
         told = self._told.get(name, {})
         return [member for member in members if member not in told]
 
-    def highest_known_id(self, name: str, others: Set[str], patient: bool) -> int | None:
+    def highest_known_id(self, name: str, others: Set[str], retryable: bool) -> int | None:
         """The highest id that any member knows of, once all `others` have answered; None before. A
         keeper that has data of its own is content with the members that it reaches once it is no
-        longer `patient`."""
+        longer `retryable`."""
         told = self._told[name]
-        enough = bool(told) and not patient and not self.lost
+        enough = bool(told) and not retryable and not self.lost
         if not enough and not others <= told.keys():
             return None
         del self._told[name]

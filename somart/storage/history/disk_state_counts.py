@@ -42,7 +42,7 @@ class DiskStateCounts(StateCounts):
         self._read_at = 0
         self._cuts: dict[str, int] = {}
         """Of those who came to a state after that time, some are forgotten."""
-        table.census = table.indexes = self
+        table.state_counts = table.indexes = self
 
     def clear(self) -> None:
         """All entries are about to be read anew: by the table, or here if it lies on disk."""

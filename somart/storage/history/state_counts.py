@@ -211,24 +211,24 @@ class InitialStateTracker:
     state, and no transition says so."""
 
     def __init__(
-        self, census: StateCounts, moved: Callable[[Key], bool], clock: Callable[[], int]
+        self, state_counts: StateCounts, moved: Callable[[Key], bool], clock: Callable[[], int]
     ) -> None:
-        self._census = census
+        self._state_counts = state_counts
         self._moved = moved
         self._clock = clock
 
     def clear(self) -> None:
         """What is read anew comes again; what has gone to disk is not counted."""
-        self._census.reset_initial()
+        self._state_counts.reset_initial()
 
     def loaded(self, rows: Mapping[Key, TableEntry]) -> None:
         """These entries of the slot have been read."""
         if keys := [key for key in filterfalse(self._moved, rows) if key[:2] != "__"]:
-            self._census.came(keys, self._clock())
+            self._state_counts.came(keys, self._clock())
 
     def changed(self, key: Key, old: TableEntry | None, new: TableEntry | None) -> None:
         """An entry of the slot has come, gone, or taken the place of another."""
         if new is None:
-            self._census.remove_initial(key)
+            self._state_counts.remove_initial(key)
         elif old is None and key[:2] != "__" and not self._moved(key):
-            self._census.came([key], self._clock())
+            self._state_counts.came([key], self._clock())
