@@ -1,7 +1,7 @@
-"""somart: the runtime that generated Soma packages import.
+"""The runtime that generated Soma packages import.
 
-Its names are those of `api`, which is loaded when the first of them is asked for: whoever
-wants a module of the runtime, as the verifier does, loads that one only.
+The public names come from `api`, which is imported on first access, so that code that needs a
+single runtime module (such as the verifier) loads only that module.
 """
 
 from importlib import import_module

@@ -1,4 +1,4 @@
-"""The names that `somart` offers to generated packages and to programs in Python."""
+"""The public names of `somart`, for generated packages and Python programs."""
 
 from . import ops, std
 from .backends.sqlite.engine import StandaloneEngine

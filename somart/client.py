@@ -1,8 +1,8 @@
-"""What the typed clients of generated packages stand on: calls of a served program over HTTP.
+"""Base classes for the typed HTTP clients of generated packages.
 
-It needs nothing but the standard library, so that a client costs its user no dependency. Arguments
-go by name, as JSON, which carries every value without loss; the answer becomes the handler's value
-again. Connections are kept, and may be used by any number of threads.
+Only the standard library is required, so a client adds no dependency. Arguments are sent by name as
+JSON, which represents every value losslessly, and the response is converted back to the handler's
+return value. Connections are pooled, and a client may be shared between threads.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ LOCAL = "http://127.0.0.1:8080"
 TIMEOUT_SECONDS = 30.0
 _REFUSED = 400
 _BARE = frozenset({"", "Int", "BigInt", "Float", "String", "Bool"})
-"""Types whose values lie under `result` in an answer."""
+"""Types whose values a response wraps in a `result` field."""
 
 
 class ServiceError(Exception):
-    """The service has refused a call, or failed: with which `status`, and the whole `body`."""
+    """The service rejected a call or failed. Holds the response's `status` and whole `body`."""
 
     def __init__(self, status: int, body: Value) -> None:
         told = body.get("error", body) if type(body) is dict else body
@@ -40,15 +40,17 @@ class ServiceError(Exception):
 
     @property
     def fields(self) -> list[dict[str, str]]:
-        """What did not fit its declared type: `field`, `got` and `wanted`."""
+        """The arguments that failed validation, each with `field`, `got` and `wanted`."""
         found = self.body.get("fields") if type(self.body) is dict else None
         return found if type(found) is list else []
 
 
 class _Session:
-    """A service under `url`. `key` says who calls, where the service asks (`soma auth new` makes
-    one); `headers` go with every call; `timeout` in seconds is for connecting and for each wait
-    after that."""
+    """A connection pool for the service at `url`.
+
+    `key` is the API key, if the service requires one (`soma auth new` creates it). `headers` are
+    sent with every call. `timeout`, in seconds, applies to connecting and to each wait after that.
+    """
 
     def __init__(
         self,
@@ -70,7 +72,7 @@ class _Session:
         self._idle: deque[HTTPConnection] = deque()
 
     def _ask(self, name: str, given: Mapping[str, Value], returns: str) -> Value:
-        """Calls a handler. Raises ServiceError, and OSError when the service is out of reach."""
+        """Call a handler. Raises ServiceError, or OSError if the service is unreachable."""
         body = json.dumps(given, ensure_ascii=False, allow_nan=False, default=_as_base64).encode()
         connection = self._connection()
         try:
@@ -93,11 +95,11 @@ class _Session:
         return value_of(text, returns) if whole else text
 
     def _connection(self) -> HTTPConnection:
-        """One that is open and at rest, or a new one."""
+        """Return an open idle connection, or a new one."""
         while self._idle:
             try:
                 connection = self._idle.pop()
-            except IndexError:  # another thread was quicker
+            except IndexError:  # another thread took it
                 break
             if not _has_ended(connection):
                 return connection
@@ -111,10 +113,10 @@ class _Session:
 
 
 class BaseClient(_Session):
-    """Calls from ordinary code, and from threads."""
+    """A blocking, thread-safe client."""
 
     def close(self) -> None:
-        """Ends the connections that are at rest."""
+        """Close the idle connections."""
         self._close()
 
     def __enter__(self: Self) -> Self:
@@ -130,13 +132,13 @@ class BaseClient(_Session):
 
 
 class BaseAsyncClient(_Session):
-    """Calls from asyncio or trio. Each runs in a worker thread: the loop goes on meanwhile."""
+    """A client for asyncio or trio. Calls run in worker threads, so they do not block the loop."""
 
     async def _ask_async(self, name: str, given: Mapping[str, Value], returns: str) -> Value:
         return await _in_thread(lambda: self._ask(name, given, returns))
 
     async def close(self) -> None:
-        """Ends the connections that are at rest."""
+        """Close the idle connections."""
         self._close()
 
     async def __aenter__(self: Self) -> Self:
@@ -152,7 +154,7 @@ class BaseAsyncClient(_Session):
 
 
 async def _in_thread(work: Callable[[], R]) -> R:
-    import trio  # the package has it; the client alone does not ask for it
+    import trio  # a dependency of the package, but not of the blocking client
 
     try:
         trio.lowlevel.current_task()
@@ -162,17 +164,17 @@ async def _in_thread(work: Callable[[], R]) -> R:
 
 
 def _as_base64(value: object) -> str:
-    """Bytes within JSON, as a handler with a parameter for them takes them."""
+    """Encode bytes as Base64, the JSON form that a `Bytes` parameter accepts."""
     if isinstance(value, bytes | bytearray | memoryview):
         return b64encode(value).decode("ascii")
     raise TypeError(f"{type(value).__name__} has no form in JSON")
 
 
 def value_of(text: str, returns: str) -> Value:
-    """The handler's value in the JSON of an answer; `returns` is its type, where it is known.
+    """Extract the handler's value from a JSON response. `returns` is its type, if known.
 
-    Strings that are JSON come as they are. One that reads `{"result": …}` itself looks like the
-    answer around a value, and is taken for that.
+    A string that contains JSON arrives unwrapped. One that itself reads `{"result": …}` cannot be
+    distinguished from a wrapped value, and is unwrapped as one.
     """
     body = _parsed(text)
     name = returns.partition("<")[0].rstrip("?")
@@ -191,7 +193,7 @@ def _parsed(text: str) -> Value:
 
 
 def _has_ended(connection: HTTPConnection) -> bool:
-    """Whether the service has closed a connection that was at rest: nothing else arrives there."""
+    """Return whether the service closed an idle connection, which is readable only in that case."""
     if connection.sock is None:
         return True
     with selectors.DefaultSelector() as selector:

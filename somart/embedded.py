@@ -1,7 +1,7 @@
-"""A program inside another one: Python calls its handlers, without a server between them.
+"""Embedding of a program in Python, which calls its handlers without a server.
 
-The program runs on an event loop of its own, so that any thread and any task of asyncio or trio may
-call it. Arguments are held against the declared types, as those of requests are.
+The program runs on its own event loop, so any thread and any asyncio or trio task can call it.
+Arguments are validated against the declared types, as those of requests are.
 """
 
 from __future__ import annotations
@@ -24,20 +24,19 @@ if TYPE_CHECKING:
     from .validation.handler_signature import HandlerContract
 
 GRACE_SECONDS = 30.0
-"""For calls under way when the app closes: as long as a handler may wait for another server."""
+"""Grace period for in-flight calls at close: as long as a handler may wait for another server."""
 
 
 class EmbeddedApp:
-    """A running program. Its cells are attributes, and their handlers are functions:
-    `app.Orders.place("o1", 5)` is `app.call("Orders", "place", "o1", 5)`.
+    """A running program whose cells are attributes and whose handlers are functions.
 
-    A call is one transaction, durable on return. Raises SomaError, whatever goes wrong; nothing has
-    changed then.
+    `app.Orders.place("o1", 5)` is equivalent to `app.call("Orders", "place", "o1", 5)`. A call is
+    one transaction, durable on return. Any failure raises SomaError and changes nothing.
     """
 
     def __init__(self, spec: ProgramSpec, life: AbstractAsyncContextManager[App]) -> None:
         from .node.event_loop_thread import (
-            LoopPortal,  # it needs trio, and not all who import a package call it
+            LoopPortal,  # imported lazily because it loads trio
         )
         from .validation.declared_types import records_of
 
@@ -51,24 +50,25 @@ class EmbeddedApp:
             raise as_soma_error(error) from error.__cause__
 
     def call(self, cell: str, handler: str, /, *args: object, **named: object) -> Value:
-        """Calls a handler, from any thread, and waits for its result."""
+        """Call a handler from any thread and wait for its result."""
         values = self._arguments(cell, handler, args, named)
         return to_python(self.portal.call(self._invoke, cell, handler, values))
 
     async def acall(self, cell: str, handler: str, /, *args: object, **named: object) -> Value:
-        """The same for tasks of asyncio and trio, while others go on.
+        """Call a handler from an asyncio or trio task without blocking the event loop.
 
-        A task that is cancelled cancels the call: nothing has changed then, unless it was over.
+        Cancelling the task cancels the call, which then changes nothing unless it had already
+        finished.
         """
         values = self._arguments(cell, handler, args, named)
         return to_python(await self.portal.acall(self._invoke, cell, handler, values))
 
     def close(self) -> None:
-        """Lets calls under way finish, and gives up the data directory."""
+        """Wait for in-flight calls to finish, then release the data directory."""
         self.portal.close()
 
     async def aclose(self) -> None:
-        """The same for tasks of asyncio and trio."""
+        """Close the app from an asyncio or trio task, like `close`."""
         await self.portal.aclose()
 
     def __enter__(self) -> Self:
@@ -84,7 +84,7 @@ class EmbeddedApp:
         await self.aclose()
 
     def __getattr__(self, name: str) -> CellOutside:
-        if name.startswith("_"):  # of Python's own protocols, or this object is not complete
+        if name.startswith("_"):  # a Python protocol lookup, or `__init__` is incomplete
             raise AttributeError(name)
         cells = {cell.soma_name: cell for cell in self._spec.live}
         if name not in cells:
@@ -112,7 +112,7 @@ class EmbeddedApp:
     def _contract(self, cell: str, handler: str) -> HandlerContract:
         from .validation.handler_signature import HandlerContract
 
-        for found in self._spec.cells:  # of equal names the first that has the handler counts
+        for found in self._spec.cells:  # among namesakes, the first with the handler wins
             if found.soma_name == cell and handler in found.soma_handlers:
                 loose = self._spec.manifest.serve.types == "loose"
                 return HandlerContract(found.soma_handlers[handler], self._records, loose)
@@ -120,7 +120,7 @@ class EmbeddedApp:
 
 
 class CellOutside:
-    """A cell as Python sees it: one function for each handler."""
+    """A proxy for a cell, with one function for each handler."""
 
     def __init__(self, app: EmbeddedApp, name: str, handlers: Mapping[str, HandlerInfo]) -> None:
         self._app = app
@@ -149,10 +149,10 @@ def _meant(name: str, names: Iterable[str]) -> str:
 
 
 def open_app(spec: ProgramSpec, data: str | Path | None, *, timers: bool = False) -> EmbeddedApp:
-    """Opens a data directory (None: memory only) and starts the program as a node does.
+    """Open a data directory (None for memory only) and start the program as a node does.
 
-    So `on init` runs first. `timers`: `every` and `after` run, too. Raises SomaError when another
-    process uses the data.
+    `on init` runs first. With `timers`, `every` and `after` blocks run too. Raises SomaError if
+    another process is using the data.
     """
     from .backends.sqlite.engine import StandaloneEngine
     from .node.lifespan import app_lifespan

@@ -1,8 +1,8 @@
-"""A program as an ASGI application, for the servers and frameworks of Python.
+"""An ASGI adapter for running a program in Python web servers and frameworks.
 
-Nothing is decided here: requests go to the same `Site` as those of a served node. `messages` turns
-what ASGI has into what a site takes and gives, without I/O; `exchange` and `conversation` carry it
-between the event loop of the server and that of the program.
+Requests go to the same `Site` that a node uses. `messages` converts between ASGI messages and the
+site's requests and responses, without I/O. `request_handler` and `websocket_session` pass them
+between the server's event loop and the program's.
 """
 
 from .application import AsgiApp

@@ -1,4 +1,4 @@
-"""The application itself: it opens the program when the server starts, or at the first request."""
+"""The ASGI application, which starts the program at server startup or on the first request."""
 
 from __future__ import annotations
 
@@ -23,10 +23,11 @@ ONE_PROCESS = "one process uses a data directory: start the server with one work
 
 
 class AsgiApp:
-    """A whole service under ASGI: handlers, files, events, WebSocket, timers.
+    """A complete service under ASGI: handlers, static files, events, WebSocket and timers.
 
-    The environment says what the command line of a node would: `SOMA_DATA` names the data directory
-    (`.soma_data`), `SOMA_DASHBOARD_EVERYWHERE=1` shows the status page to other machines, too.
+    Environment variables replace a node's command-line options. `SOMA_DATA` names the data
+    directory (default `.soma_data`), and `SOMA_DASHBOARD_EVERYWHERE=1` exposes the dashboard to
+    other machines.
     """
 
     def __init__(self, spec: ProgramSpec) -> None:
@@ -37,9 +38,9 @@ class AsgiApp:
 
     @property
     def app(self) -> EmbeddedApp:
-        """The running program, for code beside it: `await asgi.app.acall("Orders", "place", …)`.
+        """The running program, for direct calls: `await asgi.app.acall("Orders", "place", …)`.
 
-        Raises SomaError when it cannot be started.
+        Raises SomaError if the program cannot be started.
         """
         if self._app is None:
             with self._opening:
@@ -49,8 +50,10 @@ class AsgiApp:
 
     @asynccontextmanager
     async def lifespan(self, _application: object = None) -> AsyncIterator[None]:
-        """The life of the service, for a framework that it is mounted in: frameworks pass on
-        requests, but not that the server starts and stops."""
+        """Start and stop the service when it is mounted in a framework.
+
+        Frameworks forward requests to a mounted application, but not lifespan events.
+        """
         import anyio.to_thread
 
         await anyio.to_thread.run_sync(lambda: self.app)
@@ -82,7 +85,7 @@ class AsgiApp:
             raise ValueError(f"an ASGI server asks for '{scope['type']}', which is not known here")
 
     async def _run_lifespan(self, receive: Receive, send: Send) -> None:
-        """The lifespan protocol of ASGI."""
+        """Run the ASGI lifespan protocol."""
         await receive()
         life = self.lifespan()
         try:
@@ -95,7 +98,7 @@ class AsgiApp:
         await life.__aexit__(None, None, None)
         await send({"type": "lifespan.shutdown.complete"})
 
-    # --- the program -----------------------------------------------------------------------------
+    # --- program startup --------------------------------------------------------------------------
 
     def _open(self, environment: Mapping[str, str]) -> EmbeddedApp:
         from ..embedded import EmbeddedApp
@@ -111,7 +114,7 @@ class AsgiApp:
 
     @asynccontextmanager
     async def _serving(self, environment: Mapping[str, str]) -> AsyncIterator[App]:
-        """Runs in the loop of the program."""
+        """Open the program and its site. Runs in the program's event loop."""
         from ..backends.sqlite.engine import StandaloneEngine
         from ..http.idempotency import IdempotencyStore
         from ..node.lifespan import app_lifespan

@@ -1,4 +1,4 @@
-"""Requests and responses as ASGI has them (version 3.0, HTTP and WebSocket 2.4). No I/O."""
+"""Conversion of requests and responses to and from ASGI 3.0 (HTTP and WebSocket 2.4). No I/O."""
 
 from __future__ import annotations
 
@@ -21,15 +21,17 @@ _EMPTY = (204, 304)
 
 
 class SecureRequest(Request):
-    """One that the server got by HTTPS."""
+    """A request that the server received over HTTPS."""
 
     __slots__ = ()
     secure = True
 
 
 def request_of(scope: Scope, body: bytes) -> Request:
-    """A request as the site knows it; that of a WebSocket is a GET which wants an upgrade. Raises
-    Refused for headers that contradict each other."""
+    """Build a `Request` from an ASGI scope. A WebSocket scope becomes a GET with an upgrade header.
+
+    Raises RequestRejected for conflicting headers.
+    """
     headers: dict[bytes, bytes] = {}
     for name, value in scope["headers"]:
         name = name.lower()
@@ -44,23 +46,23 @@ def request_of(scope: Scope, body: bytes) -> Request:
 
 
 def path_of(scope: Scope) -> str:
-    """The path below the place where the application is mounted, percent-encoded as it was sent."""
+    """Return the path below the application's mount point, percent-encoded as it was sent."""
     path, root = scope["path"], scope.get("root_path", "").rstrip("/")
     sent = scope.get("raw_path")
     raw = quote(path) if sent is None else sent.decode("latin-1")
     if not root or not f"{path}/".startswith(f"{root}/"):
         return raw
-    # Both spell the same segments, though not with the same characters.
+    # The raw and decoded paths have the same segments but not the same characters.
     return "/" + "/".join(raw.split("/")[root.count("/") + 1 :])
 
 
 def client_address(scope: Scope) -> str:
-    """The address of the client, as far as the server knows it."""
+    """Return the client's address, or an empty string if the server does not know it."""
     return str((scope.get("client") or ("",))[0])
 
 
 def is_local(scope: Scope) -> bool:
-    """Whether the client is on this machine. One that the server does not know is elsewhere."""
+    """Return whether the client is on this machine. An unknown address counts as remote."""
     try:
         return ipaddress.ip_address(client_address(scope)).is_loopback
     except ValueError:
@@ -68,7 +70,7 @@ def is_local(scope: Scope) -> bool:
 
 
 def start_of(response: Response) -> Message:
-    """The first message of an answer without a known length."""
+    """Return the `http.response.start` message of a response, without a content length."""
     headers = response.headers
     if response.content_type and response.status not in _EMPTY:
         headers = (("Content-Type", response.content_type), *headers)
@@ -80,10 +82,10 @@ def start_of(response: Response) -> Message:
 
 
 def messages_of(response: Response, request: Request | None) -> tuple[Message, Message]:
-    """An answer with a body; that of HEAD, 204 and 304 is empty."""
+    """Return the start and body messages of a response. The body is empty for HEAD, 204 and 304."""
     try:
         start = start_of(response)
-    except BadHeader as error:  # a header that `replies` has not made
+    except BadHeader as error:  # a header that `response_builder` did not validate
         response = error_reply(type_error(str(error)))
         start = start_of(response)
     body = response.body
@@ -97,14 +99,14 @@ def messages_of(response: Response, request: Request | None) -> tuple[Message, M
 
 
 def encode_headers(headers: Headers) -> list[tuple[bytes, bytes]]:
-    """Headers as ASGI wants them. Raises BadHeader for what could break the framing."""
+    """Encode headers for ASGI. Raises BadHeader for one that could break the framing."""
     for name, value in headers:
         check_header(name, value)
     return [(n.lower().encode(), v.strip(" ").encode("utf-8", "replace")) for n, v in headers]
 
 
 def header(scope: Mapping[str, Any], name: bytes) -> str | None:
-    """The first header of that name."""
+    """Return the value of the first header called `name`, or None."""
     values = (value for found, value in scope["headers"] if found.lower() == name)
     found = next(values, None)
     return None if found is None else found.decode("latin-1")

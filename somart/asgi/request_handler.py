@@ -1,4 +1,4 @@
-"""One request of an ASGI server: read there, answered by the program, and sent there."""
+"""Handling of one HTTP request from an ASGI server."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 class AsgiExchange:
-    """Answers a request in a task of the server. What the site does runs in the program's loop."""
+    """One request and response, run in a server task. Calls to the site run in the program's loop."""
 
     def __init__(self, site: Site, portal: LoopPortal[Any], scope: Scope, send: Send) -> None:
         self._site = site
@@ -39,12 +39,12 @@ class AsgiExchange:
         self._send = send
 
     async def run(self, receive: Receive) -> None:
-        """From the first byte of the body to the last one of the answer."""
+        """Read the request body, call the site and send the whole response."""
         request = None
         try:
             body = await self._body(receive)
             if body is None:
-                return  # the client has left
+                return  # the client disconnected
             request = request_of(self._scope, body)
             local, sender = is_local(self._scope), client_address(self._scope)
             response = await self._portal.acall(self._site.respond, request, local, sender)
@@ -61,7 +61,10 @@ class AsgiExchange:
                 await self._send(message)
 
     async def _body(self, receive: Receive) -> bytes | None:
-        """The whole body; None when it does not come to its end. Raises Refused."""
+        """Return the whole body, or None if the client disconnects first.
+
+        Raises RequestRejected if the body is too large.
+        """
         parts, size = [], 0
         while True:
             message = await receive()
@@ -75,7 +78,7 @@ class AsgiExchange:
                 return b"".join(parts)
 
     def _log(self, response: Response) -> None:
-        """Failures of the program; the server has a log of all requests."""
+        """Log program failures only; the ASGI server has its own access log."""
         if response.error is not None and response.status == 500:
             log = self._site.log
             log.line(f"{self._scope['method']} {self._scope['path']}: {response.error}")
@@ -83,7 +86,9 @@ class AsgiExchange:
                 log.place(response.place)
 
     def _send_with_headers(self, response: Response) -> Send:
-        """Sends what an application gives, with the headers of the site."""
+        """Return a `send` function that adds the site's headers to a mounted application's
+        response.
+        """
 
         async def send(message: Message) -> None:
             if message["type"] == "http.response.start":
@@ -94,7 +99,7 @@ class AsgiExchange:
         return send
 
     async def _stream(self, request: Request, response: Response, receive: Receive) -> None:
-        """Events until the client leaves, or the program ends."""
+        """Stream events until the client disconnects or the program stops."""
         relay = StreamRelay()
         seen = request.headers.get(LAST_ID, b"").decode("latin-1")
         events = EventStream(self._site, relay, response, False, seen)
@@ -103,7 +108,7 @@ class AsgiExchange:
             try:
                 await events.run(b"")
             except* Disconnected:
-                pass  # the ordinary end
+                pass  # the normal end of a stream
             finally:
                 relay.end()
 

@@ -1,4 +1,4 @@
-"""The site of a program that an ASGI server serves: what a node would be told by its options."""
+"""Construction of the `Site` under ASGI, from the manifest and the environment."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class _HostLog(ServerLog):
-    """Failures go where the logs of the program around it go."""
+    """A server log that writes failures to the host application's logging."""
 
     def line(self, text: str) -> None:
         LOG.error("%s", text)
@@ -39,7 +39,7 @@ def _credentials_of(spec: ProgramSpec, engine: StandaloneEngine) -> Credentials:
 def site_of(
     app: App, engine: StandaloneEngine, answers: IdempotencyStore, environment: Mapping[str, str]
 ) -> Site:
-    """An open site. Raises SomaError for a program without handlers."""
+    """Create and open the site. Raises SomaError if the program has no cell to serve."""
     spec = app.spec
     cell = served_cell(spec)
     if cell is None:

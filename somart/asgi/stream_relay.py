@@ -1,4 +1,4 @@
-"""Bytes that one event loop sends and another one takes, piece by piece."""
+"""A channel that passes chunks of bytes from one event loop to another."""
 
 from __future__ import annotations
 
@@ -8,8 +8,10 @@ from ..http.socket_streams import Disconnected
 
 
 class StreamRelay:
-    """The client of a stream, as its sender sees it (`serve.pipes.Line`): `send` waits until the
-    piece has been taken, so that a slow client is noticed."""
+    """A stand-in for the client connection of a stream.
+
+    `send` blocks until the chunk has been taken, so the sender notices a slow client.
+    """
 
     def __init__(self) -> None:
         self._entry, self._exit = trio.open_memory_channel[bytes](0)
@@ -22,17 +24,17 @@ class StreamRelay:
             raise Disconnected from error
 
     async def receive(self, limit: int) -> bytes:
-        """A client that leaves is noticed by the server in front, which cancels the stream."""
+        """Wait forever. The ASGI server detects a disconnect and cancels the stream."""
         await trio.sleep_forever()
         return b""
 
     async def take(self) -> bytes | None:
-        """The next piece; None at the end."""
+        """Return the next chunk, or None at the end of the stream."""
         try:
             return await self._exit.receive()
         except trio.EndOfChannel:
             return None
 
     def end(self) -> None:
-        """There is nothing more to send."""
+        """Mark the end of the stream."""
         self._entry.close()

@@ -1,4 +1,4 @@
-"""One WebSocket client of an ASGI server: messages to `on ws(message)`, events to the client."""
+"""WebSocket sessions under ASGI: messages go to `on ws(message)`, and events go to the client."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ TRY_AGAIN_LATER = 1013
 
 
 class AsgiSocketSession:
-    """From the handshake to the end; messages are handled one after the other."""
+    """One WebSocket connection, from handshake to close. Messages are handled sequentially."""
 
     def __init__(self, site: Site, portal: LoopPortal[Any], scope: Scope, send: Send) -> None:
         self._site = site
@@ -35,12 +35,12 @@ class AsgiSocketSession:
         self._talk = SocketAccess(site, request_of(scope, b""), client_address(scope))
 
     async def run(self, receive: Receive) -> None:
-        """Returns when one of both sides has left."""
+        """Serve the connection until either side closes it."""
         await receive()  # websocket.connect
         host = header(self._scope, b"host") or ""
         allowed = self._site.origins.allows(header(self._scope, b"origin"), host)
         if not (allowed and self._site.has_socket):
-            await self._close(GOING_AWAY)  # before it was accepted: the server answers 403
+            await self._close(GOING_AWAY)  # not accepted yet, so the server responds with 403
             return
         if not await self._portal.acall(self._is_authorized):
             await self._close(POLICY_VIOLATION)
@@ -48,8 +48,8 @@ class AsgiSocketSession:
         relay = StreamRelay()
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._portal.acall, self._feed, relay)
-            await self._portal.acall(relay.take)  # from now on no event is missed
-            # A browser that names protocols gives up when the answer picks none (RFC 6455, 4.2.2).
+            await self._portal.acall(relay.take)  # subscribed: no event is missed from here on
+            # A browser that offers subprotocols fails unless one is selected (RFC 6455, 4.2.2).
             chosen = next(iter(self._scope.get("subprotocols", ())), None)
             await self._send({"type": "websocket.accept", "subprotocol": chosen})
             tasks.start_soon(self._read, receive, tasks.cancel_scope)
@@ -59,7 +59,7 @@ class AsgiSocketSession:
             tasks.cancel_scope.cancel()
 
     async def _feed(self, relay: StreamRelay) -> None:
-        """In the program's loop: all events, as long as the client keeps up."""
+        """Relay all events for as long as the client keeps up. Runs in the program's loop."""
         with self._site.app.events.subscribe(None) as feed:
             await relay.send(b"subscribed")
             async for event in feed:
@@ -82,7 +82,7 @@ class AsgiSocketSession:
                 break
             try:
                 answer = await self._portal.acall(self._talk.answer, text)
-            except RequestRejected:  # the session is over, or the key void
+            except RequestRejected:  # the session expired or the key was revoked
                 await self._close(POLICY_VIOLATION)
                 break
             if answer is not None:

@@ -1,4 +1,4 @@
-"""Files of the runtime's own: for their owner only, and whole or absent after a power failure."""
+"""Helpers for the runtime's own files: owner-only permissions and crash-safe atomic writes."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ _OWNER_FOLDER = 0o700
 
 
 def private_opener(path: str, flags: int) -> int:
-    """An `opener` for `open`: a file that it makes can be read by its owner only."""
+    """Open a file, creating it with owner-only permissions. For use as the `opener` of `open`."""
     return os.open(path, flags, _OWNER)
 
 
 def make_private(path: Path) -> None:
-    """Takes a file's rights from everybody but its owner. Raises OSError."""
+    """Remove all group and other permissions from a file. Raises OSError."""
     if path.stat().st_mode & 0o077:
         path.chmod(_OWNER)
 
 
 def make_folder(folder: Path) -> None:
-    """Makes a folder for its owner only, with those above it; one that exists keeps its rights.
+    """Create an owner-only directory and its parents. An existing directory keeps its permissions.
 
-    Raises OSError, also when there is something else of that name.
+    Raises OSError, including when the path exists but is not a directory.
     """
     if not folder.is_dir():
         folder.parent.mkdir(parents=True, exist_ok=True)
@@ -33,8 +33,7 @@ def make_folder(folder: Path) -> None:
 
 
 def write_atomic(path: Path, content: bytes) -> None:
-    """Writes a file that has all of its content as soon as it has its name, also when the power
-    fails. Raises OSError."""
+    """Write a file atomically, so that not even a power failure leaves it partial. Raises OSError."""
     fresh = path.with_name(f".{path.name}.new")
     with open(fresh, "wb", opener=private_opener) as out:
         out.write(content)
@@ -45,10 +44,10 @@ def write_atomic(path: Path, content: bytes) -> None:
 
 
 def sync_folder(folder: Path) -> None:
-    """Returns when the names in a folder are on disk: syncing a file does not include its name.
+    """Flush a directory's entries to disk, since syncing a file does not sync its name.
 
-    Raises OSError when the disk fails; folders that cannot be opened or synced are left alone, as
-    SQLite does: some file systems have no such thing.
+    Raises OSError if the disk fails. Like SQLite, this ignores directories that cannot be opened or
+    synced, because some file systems do not support it.
     """
     try:
         handle = os.open(folder, os.O_RDONLY)

@@ -1,8 +1,8 @@
-"""Whether a built package still is what its certificate was written for.
+"""Integrity check of a built package against its certificate.
 
-`certificate.json` lists the digests of the program's modules and sources, as they lie beside it,
-and ends with a seal, the digest of all the rest. This tells a hand-edited or half-copied package
-from a verified one. It is no signature: who wants to deceive can write a new seal.
+`certificate.json` lists the digests of the program's modules and sources, and ends with a seal,
+which is the digest of the rest of the certificate. This distinguishes a hand-edited or partly
+copied package from a verified one. It is not a signature: a forger can compute a new seal.
 """
 
 from __future__ import annotations
@@ -17,28 +17,29 @@ CERTIFICATE = "certificate.json"
 
 
 def digest(content: bytes) -> str:
-    """The SHA-256 of a file's content, in hexadecimal."""
+    """Return the SHA-256 of `content` in hexadecimal."""
     return hashlib.sha256(content).hexdigest()
 
 
 def seal(data: Mapping[str, Any]) -> str:
-    """The digest of a certificate without its seal, whatever the order and layout of its keys."""
+    """Return the digest of a certificate without its seal, independent of key order and layout."""
     rest = {key: value for key, value in data.items() if key != "seal"}
     return digest(json.dumps(rest, sort_keys=True, separators=(",", ":")).encode("ascii"))
 
 
 def seal_certificate(data: Mapping[str, Any], files: Mapping[str, bytes]) -> dict[str, Any]:
-    """A certificate with the digests of these files, by their path in the package, and a seal."""
+    """Return the certificate with the digests of `files` (keyed by package path) and a seal."""
     listed = {path: digest(content) for path, content in sorted(files.items())}
     whole: dict[str, Any] = {**data, "files": listed}
-    whole["seal"] = seal(json.loads(json.dumps(whole)))  # as it will be read
+    whole["seal"] = seal(json.loads(json.dumps(whole)))  # seal the data as it will be read back
     return whole
 
 
 def mismatch(folder: Path) -> str | None:
-    """What in a package's folder does not fit its certificate, as a message; None when all does.
+    """Return a message describing how a package differs from its certificate, or None if it
+    matches.
 
-    Reads the certificate and the files that it lists; the vendored runtime is not among them.
+    Only the files that the certificate lists are checked, which excludes the vendored runtime.
     """
     try:
         data = json.loads((folder / CERTIFICATE).read_bytes())

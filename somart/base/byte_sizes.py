@@ -1,4 +1,4 @@
-"""Sizes as people write them: `256MiB`, `1.5 GB`, `4096`."""
+"""Parsing of human-readable sizes such as `256MiB`, `1.5 GB` and `4096`."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ _UNITS = {
 _SIZE = re.compile(r"(\d{1,15}(?:\.\d{1,6})?)\s*([A-Za-z]*)", re.ASCII)
 
 EXAMPLE = '"256MiB"'
-"""For messages."""
+"""A sample size for error messages."""
 
 
 def bytes_of(text: str) -> int | None:
-    """The number of bytes, None for what is no size."""
+    """Return the number of bytes that `text` denotes, or None if it is not a valid size."""
     found = _SIZE.fullmatch(text.strip())
     unit = None if found is None else _UNITS.get(found[2].lower())
     return None if found is None or unit is None else int(float(found[1]) * unit)

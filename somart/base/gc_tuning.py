@@ -1,8 +1,8 @@
-"""How often a server looks for cyclic garbage.
+"""Tuning of the cyclic garbage collector for servers.
 
-Most of what a node holds (its program, its tables, its log) stays, and what a request makes is
-freed by reference counts. Python's defaults still go through all of it every few thousand requests,
-which stops a node for tens of milliseconds and finds nothing.
+Most of a node's objects (program, tables, log) are long-lived, and those of a request are freed by
+reference counting. With Python's default thresholds the collector still scans everything every few
+thousand requests, which pauses the node for tens of milliseconds and frees nothing.
 """
 
 from __future__ import annotations
@@ -15,16 +15,18 @@ from . import limits
 
 
 def collect_young() -> None:
-    """For who frees as many objects as it makes. Python looks at new objects when they outnumber
-    those that were freed: that would be late, and then take long."""
+    """Collect the young generations, for callers that free as many objects as they allocate.
+
+    Python collects only once allocations exceed deallocations, which for such callers would happen
+    late and then take long.
+    """
     if gc.isenabled():
         gc.collect(1)
 
 
 @contextmanager
 def tuned_gc() -> Iterator[None]:
-    """For the life of a server: what was loaded before it is not looked at any more, and the rest
-    is looked at rarely."""
+    """Freeze the existing objects and make collections rare while the server runs."""
     before = gc.get_threshold()
     gc.collect()
     gc.freeze()

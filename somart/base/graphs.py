@@ -14,7 +14,7 @@ def strongly_connected_components(
     Tarjan's algorithm with an explicit stack, so long paths cannot exceed the recursion limit.
     """
     done = len(successors) + 1
-    low = [0] * len(successors)  # 0: not seen yet; `done`: in a component, so lower than nothing
+    low = [0] * len(successors)  # 0: unvisited; `done`: in a component, above every position
     stack: list[int] = []
     found: list[list[int]] = []
     for root, included in enumerate(inside):

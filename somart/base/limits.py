@@ -1,356 +1,393 @@
-"""Every limit of the runtime core, each with its reason."""
+"""The limits of the runtime core, each with its rationale."""
 
 from __future__ import annotations
 
 OPTIMISTIC_RUNS = 5
-"""Runs of an interleaved handler before it runs alone: enough for bursts, too few to starve."""
+"""Optimistic runs of an interleaved handler before it runs exclusively: enough for bursts, and few
+enough to prevent starvation.
+"""
 
 COMMIT_RUNS = 100
-"""Times that a handler runs because other nodes were first; then its client may try again."""
+"""Runs of a handler that conflicts with other nodes before the client is told to retry."""
 
 CONFLICT_PAUSE_SECONDS = 0.05
-"""The longest pause before such a run: some rounds of consensus, and little of a client's time."""
+"""Maximum backoff before such a run: a few consensus rounds, and short for a waiting client."""
 
 NESTED_RUNS = 100
-"""Runs of a handler on its caller's turn, which cannot run alone; somebody else has won each."""
+"""Runs of a handler under its caller's cell lock, where it cannot run exclusively. Each rerun means
+that another transaction committed.
+"""
 
 EVENT_QUEUE = 100_000
-"""Unread events at which a subscriber is dropped. Subscribers share the events themselves."""
+"""Unread events at which a subscriber is dropped. Subscribers share the event objects."""
 
 EVENT_BACKLOG = 256
 EVENT_BACKLOG_SECONDS = 30.0
-"""A subscriber that has more unread events than that for this long is dropped, too."""
+"""A subscriber that has more than `EVENT_BACKLOG` unread events for this long is also dropped."""
 
 EVENT_HISTORY = 1_000
-"""The last events, kept for clients that lost their connection and come back."""
+"""Recent events retained for clients that reconnect."""
 
 HTTP_TIMEOUT_MS = 30_000
-"""How long `http_request` waits for a whole answer, unless the program says otherwise: a handler
-must not hang on a peer that never answers."""
+"""Default timeout of `http_request` for the whole response, so that a handler cannot hang on a peer
+that never responds.
+"""
 
 HTTP_BODY = 10 * 1024 * 1024
-"""Bytes of an answer that becomes a value in memory."""
+"""Maximum bytes of a response that is read into memory."""
 
 HTTP_FILE = 1024 * 1024 * 1024
-"""Bytes of an answer that goes into a file."""
+"""Maximum bytes of a response that is saved to a file."""
 
 HTTP_REDIRECTS = 5
 
 HTTP_CONNECTIONS = 100
-"""Outgoing HTTP connections at a time; further requests wait for one."""
+"""Maximum concurrent outgoing HTTP connections; further requests wait."""
 
 HTTP_KEPT_SECONDS = 15
-"""How long a connection is kept that nobody uses; servers close theirs soon after."""
+"""How long an idle connection stays open; servers close theirs soon after."""
 
 HISTORY_KEEP = 1_000
-"""Transitions that are kept for one entity. All are shown at once, and are sent to a new node in
-one message."""
+"""Transitions retained per entity. They are all displayed at once, and sent to a new node in one
+message.
+"""
 
 TIMER_RETRY_MS = 500
-"""How soon a timer that another node may yet have to run is looked at again."""
+"""Delay before rechecking a timer that another node may still have to run."""
 
 CLOCK_LOOK_MS = 60_000
-"""How often a timer that waits for a time of the calendar looks at the clock, which may have been
-set, or the machine asleep."""
+"""How often a calendar timer rechecks the clock, in case it was set or the machine was suspended.
+"""
 
 KEPT_INTERVAL_MS = 5_000
-"""From this interval on each run of an `every` stores its next due time, also when the block has
-written nothing: a block that polls more often would else keep the disk busy for nothing."""
+"""An `every` with at least this interval stores its next due time after each run, even if the block
+wrote nothing. For shorter intervals that would keep the disk needlessly busy.
+"""
 
 STAYS_AT_ONCE = 1_000
-"""Entities that an `after` of a state looks up or notes together: a bound on one transaction."""
+"""Entities that a state timeout looks up or records per batch, which bounds one transaction."""
 
 STAY_RETRY_MS = 1_000
-"""When an `after` of a state that has failed is tried again; each further time takes twice as long,
-up to `STAY_RETRY_MOST_MS`."""
+"""Delay before a failed state timeout is retried. It doubles with each retry, up to
+`STAY_RETRY_MOST_MS`.
+"""
 
 STAY_RETRY_MOST_MS = 3_600_000
 
 ADOPT_MS = 3_600_000
-"""How often entities are looked for whose coming into a state nobody has noted, as nodes with an
-older program do not."""
+"""How often to scan for entities that entered a state without the time being recorded, as happens
+on nodes that run an older program.
+"""
 
 BATCH_TRANSACTIONS = 1024
-"""Transactions in one group commit: bounds the time of one SQLite transaction."""
+"""Maximum transactions per group commit, which bounds the duration of one SQLite transaction."""
 
 JOIN_TURNS = 4
-"""Turns of the event loop for which a group that grows waits for more commits to join it."""
+"""Event loop iterations for which a growing group waits for more commits."""
 
 SPANS = 64
 SPAN_KEYS = 1_000
-"""How many parts of strong tables, with how many rows in all, a transaction tells the log that it
-has read. Who reads more counts as having read whole tables: proposals stay small."""
+"""Maximum ranges of strong tables, and total rows in them, that a proposal lists as read. A
+transaction that reads more counts as having read whole tables, which keeps proposals small.
+"""
 
 SPAN_CHANGES = 2_000
-"""With so many rows that were written while a proposal was under way its spans are compared, by
-each replica. If there are more it runs again. All replicas must have the same number."""
+"""Maximum rows written while a proposal was in flight that each replica checks against its ranges.
+With more, the transaction runs again. The value must be the same on all replicas.
+"""
 
 STRONG_ROWS = 25_000
-"""Keys of strong memory that one transaction may write: each node applies it at once, and serves
-nobody else meanwhile. This many take about half a second."""
+"""Maximum keys of strong memory that one transaction may write. Each node applies them in one step
+and serves nothing else meanwhile; this many take about half a second.
+"""
 
 STRONG_BYTES = 10 * 1024 * 1024
-"""What a transaction on strong memory may have in the log, what it has read included: the longest
-request body, and some room. Each node copies and stores it several times on its way."""
+"""Maximum size of a strong transaction in the log, including its reads: the largest request body
+plus some headroom. Each node copies and stores it several times.
+"""
 
 REPLICATED_BYTES = 48 * 1024 * 1024
-"""What a transaction on eventual or causal memory may send: it travels in one message of at most
-64 MiB, and older versions know no other way."""
+"""Maximum bytes that a transaction on eventual or causal memory may replicate. It travels in one
+message of at most 64 MiB, and older versions support nothing else.
+"""
 
 SMALLER_STEPS = "write it in steps, by `each 1000 item in items { … }`"
-"""What to do about a transaction that is too large: said at the end of the error."""
+"""The advice appended to the error for a transaction that is too large."""
 
 INLINE_COMMIT_SECONDS = 0.001
-"""Commits run on the event loop while they are faster than this, which costs less than a thread
-and its fight for the interpreter's lock; else in a thread."""
+"""Commits faster than this run on the event loop, which is cheaper than a thread contending for the
+GIL. Slower commits run in a thread.
+"""
 
 NEAR_RUNS = 32
-"""A handler of sharded memory that has run so often, and never asked another node, is run where its
-request is read. If it has to ask after all, it begins anew in a task, and stays there."""
+"""After this many runs without a remote read, a handler on sharded memory runs inline where its
+request is read. If it then needs another node, it restarts in a task and runs in tasks from then
+on.
+"""
 
 LONE_REQUESTS = 4
-"""A connection that has sent so many requests with none of others between has a node for itself."""
+"""After this many consecutive requests from one connection, it counts as the node's only client."""
 
 LONE_COMMIT_SECONDS = 0.01
-"""Its commits run where its requests are read while they are faster than this: a thread would keep
-the event loop free for nobody, and whoever comes next waits no longer than this."""
+"""The commits of an only client run inline while they are faster than this. A thread would free the
+event loop for no one, and the next client waits at most this long.
+"""
 
 INLINE_PROBE = 32
-"""Every so many groups, one may take ten times as long on the event loop, to see whether commits
-are quick again: a rare short pause, against staying slow for ever."""
+"""One group in this many may take ten times as long on the event loop, to probe whether commits are
+fast again. A rare short pause is better than staying slow forever.
+"""
 
 VERSIONS_PER_SLOT = 10_000
-"""Previous values kept for a [versioned] slot; the oldest go first."""
+"""Previous values retained for a [versioned] slot; the oldest are dropped first."""
 
 VERSIONS_TRIMMED = 100
-"""In a cluster so many previous values go at once, as each time all keys are looked at."""
+"""Previous values dropped per batch in a cluster, where each trim scans all keys."""
 
 COLLECT_AFTER = (10_000, 4, 100)
-"""A server's thresholds for the collection of cyclic garbage (objects, collections, collections):
-more than requests under way hold at a time; all objects are looked at once in four million.
-The second kind goes through what has stayed of the first: more of it would be a long pause."""
+"""A server's garbage collection thresholds (objects, collections, collections).
+
+The first exceeds what in-flight requests hold at a time, and a full collection happens once in four
+million objects. The second generation scans the survivors of the first, so a higher second
+threshold would mean a long pause.
+"""
 
 COLLECT_ROWS = 40_000
-"""Beside tables on disk, young objects are looked at after so many written rows: as many as the
-second kind of collection goes through otherwise."""
+"""With tables on disk, young objects are collected after this many written rows: as many as a
+second-generation collection normally scans.
+"""
 
 FAILED_RANGES = 64
-"""Failed commits remembered for transactions that had read their effects."""
+"""Failed commits remembered for transactions that read their effects."""
 
 LOCK_WAIT_MS = 2_000
-"""How long to wait for another process to leave the data directory: covers a quick restart."""
+"""How long to wait for another process to release the data directory; covers a quick restart."""
 
 SWEEP_SECONDS = 30.0
-"""Pause between two sweeps of expired entries; reads never see them in any case."""
+"""Interval between sweeps of expired entries. Reads never return expired entries in any case."""
 
 PROPERTY_CASES = 1_000
-"""A range with no more values is tried whole, however few samples were asked for: that takes well
-under a second, and what holds then holds."""
+"""A range of at most this many values is tested exhaustively, however few samples were requested.
+That takes well under a second and makes the result conclusive.
+"""
 
 PROPERTY_SAMPLES = 1_000_000
-"""Samples of one property test: a mistyped count must not run for days."""
+"""Maximum samples per property test, so that a mistyped count does not run for days."""
 
 ROWS_PER_TURN = 2_000
-"""Rows that a node which starts reads before it looks after its connections: some milliseconds."""
+"""Rows that a starting node reads before it yields to its connections: a few milliseconds."""
 
 STATES_BESIDE_DISK = 30_000
-"""A node with a table on disk leaves the states of a lifecycle there, too, if there are more at its
-start: so many are read in a fifth of a second."""
+"""A node with a table on disk also leaves a state machine's states on disk if there are more than
+this at startup. This many load in a fifth of a second.
+"""
 
 ROWS_PER_PAGE = 1_000
-"""Rows that are read at once of a table that lies on disk."""
+"""Rows per read from a table on disk."""
 
 PAGE_BYTES = 256 * 1024
-"""About so much is read at once by who goes through all rows of such a table: fewer rows where
-they are large."""
+"""Approximate bytes per read in a full scan of a table on disk, so large rows make shorter pages.
+"""
 
 CLEARED_BYTES = 512 * 1024
-"""Rows of about so many bytes are deleted at once of a table that a snapshot has replaced: the node
-does nothing else meanwhile."""
+"""Approximate bytes of rows deleted per batch from a table that a snapshot replaced. The node does
+nothing else meanwhile.
+"""
 
 KEYS_AT_ONCE = 32
-"""Keys whose rows one statement reads. Each number of them is a statement to be kept prepared."""
+"""Maximum keys read by one statement. Each key count needs its own prepared statement."""
 
 READ_WAIT_SECONDS = 0.05
-"""For so long a read waits for a write of the database before it looks after something else."""
+"""How long a read waits for a database write before it yields to other work."""
 
 CACHE_BYTES = 256 * 1024 * 1024
-"""What stored tables take in memory, unless `[storage] cache` says otherwise."""
+"""Memory for stored tables, unless `[storage] cache` overrides it."""
 
 DATABASE_CACHE_KIB = 16 * 1024
-"""Pages of the database that are kept in memory: the ways to ten million rows take half of it."""
+"""Size of the database's page cache. The interior pages for ten million rows take half of it."""
 
 CACHE_PARTS = 16
-"""The rows that a table on disk has in memory lie in so many dicts. Python builds a dict anew when
-many keys have come and gone, which takes 60 ms for one with all of them."""
+"""Number of dicts across which the cached rows of a table on disk are split. Python rebuilds a dict
+after many insertions and deletions, which would take 60 ms for a single dict.
+"""
 
 ADMITTED_EVERY = 7
-"""A full cache takes the rows of one in so many reads by index, so that those get in which are
-asked for again and again. A prime: questions that take turns all have their chance."""
+"""A full cache admits the rows of one in this many index reads, so that frequently read rows get
+in. The number is prime so that alternating queries all get a chance.
+"""
 
 CACHE_LEAST = 1024 * 1024
-"""The smallest bound that one can ask for."""
+"""The smallest cache size that can be configured."""
 
 ENDS_INDEXED_ROWS = 30_000
-"""From so many rows on a table whose entries end gets the index that it will need on disk: to make
-it later, at once, would hold the node up."""
+"""Row count at which a table with expiring entries gets the index that it will need on disk.
+Building it later in one step would stall the node.
+"""
 
 ENDED_AT_ONCE = 200
-"""Entries of a table on disk that one write deletes when their time is over, in up to 20 ms; others
-wait unseen."""
+"""Expired entries that one write deletes from a table on disk, in up to 20 ms. The rest remain
+invisible until they are deleted.
+"""
 
 STORED_DEPTH = 200
-"""Nesting of a value in a persistent slot: what is written can be read with any stack."""
+"""Maximum nesting of a value in a persistent slot, so that it can be read with any stack size."""
 
 DELEGATE_PREFIXES = 512
-"""Repetitions of `delegate error: ` in a message: endless delegation must not grow it for ever."""
+"""Maximum repetitions of `delegate error: ` in a message, which bounds it in endless delegation."""
 
 WORKERS = 2
-"""Passwords that are hashed at once: each takes a processor, and 16 MiB."""
+"""Passwords hashed concurrently; each takes a CPU core and 16 MiB."""
 
 PYTHON_MS = 60_000
-"""A call of a function of Python, unless its handler names another limit."""
+"""Timeout for a call of a Python function, unless its handler sets another."""
 
 PYTHON_LOAD_SECONDS = 60.0
-"""Loading its module the first time, with all that this imports."""
+"""Timeout for the first import of a Python function's module, including its own imports."""
 
 PYTHON_THREADS = 64
-"""Functions of Python that run in threads at once: most of them wait. One that never ends keeps its
-thread for ever."""
+"""Python functions that run in threads concurrently; most of them are waiting. A function that
+never returns holds its thread forever.
+"""
 
 STORED_CALLS = 1_000_000
-"""Calls that wait in the outbox of a cell: about a gigabyte. Who stores more than are carried out
-has to hear of it."""
+"""Maximum jobs in a cell's outbox: about a gigabyte. A program that enqueues jobs faster than they
+run must get an error.
+"""
 
 STORED_ERROR = 1_000
-"""Characters of an error that a stored call keeps, for a person to read."""
+"""Characters of an error message that a job stores for the operator."""
 
 CALLS_AT_ONCE = 256
-"""Stored calls that run at once on a node: each may have a connection, and a process has 1024."""
+"""Maximum concurrent jobs per node. Each may hold a connection, and a process has 1024 descriptors.
+"""
 
 CALL_RETRY_SECONDS = 1.0
-"""Until a stored call looks again whether the node can commit: that is no failure of the call."""
+"""Delay before a job rechecks whether the node can commit. This is not a failure of the job."""
 
 CLOCK_SECONDS = 60.0
-"""The longest sleep before the time is looked at again: a wall clock may be set."""
+"""Longest sleep before the time is checked again, since the wall clock may be set."""
 
 CLOCK_BACK_MS = 1_000
-"""A wall clock that was put back by more makes the dispatcher look at all calls again."""
+"""If the wall clock moves back by more than this, the dispatcher rescans all jobs."""
 
 GRACE_SECONDS = 30.0
-"""How long stored calls that run may go on when the node stops, unless `[serve] grace` says more or
-less."""
+"""How long running jobs may continue at shutdown, unless `[serve] grace` overrides it."""
 
 CALLS_SHOWN = 1_000
-"""Stored calls that a node tells a person of at once: what lies deeper comes up when these are
-mended."""
+"""Maximum jobs that a node lists for an operator. The rest appear once these are resolved."""
 
 ARGUMENT_SHOWN = 80
-"""Characters of an argument that are shown with them."""
+"""Characters of each argument shown in that list."""
 
 DUTY_SECONDS = 0.5
-"""How soon a node of a cluster sees that stored calls of others are its own now."""
+"""How soon a cluster node notices that it has become the owner of other nodes' jobs."""
 
 ERRORS_KEPT = 200
-"""Places where errors arise that are told apart; of more, those go that have been quiet longest."""
+"""Distinct error locations that are tracked; beyond this, the least recently seen are dropped."""
 
 ERROR_SHOWN = 300
-"""Characters of an error's text that are kept beside its count."""
+"""Characters of an error message retained with its count."""
 
 MARK_SECONDS = 10.0
 RECENT_SECONDS = 300.0
-"""Rates and latencies are those of the last five minutes, by marks every ten seconds."""
+"""Rates and latencies cover the last five minutes, from snapshots taken every ten seconds."""
 
 TAKE_OVER_MS = 3_000
-"""How long a node waits that comes to carry out calls of which only so many may run at a time: who
-did so before has seen by then that it does no more, and has given up what it had under way."""
+"""How long a node waits after taking over jobs with a concurrency limit. By then the previous owner
+has noticed the change and abandoned its running jobs.
+"""
 
 INDEXED_ROWS = 256
-"""From so many rows on a slot keeps the indexes of its questions: fewer are read as quickly."""
+"""Row count from which a slot maintains indexes for its queries; fewer rows scan just as fast."""
 
 PREPARED_STATEMENTS = 100
-"""Statements of SQL that the database keeps prepared, and the indexes of each table."""
+"""Prepared SQL statements cached by the database, and by the indexes of each table."""
 
 INDEX_CACHE_KIB = 16 * 1024
-"""Memory for the indexes of one table that lies on disk."""
+"""Memory for the indexes of one table on disk."""
 
 INDEX_PAUSE_SECONDS = 1.0
-"""Until a node looks again whether a table needs indexes."""
+"""Interval at which a node checks whether a table needs indexes."""
 
 INDEX_CHANGES = 200
-"""The file of an index takes so many changes of rows at once."""
+"""Row changes written to an index file per batch."""
 
 INDEX_LOG_BYTES = 1024 * 1024
-"""Its log is given up beyond this size while no write succeeds."""
+"""An index's redo log is abandoned if it exceeds this size while no write succeeds."""
 
 INDEX_SHARE = 8
-"""What more than one row in so many may answer is not asked of an index: all are read."""
+"""A query that may match more than one row in this many uses a full scan instead of an index."""
 
 STAYS_KNOWN = 256
-"""Entities that have left a state last: they tell how long one usually stays there."""
+"""Number of recent exits from a state that form the baseline for the usual time in that state."""
 
 STAYS_LEAST = 5
-"""With fewer nobody can say what is usual."""
+"""Minimum number of exits needed for a baseline."""
 
 LATE_FACTOR = 10
 LATE_LEAST_MS = 60_000
-"""An entity is late after ten times what 95 % of the others have taken, and a minute at least."""
+"""An entity is overdue after ten times the 95th percentile of the others, and at least a minute."""
 
 LATE_COUNTED = 10_000
 LATE_SHOWN = 5
-"""Late entities that are counted and named: a look at them must not hold up calls."""
+"""Maximum overdue entities that are counted and listed, so that the check does not delay calls."""
 
 BACKLOG_BYTES = 16 * 1024 * 1024
 BACKLOG_MS = 86_400_000
-"""Lines of histories go from their pages to their shelves when so many bytes have followed them, or
-after once or twice that time. That bounds their memory, and what a start has to read."""
+"""History lines move from buffer pages to archive shelves once this many bytes have followed them,
+or after one to two times this duration. That bounds their memory and the reads at startup.
+"""
 
 BACKLOG_PAGE_BYTES = 500
-"""What a page counts for besides its lines: a start reads about so many in the time for one row."""
+"""Overhead charged per page in addition to its lines: startup reads about this many bytes in the
+time that one row takes.
+"""
 
 BACKLOG_LOOSE_BYTES = 256 * 1024
-"""So many bytes of pages are sorted by shelf at once, in some ms: page by page takes longer."""
+"""Bytes of pages sorted by shelf in one batch, in a few milliseconds; page by page is slower."""
 
 BACKLOG_SHELF_BYTES = 48 * 1024
-"""With so many bytes waiting for it, a shelf gets them at once."""
+"""Pending bytes at which a shelf is written immediately."""
 
 BACKLOG_FEW = 8
 BACKLOG_WORK_BYTES = 128 * 1024
-"""A group of commits serves so many shelves, or fewer that have so many bytes, unless it brings
-more itself. So no write takes long."""
+"""A group commit flushes this many shelves, or fewer that total this many bytes, unless it adds
+more itself. This keeps every write short.
+"""
 
 BACKLOG_PAGES = 32
-"""Pages that nobody needs are deleted when there are so many: they lie side by side in the file."""
+"""Unused pages are deleted in batches of this many, since they are adjacent in the file."""
 
 SHELF_BYTES = 64 * 1024
 SHELF_ROWS = 16
-"""A shelf that keeps more bytes is divided, and one with more rows is made one row: all of it is
-read for the history of one entity."""
+"""A shelf with more bytes is split, and one with more rows is merged into one row, because reading
+one entity's history reads the whole shelf.
+"""
 
 SHELF_SWEPT = 256
-"""Rows of shelves whose age a sweep looks at."""
+"""Shelf rows whose age one sweep checks."""
 
 LACKING_HISTORIES = 50_000
 ASKED_HISTORIES = 64
-"""Histories with a gap that a node remembers, and those that it asks for at once."""
+"""Histories with a gap that a node tracks, and the number that it requests at once."""
 
 RECOUNT_MS = 600_000
-"""The states of a lifecycle on disk are read for those who wait longest no more often than this."""
+"""Minimum interval between scans of a state machine on disk for its longest-waiting entities."""
 
 MIXED_MS = 5_000
-"""By so much entities may be out of order before those of a state are sorted anew."""
+"""How far out of order the entities of a state may be before they are sorted again."""
 
 ATTENTION_MS = 900_000
-"""Errors of a handler are shown as long as the last one is no older."""
+"""A handler's errors are shown for this long after the most recent one."""
 
 REFUSALS_LEAST = 5
 REFUSALS_SHARE = 0.02
-"""In the last minutes so many calls, and such a part of them, have to be refused to be shown."""
+"""Minimum count and fraction of recent calls that must be rejected for rejections to be shown."""
 
 LAG_SHOWN_MS = 5_000
-"""A node that is so far behind is shown; less is the usual pace of a network."""
+"""Replica lag from which a node is shown as lagging; less is normal network delay."""
 
 CHANGES_SHOWN = 40
 
 DATA_SHOWN = 4_000
-"""Characters of a value that are shown with its entity."""
+"""Characters of a value shown with its entity."""

@@ -1,4 +1,4 @@
-"""Text from outside, made fit for one line of a log."""
+"""Escaping of untrusted text for log lines."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ _SHOWN = 2000
 
 SECRET = "passw|secret|token|api_?key"
 SECRET_NAME = re.compile(SECRET, re.IGNORECASE)
-"""What is named like this is neither logged nor shown."""
+"""Matches the names of values that are never logged or displayed."""
 
 HIDDEN = "…"
 
 
 def printable(text: str) -> str:
-    """One line of plain text: control characters escaped, so that no client forges a line."""
+    """Truncate `text` and escape its control characters, so that a client cannot forge log lines."""
     shown = text if len(text) <= _SHOWN else f"{text[:_SHOWN]}…"
     return _CONTROL.sub(lambda found: found.group().encode("unicode_escape").decode(), shown)

@@ -1,6 +1,6 @@
-"""The threads on which handlers run: how deep their stacks are, also under `ulimit`.
+"""Stack sizes of the threads that run handlers, taking `ulimit` into account.
 
-A Soma activation is a Python frame, at times with C frames between (a lambda inside `map`).
+A Soma call is one Python frame, sometimes with C frames in between (a lambda inside `map`).
 """
 
 from __future__ import annotations
@@ -10,29 +10,29 @@ import threading
 from contextlib import suppress
 
 STACK_BYTES = 512 * 1024 * 1024
-"""Address space, not memory: only what a deep recursion touches is ever used."""
+"""This is address space, not memory: only the pages that a deep recursion touches are used."""
 RECURSION_LIMIT = 220_000
-"""Frames that such a stack holds."""
+"""Frames that fit in a stack of `STACK_BYTES`."""
 _SHARE = 16
-"""Where `ulimit` bounds the address space, the stack takes one part in so many."""
+"""If `ulimit` bounds the address space, the stack takes one part in this many."""
 _M_ARENA_MAX = -8
-"""The option of `mallopt` for the number of heaps."""
+"""The `mallopt` parameter for the maximum number of arenas."""
 
 
 def stack_bytes() -> int:
-    """The size of the stack on which handlers run."""
+    """Return the stack size for threads that run handlers."""
     bounds = (resource.getrlimit(kind)[0] for kind in (resource.RLIMIT_AS, resource.RLIMIT_DATA))
     shares = [bound // _SHARE >> 20 << 20 for bound in bounds if bound != resource.RLIM_INFINITY]
     return min([STACK_BYTES, *shares])
 
 
 def recursion_limit() -> int:
-    """The frames that this stack holds."""
+    """Return the number of frames that fit in a stack of `stack_bytes()`."""
     return RECURSION_LIMIT * stack_bytes() // STACK_BYTES
 
 
 def start_deep(thread: threading.Thread) -> None:
-    """Starts it with such a stack."""
+    """Start `thread` with a stack of `stack_bytes()`."""
     if resource.getrlimit(resource.RLIMIT_AS)[0] != resource.RLIM_INFINITY:
         _share_one_heap()
     before = threading.stack_size(stack_bytes())
@@ -43,8 +43,8 @@ def start_deep(thread: threading.Thread) -> None:
 
 
 def _share_one_heap() -> None:
-    """Else glibc reserves 64 MiB of address space for each thread, and hardly uses them."""
-    with suppress(ImportError, OSError, AttributeError):  # other libraries do not
+    """Stop glibc from reserving 64 MiB of mostly unused address space for each thread."""
+    with suppress(ImportError, OSError, AttributeError):  # only glibc needs this
         import ctypes
 
         ctypes.CDLL(None).mallopt(_M_ARENA_MAX, 1)

@@ -1,4 +1,4 @@
-"""The due times of schedules, and their runs that the nodes of a cluster agree on."""
+"""Due times of schedules, and the scheduled runs that the nodes of a cluster agree on."""
 
 from __future__ import annotations
 
@@ -8,20 +8,23 @@ from typing import NamedTuple
 DUE = ".#due"
 
 RESTORED_TICKS = "ticks"
-"""The system table in which a restore leaves the last due time that each strong schedule served."""
+"""The system table in which a restore records the last due time that each strong schedule served.
+"""
 BACKUP_TIME = "#backup"
-"""Its only row if the backup does not have these times: when the backup was taken."""
+"""The key of that table's only row if the backup lacks those times; it holds the backup's time."""
 
 
 def due_table(cell: str) -> str:
-    """The table with the due times of the cell of that path, ms since the epoch."""
+    """Return the name of the table that holds a cell's due times, in ms since the Unix epoch."""
     return cell + DUE
 
 
 class Tick(NamedTuple):
-    """One run of a schedule in a cell with consensus: when it was due (ms since the epoch), in
-    which term of leadership it runs, and which due time had been served last when that was decided
-    (0: none; -1: it does not matter)."""
+    """One run of a schedule in a cell that uses consensus.
+
+    `due` is in ms since the Unix epoch, and `term` is the leadership term in which it runs. `since`
+    is the last due time served when the run was decided (0: none; -1: do not check).
+    """
 
     schedule: str
     due: int
@@ -30,9 +33,9 @@ class Tick(NamedTuple):
 
 
 TICK: ContextVar[Tick | None] = ContextVar("somart_tick", default=None)
-"""The tick that is running, for the engine that commits it."""
+"""The running tick, for the engine that commits it."""
 
 
 def operator_actions_table(cell: str) -> str:
-    """The name of the table with what people have done to timers and stored calls of a cell."""
+    """Return the name of the table that records operator actions on a cell's timers and jobs."""
     return f"{cell}.#steering"
