@@ -1,7 +1,7 @@
-"""The one exception of Soma programs, and how Python's own exceptions become it.
+"""The exception type of Soma programs, and the translation of Python exceptions into it.
 
-`str(error)` is the text that a program sees in `.error` of `try`, and that the terminal shows after
-`error: ` (core §3.13). `kind` tells the sources apart, for programs that handle errors from Python.
+`str(error)` is the message that a program sees in the `.error` of a `try`, and that the terminal
+prints after `error: `. `kind` classifies the error for Python callers.
 """
 
 from __future__ import annotations
@@ -19,23 +19,23 @@ REQUIRE_FAILED = "RequireFailed"
 STACK_OVERFLOW = "StackOverflow"
 INTERNAL = "Internal"
 CONFLICT = "Conflict"
-"""What the handler read kept changing: nothing has happened, try again."""
+"""The data that the handler read kept changing. Nothing was committed; retry."""
 NO_QUORUM = "NoQuorum"
-"""Too few members can be reached: nothing has happened, try again later."""
+"""Too few members are reachable. Nothing was committed; retry later."""
 DEPOSED = "Deposed"
-"""A tick came too late: another node has served its due time."""
+"""A timer tick came too late: another node has already served its due time."""
 UNAVAILABLE = "Unavailable"
-"""Who has the data cannot be reached: nothing has happened, try again later."""
+"""The nodes that hold the data are unreachable. Nothing was committed; retry later."""
 UNKNOWN = "Unknown"
-"""No answer from a quorum in time: the write may have happened, or may still happen."""
+"""No quorum responded in time. The write may have committed, or may still commit."""
 STORAGE = "StorageError"
-"""The disk, or what is stored there, is not as it should be."""
+"""The disk failed, or the stored data is damaged."""
 
 TOO_LARGE = "TooLarge"
-"""More than one transaction may send to other nodes: nothing has happened, and never will so."""
+"""The transaction is too large to replicate. Nothing was committed, and a retry cannot succeed."""
 
 FINAL = "Final"
-"""What nobody can take back, in a call that is to leave nothing behind: it has not been done."""
+"""A call that must leave no effects attempted an irreversible action, which was not performed."""
 
 _HARMLESS = frozenset({CONFLICT, NO_QUORUM, DEPOSED, UNAVAILABLE, TOO_LARGE})
 
@@ -44,15 +44,17 @@ class SomaError(Exception):
     """A run-time error of a Soma program."""
 
     status: int | None = None
-    """The HTTP status that answers it, where it is known better than by `kind`."""
+    """The HTTP status of the response, if it is more specific than `kind` implies."""
     value: Any = None
-    """What a `require … else STATUS VALUE` tells the caller, None for other errors."""
+    """The VALUE of a failed `require … else STATUS VALUE`; None for other errors."""
     stored: int | None = None
-    """Of a step of `each`: how many items those before it have stored, to go on from there. Of its
-    own items none are, unless `kind` is UNKNOWN."""
+    """For a failed batch of `each`, the number of items that earlier batches committed, which is
+    where to resume. None of the failed batch's items are committed, unless `kind` is UNKNOWN.
+    """
 
     partial = False
-    """Part of the call has happened: it was several transactions, and not the first has failed."""
+    """Whether the call took partial effect: it ran as several transactions and a later one failed.
+    """
 
     def __init__(self, message: str, kind: str = TYPE) -> None:
         super().__init__(message)
@@ -61,22 +63,26 @@ class SomaError(Exception):
 
     @property
     def definite(self) -> bool | None:
-        """Of an error of a cluster: True when it is certain that nothing has happened, and the call
-        can be repeated (in smaller steps if it was too large), False when the writes may have
-        happened or may still happen. None for errors of the program: they undo what the handler
-        did, and repeating it would not help. False whenever part of the call has happened."""
+        """Whether the call is known not to have committed.
+
+        True for a cluster error after which the call can be retried (in smaller batches if it was
+        too large). False if the writes may have committed or may still commit, or if the call took
+        partial effect. None for program errors, which roll the handler back and would recur on a
+        retry.
+        """
         if self.kind == UNKNOWN or self.partial:
             return False
         return True if self.kind in _HARMLESS else None
 
 
 def type_error(message: str) -> SomaError:
-    """An error whose text is the bare message: the usual kind."""
+    """Return an error of the default kind, with `message` as its whole text."""
     return SomaError(message)
 
 
 def invalid_value(message: str) -> SomaError:
-    """A builtin cannot read the data it was given. The response is 422, as for a parameter."""
+    """Return the error for data that a builtin cannot read. The status is 422, as for a parameter.
+    """
     error = SomaError(message)
     error.status = 422
     return error
@@ -87,7 +93,7 @@ def undefined_variable(name: str) -> SomaError:
 
 
 def undefined_function(name: str, suggestion: str | None = None) -> SomaError:
-    """A call that no builtin and no handler answers (builtins §1.4)."""
+    """Return the error for a call that matches no builtin and no handler."""
     hint = f" (did you mean '{suggestion}'?)" if suggestion is not None else ""
     return SomaError(f"undefined function: {name}{hint}", UNDEFINED_FUNCTION)
 
@@ -98,12 +104,12 @@ def no_handler(signal: str, cell: str) -> SomaError:
 
 
 def require_failed(message: str) -> SomaError:
-    """A broken `require`, `ensure`, invariant or transition."""
+    """Return the error for a failed `require`, `ensure`, invariant or transition."""
     return SomaError(f"require failed: {message}", REQUIRE_FAILED)
 
 
 def illegal_transition(message: str) -> SomaError:
-    """A transition that the lifecycle does not allow from where the instance is."""
+    """Return the error for a transition that is not allowed from the entity's current state."""
     error = require_failed(message)
     error.status = 409
     return error
@@ -114,7 +120,7 @@ def stack_overflow() -> SomaError:
 
 
 def too_large(size: str, most: str) -> SomaError:
-    """A transaction that other nodes could not take without harm; both texts have a unit."""
+    """Return the error for a transaction too large to replicate. Both arguments include a unit."""
     return SomaError(
         f"the transaction is too large: it writes {size}, and {most} are the most; "
         f"{limits.SMALLER_STEPS}",
@@ -123,13 +129,15 @@ def too_large(size: str, most: str) -> SomaError:
 
 
 def too_many_bytes(size: int, most: int) -> SomaError:
-    """The same for what is measured in bytes."""
+    """Return the `too_large` error for sizes given in bytes."""
     return too_large(f"{size / 2**20:.1f} MiB", f"{most / 2**20:.0f} MiB")
 
 
 def wrong_arity(name: str, expected: int, got: int, least: int | None = None) -> SomaError:
-    """A handler called with the wrong number of arguments (core §3.8). `least` is how many it needs
-    where those at the end may be left out."""
+    """Return the error for a call with the wrong number of arguments.
+
+    `least` is the minimum number if trailing parameters are optional.
+    """
     bound = ""
     if least is not None and least < expected:
         expected, bound = (least, "at least ") if got < least else (expected, "at most ")
@@ -138,7 +146,9 @@ def wrong_arity(name: str, expected: int, got: int, least: int | None = None) ->
 
 
 def several_transactions(name: str) -> SomaError:
-    """A handler with an `each`, called by another one, whose transaction would end halfway."""
+    """Return the error for calling a handler that contains `each` from another handler, whose
+    transaction would be committed halfway.
+    """
     return SomaError(
         f"{name}() has an `each`, and so is several transactions: it can be called from outside"
         " only, not by another handler"
@@ -146,11 +156,11 @@ def several_transactions(name: str) -> SomaError:
 
 
 def unsupported(name: str, family: str) -> SomaError:
-    """A function of the prototype that programs may name but not call."""
+    """Return the error for a function of the prototype that programs may name but not call."""
     return SomaError(f"{name}() is not supported: {family} are not part of Soma")
 
 
-# What `try` catches: errors of the program. Faults of the runtime itself are not among them.
+# The exceptions that `try` catches: program errors, but not faults in the runtime itself.
 FAILURES: tuple[type[Exception], ...] = (
     SomaError,
     RecursionError,
@@ -163,7 +173,7 @@ _QUOTED_NAME = re.compile(r"'(\w+)'")
 
 
 def as_soma_error(exc: BaseException) -> SomaError:
-    """The error that a program sees for any exception; the original stays as `__cause__`."""
+    """Convert any exception to the error that a program sees, with the original as `__cause__`."""
     if isinstance(exc, SomaError):
         return exc
     error = _translate(exc)
@@ -174,12 +184,12 @@ def as_soma_error(exc: BaseException) -> SomaError:
 def _translate(exc: BaseException) -> SomaError:
     if isinstance(exc, RecursionError):
         return stack_overflow()
-    if isinstance(exc, NameError):  # also UnboundLocalError, which does not carry its name
+    if isinstance(exc, NameError):  # includes UnboundLocalError, which has no `name`
         found = _QUOTED_NAME.search(str(exc))
         name = exc.name or (found.group(1) if found else str(exc))
-        # The compiler appends "_" to names that Python or the runtime needs, or that end in one.
+        # The compiler appends "_" to names that Python or the runtime reserves, or that end in "_".
         return undefined_variable(name[:-1] if name[1:].endswith("_") else name)
-    if isinstance(exc, IndexError):  # of a buffer: native handlers use Python's own indexing
+    if isinstance(exc, IndexError):  # native handlers index buffers with Python's own indexing
         return SomaError("buffer index out of range")
     if isinstance(exc, MemoryError):
         return SomaError("out of memory", INTERNAL)

@@ -1,6 +1,6 @@
-"""What generated code calls for operators whose kinds are known only at run time.
+"""The operators that generated code calls when operand types are known only at run time.
 
-The rules are those of core §3.3-3.13. The first line of each operator is its common case.
+See docs/reference/language.md for the rules. Each operator tests its common case first.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ __all__ = [
 
 
 def add(a: Value, b: Value) -> Value:
-    """`a + b`"""
+    """Evaluate `a + b`."""
     kind = type(a)
     if kind is type(b) and (kind is int or kind is str or kind is float):
         return a + b
@@ -87,7 +87,7 @@ def add(a: Value, b: Value) -> Value:
 
 
 def sub(a: Value, b: Value) -> Value:
-    """`a - b`"""
+    """Evaluate `a - b`."""
     kind = type(a)
     if kind is type(b) and (kind is int or kind is float):
         return a - b
@@ -95,7 +95,7 @@ def sub(a: Value, b: Value) -> Value:
 
 
 def mul(a: Value, b: Value) -> Value:
-    """`a * b`"""
+    """Evaluate `a * b`."""
     kind = type(a)
     if kind is type(b) and (kind is int or kind is float):
         return a * b
@@ -103,45 +103,45 @@ def mul(a: Value, b: Value) -> Value:
 
 
 def div(a: Value, b: Value) -> Value:
-    """`a / b`: Ints with an exact quotient stay Int (core §3.3)."""
+    """Evaluate `a / b`. Two Ints with an exact quotient give an Int."""
     if type(a) is int and type(b) is int:
         return int_div(a, b)
     return divide_slow(a, b)
 
 
 def mod(a: Value, b: Value) -> Value:
-    """`a % b`, with the sign of the left operand."""
+    """Evaluate `a % b`. The result has the sign of the left operand."""
     if type(a) is int and type(b) is int:
         return a % b if a >= 0 and b > 0 else truncated_remainder(a, b)
     return modulo_slow(a, b)
 
 
 def neg(v: Value) -> Value:
-    """`-v`, which is `0 - v`."""
+    """Evaluate `-v` as `0 - v`."""
     return sub(0, v)
 
 
 def assign_div(a: Value, b: Value) -> Value:
-    """`x = x / e`: truncates when both are Ints, so that digit loops end."""
+    """Evaluate the division in `x = x / e`. Two Ints truncate, so that digit loops terminate."""
     if type(a) is int and type(b) is int:
         return truncated_quotient(a, b)
     return divide_slow(a, b)
 
 
 def int_div(a: int, b: int) -> int | float:
-    """`a / b` of Ints."""
+    """Evaluate `a / b` for Ints."""
     if b > 0 and I64_MIN <= a <= I64_MAX and b <= I64_MAX:
         return a / b if a % b else a // b
     return divide_ints(a, b)
 
 
 def int_mod(a: int, b: int) -> int:
-    """`a % b` of Ints."""
+    """Evaluate `a % b` for Ints."""
     return a % b if a >= 0 and b > 0 else truncated_remainder(a, b)
 
 
 def trunc_div(a: int, b: int) -> int:
-    """The quotient of Ints rounded toward zero, always an Int."""
+    """Return the quotient of two Ints, rounded toward zero."""
     return a // b if a >= 0 and b > 0 else truncated_quotient(a, b)
 
 
@@ -149,7 +149,7 @@ def trunc_div(a: int, b: int) -> int:
 
 
 def eq(a: Value, b: Value) -> bool:
-    """`a == b`; unlike kinds are an error, lists and maps compare by structure."""
+    """Evaluate `a == b`. Lists and Maps compare structurally; incompatible types are an error."""
     kind = type(a)
     if kind is type(b) and (kind is int or kind is str or kind is bool or kind is float):
         return a == b  # type: ignore[no-any-return]
@@ -159,7 +159,7 @@ def eq(a: Value, b: Value) -> bool:
 
 
 def ne(a: Value, b: Value) -> bool:
-    """`a != b`"""
+    """Evaluate `a != b`."""
     kind = type(a)
     if kind is type(b) and (kind is int or kind is str or kind is bool or kind is float):
         return a != b  # type: ignore[no-any-return]
@@ -169,7 +169,7 @@ def ne(a: Value, b: Value) -> bool:
 
 
 def lt(a: Value, b: Value) -> bool:
-    """`a < b`; always false when a side is `()`."""
+    """Evaluate `a < b`, which is false if either operand is `()`."""
     kind = type(a)
     if kind is type(b) and (kind is int or kind is str or kind is float):
         return a < b  # type: ignore[no-any-return]
@@ -177,7 +177,7 @@ def lt(a: Value, b: Value) -> bool:
 
 
 def gt(a: Value, b: Value) -> bool:
-    """`a > b`"""
+    """Evaluate `a > b`."""
     kind = type(a)
     if kind is type(b) and (kind is int or kind is str or kind is float):
         return a > b  # type: ignore[no-any-return]
@@ -185,7 +185,7 @@ def gt(a: Value, b: Value) -> bool:
 
 
 def le(a: Value, b: Value) -> bool:
-    """`a <= b`"""
+    """Evaluate `a <= b`."""
     kind = type(a)
     if kind is type(b) and (kind is int or kind is str or kind is float):
         return a <= b  # type: ignore[no-any-return]
@@ -193,7 +193,7 @@ def le(a: Value, b: Value) -> bool:
 
 
 def ge(a: Value, b: Value) -> bool:
-    """`a >= b`"""
+    """Evaluate `a >= b`."""
     kind = type(a)
     if kind is type(b) and (kind is int or kind is str or kind is float):
         return a >= b  # type: ignore[no-any-return]
@@ -201,20 +201,20 @@ def ge(a: Value, b: Value) -> bool:
 
 
 def loose_eq(a: Value, b: Value) -> bool:
-    """`==` in guards of machines, where unlike kinds are unequal (system §2.3)."""
+    """Evaluate `==` in a transition guard, where values of incompatible types are unequal."""
     return equal(a, b)
 
 
 def loose_ne(a: Value, b: Value) -> bool:
-    """`!=` in guards of machines."""
+    """Evaluate `!=` in a transition guard."""
     return not equal(a, b)
 
 
-# --- truth ---------------------------------------------------------------------------------------
+# --- truth values ---------------------------------------------------------------------------------
 
 
 def truthy(v: Value) -> bool:
-    """The one truth rule: false are `false`, `()`, Int 0, `""` and `[]` (core §3.5, rule A)."""
+    """Return the truth value of `v`. False are `false`, `()`, Int 0, `""`, `[]` and empty Bytes."""
     kind = type(v)
     if kind is bool:
         return v  # type: ignore[no-any-return]
@@ -224,35 +224,35 @@ def truthy(v: Value) -> bool:
 
 
 def not_(v: Value) -> bool:
-    """`!v`, of a Bool or an Int."""
+    """Evaluate `!v` for a Bool or an Int."""
     if type(v) is bool or type(v) is int:
         return not v
     raise type_error(f"expected Bool, got {debug(v)}")
 
 
 def constraint(v: Value) -> bool:
-    """Whether a constraint of `require` holds: `v == true`, with that comparison's errors."""
+    """Evaluate a `require` constraint as `v == true`, including that comparison's errors."""
     return eq(v, True)
 
 
 def ensure(v: Value) -> None:
-    """`ensure v`: raises `require failed: …` unless it is true."""
+    """Evaluate `ensure v`: raise `require failed: …` unless `v` is truthy."""
     if not truthy(v):
         raise require_failed("ensure postcondition failed")
 
 
 def refused(status: int, value: Value) -> SomaError:
-    """`require … else STATUS VALUE`: the error that tells the caller both."""
+    """Return the error of `require … else STATUS VALUE`, which carries both to the caller."""
     error = require_failed(f"{text(value)}: constraint violated")
     error.status, error.value = status, value
     return error
 
 
-# --- control -------------------------------------------------------------------------------------
+# --- control flow ---------------------------------------------------------------------------------
 
 
 def iterate(v: Value) -> Iterable[Value]:
-    """What `for` goes over (core §3.7): items, entries, lines, or the value itself once."""
+    """Return the elements that `for` visits: List items, Map entries, lines, or `v` itself once."""
     kind = type(v)
     if kind is list:
         return v  # type: ignore[no-any-return]
@@ -265,50 +265,50 @@ def iterate(v: Value) -> Iterable[Value]:
 
 
 in_steps = Steps
-"""What a handler yields at its `each`: the plan of what is still to be done."""
+"""The plan of remaining work that a handler returns at its `each`."""
 
 
 def matches(v: Value, literal: Value) -> bool:
-    """A literal pattern: equal value; unlike kinds do not match, Int and Float do."""
+    """Match a literal pattern by equality. Different types do not match, except Int and Float."""
     return equal(v, literal)
 
 
 def in_range(v: Value, low: int, high: int) -> bool:
-    """A range pattern, both ends included; Ints and Floats only."""
+    """Match an inclusive range pattern. Only Ints and Floats match."""
     return (type(v) is int or type(v) is float) and low <= v <= high
 
 
 def call(f: Value, argument: Value, name: str = "", meant: str | None = None) -> Value:
-    """`f(argument)` for a variable; `name` is the variable's, `meant` what the error suggests."""
+    """Call the lambda in the variable `name`. If it is not one, the error suggests `meant`."""
     if type(f) is Lambda:
         return f.fn(argument)
     raise undefined_function(name, meant)
 
 
 def uncallable(f: Value, name: str, got: int, meant: str | None = None) -> SomaError:
-    """The error of a call of a variable with another number of arguments than one."""
+    """Return the error for calling a variable with any number of arguments other than one."""
     if type(f) is Lambda:
         return wrong_arity(name, 1, got)
     return undefined_function(name, meant)
 
 
 def propagates(v: Value) -> bool:
-    """Whether `v?` returns from the handler: a Map whose `error` is not `()`."""
+    """Return whether `v?` returns from the handler: `v` is a Map whose `error` is not `()`."""
     return type(v) is dict and v.get("error") is not None
 
 
 def unwrap(v: Value) -> Value:
-    """The value of `v?` when it does not return: the entry `value`, else v itself."""
+    """Return the value of a `v?` that does not propagate: its `value` entry, or else `v` itself."""
     return v.get("value", v) if type(v) is dict else v
 
 
 def succeeded(v: Value) -> Value:
-    """The Map of a `try` that went well."""
+    """Return the result Map of a successful `try`."""
     return {"value": v, "error": None}
 
 
 def failed(error: BaseException) -> Value:
-    """The Map of a `try` that failed; RecursionError and the like get their Soma text."""
+    """Return the result Map of a failed `try`. Python errors get their Soma message."""
     return {"value": None, "error": str(as_soma_error(error))}
 
 
@@ -316,10 +316,10 @@ _NO_FIELDS: Final[dict[str, Value]] = {}
 
 
 def record(name: str, fields: dict[str, Value] = _NO_FIELDS, /, **more: Value) -> Value:
-    """`P { a: 1 }`: a Map that begins with `_type`."""
+    """Evaluate a record literal `P { a: 1 }` to a Map whose first key is `_type`."""
     return {"_type": name, **fields, **more}
 
 
 def fail(error: SomaError) -> NoReturn:
-    """Raise, as an expression."""
+    """Raise `error` from within an expression."""
     raise error

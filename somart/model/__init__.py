@@ -1,1 +1,1 @@
-"""What a compiled program declares: cells, schedules, queries and retry policies."""
+"""The declarations of a compiled program: cells, schedules, queries and retry policies."""

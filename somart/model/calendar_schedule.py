@@ -1,4 +1,4 @@
-"""Times of the calendar at which an `every` block runs: `every monday at 08:30 in "Asia/Tokyo"`."""
+"""Calendar schedules of `every` blocks, such as `every monday at 08:30 in "Asia/Tokyo"`."""
 
 from __future__ import annotations
 
@@ -13,15 +13,16 @@ WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", 
 LAST_DAY = -1
 _DAY = timedelta(days=1)
 _LONGEST = 64
-"""Days between two due times at most, and some: a 31st may follow the one before last."""
+"""Upper bound on the days between two due times: a 31st can be two months after the last one."""
 
 
 @dataclass(frozen=True)
 class Calendar:
-    """Times of the day (`"02:00"`) on all days, on `weekdays`, or on one `day` of each month that
-    has it (`LAST_DAY`: its last one), by the clocks of a zone.
+    """A schedule of local times of day (`"02:00"`) in a time zone.
 
-    Each day has one due time for each of them, also when clocks change: see `zones.instant_of`.
+    It applies every day, on `weekdays`, or on `day` of each month that has that day (`LAST_DAY` for
+    the month's last). Each time is due exactly once on such a day, even when the clocks change; see
+    `time_zones.instant_of`.
     """
 
     times: tuple[str, ...]
@@ -30,14 +31,14 @@ class Calendar:
     zone: str = "UTC"
 
     def __str__(self) -> str:
-        """As it is written in a program."""
+        """Return the schedule in source syntax."""
         days = ", ".join(self.weekdays) or "day"
         if self.day:
             days = f"month on {'last' if self.day == LAST_DAY else self.day}"
         return f'{days} at {", ".join(self.times)} in "{self.zone}"'
 
     def after(self, ms: int) -> int:
-        """The first due time after an instant, both in ms since the epoch."""
+        """Return the first due time after `ms`. Both are in ms since the Unix epoch."""
         today = local_datetime(ms, self._zone).date()
         for days in range(-1, _LONGEST):
             for due in self._due(today + days * _DAY):
@@ -46,7 +47,7 @@ class Calendar:
         raise AssertionError("no month is that long")
 
     def latest(self, ms: int) -> int:
-        """The last due time up to an instant."""
+        """Return the last due time at or before `ms`."""
         today = local_datetime(ms, self._zone).date()
         for days in range(-1, _LONGEST):
             for due in reversed(list(self._due(today - days * _DAY))):

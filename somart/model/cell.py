@@ -1,8 +1,8 @@
-"""Cells and the decorators that declare their parts.
+"""The base class of cells and the decorators that declare their parts.
 
-A generated cell is a subclass of `Cell` with one method per handler. The class collects what its
-decorators declare; an app makes one instance of each class. See `program_spec.py` for a whole
-example.
+A generated cell is a subclass of `Cell` with one method per handler. The class collects the
+declarations of its decorators, and an app creates one instance of each class. See `program_spec.py`
+for a complete example.
 """
 
 from __future__ import annotations
@@ -69,13 +69,13 @@ def handler(
     outside: bool = False,
     inner: bool = False,
 ) -> Callable[[F], F]:
-    """`on name(params) -> returns`. The method stays a plain function: calling it costs nothing
-    more.
+    """Declare `on name(params) -> returns`. The method is not wrapped, so calls have no overhead.
 
-    Parameters are written as in the source, `amount: Int = 20`, with the default as JSON; or as a
-    name alone. `memory_only`: a coroutine that awaits nothing but memory, and so never waits on a
-    node that has all of it. `steps`: it may end at an `each`, with a plan of what is still to be
-    done. `user`, `roles` and `signed` are those of `AccessPolicy`, the rest is as in `HandlerInfo`.
+    Each parameter is a bare name or is written as in the source, `amount: Int = 20`, with the
+    default as JSON. `memory_only` marks a coroutine that awaits only memory, and so never blocks on
+    a node that holds all the data. `steps` means that the handler may stop at an `each` and return
+    a plan of the remaining work. See `AccessPolicy` for `user`, `roles` and `signed`, and
+    `HandlerInfo` for the rest.
     """
     names, types, defaults = [], [], {}
     for param in params:
@@ -106,24 +106,24 @@ def handler(
 
 
 def every(rhythm: int | Calendar) -> Callable[[F], F]:
-    """An `every` block: an interval in milliseconds, or times of the calendar."""
+    """Declare an `every` block with an interval in milliseconds or a calendar schedule."""
     if isinstance(rhythm, Calendar):
         return _declare(TimerInfo("every", 0, "", rhythm))
     return _declare(TimerInfo("every", rhythm, ""))
 
 
 def after(milliseconds: int, state: str = "") -> Callable[[F], F]:
-    """An `after` block, or one for each entity that has been in a state for so long."""
+    """Declare an `after` block, or a state timeout if `state` is given."""
     return _declare(TimerInfo("stay" if state else "after", milliseconds, "", state=state))
 
 
 def invariant(*slots: str, source: str) -> Callable[[F], F]:
-    """An invariant of the memory block with these slots."""
+    """Declare an invariant of the memory block that contains `slots`."""
     return _declare(InvariantInfo(slots, source, ""))
 
 
 def test_assert(source: str, op: str | None = None) -> Callable[[F], F]:  # noqa: PT028
-    """An `assert` of a test cell; with `op` the method yields both sides as a pair."""
+    """Declare an `assert` of a test cell. With `op`, the method returns both operands as a pair."""
     return _declare(TestAssert(source, op, ""))
 
 
@@ -135,7 +135,7 @@ def test_property(
     count: int = 50,  # noqa: PT028
     type_name: str = "Int",  # noqa: PT028
 ) -> Callable[[F], F]:
-    """A `property … forall` of a test cell; the method takes the variable."""
+    """Declare a `property … forall` of a test cell. The method takes the variable."""
     return _declare(TestProperty(name, variable, low, high, count, "", type_name))
 
 
@@ -144,7 +144,7 @@ test_property.__test__ = False  # type: ignore[attr-defined]
 
 
 class Cell:
-    """A unit of computation and state. Everything named `soma_…` describes the class."""
+    """A unit of computation and state. Members named `soma_…` describe the class."""
 
     soma_name: ClassVar[str] = ""
     soma_path: ClassVar[str] = ""
@@ -191,7 +191,7 @@ class Cell:
         self.soma_interior = tuple(child(app, self) for child in self.soma_children)
 
     def soma_bind(self) -> None:
-        """Makes all slots and machines, so that their tables are known before the first use."""
+        """Create all slots and state machines, so that their tables are known before first use."""
         for slot in self.soma_slots.values():
             getattr(self, slot.attribute)
         self.soma_bound = [getattr(self, m.attribute) for m in self.soma_machines.values()]
@@ -201,30 +201,32 @@ class Cell:
             child.soma_bind()
 
     def soma_find(self, name: str) -> Handler | None:
-        """The handler of that name."""
+        """Return the declaration and bound method of the handler `name`, or None."""
         info = self.soma_handlers.get(name)
         return None if info is None else (info, getattr(self, info.method))
 
     # --- transactions ----------------------------------------------------------------------------
 
     def savepoint(self) -> Mark:
-        """Where `try` begins."""
+        """Return a savepoint for the start of a `try`."""
         return CURRENT.get().savepoint()
 
     def rollback(self, mark: Mark) -> None:
-        """Undoes writes, transitions, ids and emits since the mark; prints stay."""
+        """Undo writes, transitions, ids and emits since the savepoint. Printed output is not
+        undone.
+        """
         CURRENT.get().rollback(mark)
 
     # --- signals ---------------------------------------------------------------------------------
 
     def emit(self, name: str, *args: Value) -> None:
-        """Calls `name` in every other cell that has it, in source order (core §3.8)."""
+        """Call the handler `name` in every other cell that has it, in source order."""
         for info, method in self._soma_announce(name, args):
             _check_call(info, args)
             method(*args)
 
     async def emit_async(self, name: str, *args: Value) -> None:
-        """The same when a receiver may wait."""
+        """Emit a signal like `emit`, awaiting the receivers that are coroutines."""
         for info, method in self._soma_announce(name, args):
             _check_call(info, args)
             result = method(*args)
@@ -246,16 +248,16 @@ class Cell:
         return receivers
 
     def soma_peers(self) -> tuple[Cell, ...]:
-        """The cells that signals of this one go to, itself among them."""
+        """Return the cells in this cell's signal scope, including itself."""
         return self.app.top_level if self._soma_parent is None else self._soma_parent.soma_interior
 
     def publish(self, stream: Value, data: Value) -> Value:
-        """Pushes an event under a computed name to the event feeds only (builtins §16)."""
+        """Publish an event under a computed name to the event feeds, without calling handlers."""
         CURRENT.get().events.append(Event(text(stream), (data,), published=True))
         return None
 
     def delegate(self, cell: Value, handler: Value, *args: Value) -> Value:
-        """Calls exactly that handler. Raises SomaError `delegate error: …` for any failure."""
+        """Call the named handler of the named cell. Any failure raises `delegate error: …`."""
         try:
             info, method = self.app.lookup(text(cell), text(handler), near=self)
             _check_call(info, args)
@@ -264,7 +266,7 @@ class Cell:
             _delegate_failed(error)
 
     async def delegate_async(self, cell: Value, handler: Value, *args: Value) -> Value:
-        """The same when the handler may wait."""
+        """Call a handler like `delegate`, awaiting it if it is a coroutine."""
         try:
             info, method = self.app.lookup(text(cell), text(handler), near=self)
             _check_call(info, args)
@@ -283,9 +285,9 @@ class Cell:
         by: Value = None,
         **policy: int,
     ) -> None:
-        """Stores a call of a handler, which is carried out after the commit (decision 023).
+        """Enqueue a job that calls a handler after the commit (decision 023).
 
-        `policy` holds what is unusual in its `retries.RetryPolicy`.
+        `policy` holds the `RetryPolicy` fields that differ from the defaults.
         """
         now, how = self.app.engine.clock(), RetryPolicy(**policy)
         call = Job(
@@ -302,29 +304,29 @@ class Cell:
         enqueue_job(CURRENT.get(), self.app.outboxes[self], self.app.new_key(), call)
 
     def soma_cancel(self, cell: str, handler: str, *args: Value) -> None:
-        """Takes back what `later` has stored with these arguments, whichever cell has."""
+        """Cancel the jobs with this handler and these arguments, whichever cell enqueued them."""
         call = (cell, handler, [storable(arg) for arg in args])
         for table in self.app.outboxes.values():
             cancel(CURRENT.get(), table, call, self.app.calls_running)
 
-    # --- lifecycle -------------------------------------------------------------------------------
+    # --- state machines ---------------------------------------------------------------------------
 
     def transition(self, instance: Value, to: Value) -> Value:
-        """Moves an instance: `{"id", "from", "to"}`. Raises SomaError when refused (§2.3)."""
+        """Transition an entity and return `{"id", "from", "to"}`. Raises SomaError if rejected."""
         return self._soma_machine_with(to).transition(instance, to)
 
     async def transition_async(self, instance: Value, to: Value) -> Value:
         return await self._soma_machine_with(to).transition_async(instance, to)
 
     def get_status(self, instance: Value) -> str:
-        """The current state of an instance."""
+        """Return the current state of an entity."""
         return self._soma_machine().status(instance)
 
     async def get_status_async(self, instance: Value) -> str:
         return self._soma_machine().status(instance)
 
     def valid_transitions(self, instance: Value) -> list[Value]:
-        """Targets from the current state; empty when the program has no machine."""
+        """Return the targets of the entity's current state; empty if there is no state machine."""
         machines = self.soma_bound or self.app.only_machine
         return machines[0].targets(instance) if machines else []
 
@@ -344,10 +346,11 @@ class Cell:
         with_target = (m for m in self.soma_bound if target in m.decl.states)
         return next(with_target, self.soma_bound[0])
 
-    # --- identity --------------------------------------------------------------------------------
+    # --- id allocation ----------------------------------------------------------------------------
 
     def next_id(self) -> int:
-        """1, 2, 3 … per cell; always 1 in a program without slots and machines (§1.10)."""
+        """Return the cell's next id (1, 2, 3 …); always 1 in a program without slots or machines.
+        """
         table = self.app.counter(self)
         if table is None:
             return 1
@@ -362,7 +365,7 @@ class Cell:
 
 
 def is_outside(method: Callable[..., Any]) -> bool:
-    """Whether a method is that of an `[outside]` handler."""
+    """Return whether `method` implements an `[outside]` handler."""
     info = getattr(method, _DECLARATION, None)
     return type(info) is HandlerInfo and info.outside
 
@@ -370,11 +373,11 @@ def is_outside(method: Callable[..., Any]) -> bool:
 _DELEGATED = "delegate error: "
 
 CELL_ATTRIBUTES = frozenset({*dir(Cell), *Cell.__annotations__})
-"""Names that parts of a generated cell must not have."""
+"""Names that the members of a generated cell must not use."""
 
 
 def _check_call(info: HandlerInfo, args: tuple[Value, ...]) -> None:
-    """Whether a handler can take part in the transaction of its caller."""
+    """Raise SomaError unless the handler can run with `args` inside its caller's transaction."""
     info.check_count(len(args))
     if info.steps:
         raise several_transactions(info.name)

@@ -1,4 +1,4 @@
-"""Where in a `.cell` file a run-time error arose, and how it is shown (core §4.4)."""
+"""Mapping of run-time errors to locations in `.cell` files, and their display."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .program_spec import SourceMap
 
 
 class Location(NamedTuple):
-    """A place in a cell file; line and column count from 1."""
+    """A location in a cell file. Lines and columns count from 1."""
 
     file: str
     line: int
@@ -18,7 +18,7 @@ class Location(NamedTuple):
 
 
 def locate(error: BaseException, source_map: SourceMap) -> Location | None:
-    """The innermost generated frame of an error, or of what caused it; None when there is none."""
+    """Return the location of the innermost generated frame of an error or its causes, or None."""
     found: Location | None = None
     seen: set[int] = set()
     cause: BaseException | None = error
@@ -42,7 +42,7 @@ def _innermost(traceback: TracebackType | None, source_map: SourceMap) -> Locati
 
 
 def format_error(message: str, location: Location | None = None) -> str:
-    """The error as the terminal shows it, with a newline at its end."""
+    """Format an error for the terminal, with a trailing newline."""
     if location is None:
         return f"error: {message}\n"
     number = str(location.line)
@@ -57,5 +57,5 @@ def format_error(message: str, location: Location | None = None) -> str:
 
 
 def render_error(error: BaseException, source_map: SourceMap) -> str:
-    """`format_error` of an error with its place."""
+    """Locate `error` and format it for the terminal."""
     return format_error(str(error), locate(error, source_map))

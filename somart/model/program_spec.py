@@ -1,4 +1,4 @@
-"""What a generated program declares about itself: data that the runtime reads, never runs.
+"""The declarations of a generated program: data that the runtime reads but never executes.
 
 A generated program is an ordinary package. This is a complete small one; the runtime is imported
 as `._somart` when it is vendored and as `somart` when it is shared.
@@ -45,7 +45,7 @@ as `._somart` when it is vendored and as `somart` when it is shared.
         def _every_1(self) -> Value:
             return None
 
-`sim/cluster_invariants.py`, a test cell (`soma_kind = "test"`); a comparison yields both sides::
+`checks.py`, a test cell (`soma_kind = "test"`); a comparison returns both operands::
 
     class Checks(Cell):
         soma_name = "Checks"
@@ -106,15 +106,15 @@ if TYPE_CHECKING:
     from .cell import Cell
 
 LIVE_KINDS = ("cell", "agent")
-"""Kinds of cells that own memory, state and entry points (core §2.2)."""
+"""The kinds of cells that own memory, state and entry points."""
 
 PYTHON_FOLDER = "python"
-"""In a package: the modules that its handlers call."""
+"""The package directory that holds the Python modules that handlers call."""
 
 
 @dataclass(frozen=True, slots=True)
 class Prop:
-    """A memory property as written: `Prop("ttl", 5000)`; durations are in milliseconds."""
+    """A slot property as written, such as `Prop("ttl", 5000)`. Durations are in milliseconds."""
 
     name: str
     args: tuple[Any, ...] = ()
@@ -126,7 +126,7 @@ class Prop:
 
 @dataclass(frozen=True, slots=True)
 class Arrow:
-    """One transition of a machine; `source` "*" is any state. Guard and effect name methods."""
+    """A transition. A `source` of "*" matches any state; `guard` and `effect` are method names."""
 
     source: str
     target: str
@@ -136,9 +136,10 @@ class Arrow:
 
 @dataclass(frozen=True, slots=True)
 class AccessPolicy:
-    """Who may call a handler from outside: `[user]`, `[role(…)]`, `[signed(…)]`.
+    """The access requirements of a handler for external calls: `[user]`, `[role(…)]`,
+    `[signed(…)]`.
 
-    Each kind that is named must hold; of several roles, or signatures, one suffices.
+    Every listed requirement must hold. Among several roles, or several signatures, one suffices.
     """
 
     user: bool = False
@@ -153,15 +154,22 @@ class AccessPolicy:
 
 @dataclass(frozen=True, slots=True)
 class HandlerInfo:
-    """A handler as the outside sees it. `method` is its Python name on the cell; `memory_only`: a
-    coroutine that waits for nothing else (time, the network, another program). `types` are those
-    of the parameters, as declared; packages of before have none. `defaults` are the values of
-    parameters that have one, by name; `returns` is the type of the result, as declared or proven.
-    `answers` are those that the handler makes besides: a status, with a type where it is no JSON
-    (`404`, `200 text/html`; `default` where it is computed). `changes`: whether a call may leave
-    something behind; `steps`: it has an `each`. `requests` are the parameters that the node fills
-    with the request itself (`req: Request`); `access` says who may call from outside. `outside`: it
-    runs in no transaction; `inner`: only stored calls run it, so nobody reaches it from outside."""
+    """The external interface of a handler.
+
+    * `method`: its Python name on the cell.
+    * `memory_only`: a coroutine that awaits only memory, not time, the network or another program.
+    * `types`: the declared parameter types; empty in older packages.
+    * `steps`: whether it contains an `each`.
+    * `defaults`: the default values of parameters, by name.
+    * `returns`: the result type, declared or inferred.
+    * `answers`: its other responses, each a status with the media type unless that is JSON (`404`,
+      `200 text/html`, or `default` for a computed status).
+    * `changes`: whether a call may have side effects.
+    * `requests`: the parameters that the node fills with the request itself (`req: Request`).
+    * `access`: the requirements for external callers.
+    * `outside`: whether it runs outside any transaction.
+    * `inner`: whether only jobs run it, so that it is not externally reachable.
+    """
 
     name: str
     params: tuple[str, ...]
@@ -182,7 +190,7 @@ class HandlerInfo:
 
     @property
     def least(self) -> int:
-        """How many arguments a call has at least: those at the end may be missing."""
+        """The minimum number of arguments; trailing optional ones may be omitted."""
         count = len(self.params)
         for name, declared in zip(reversed(self.params), reversed(self.types), strict=False):
             if name not in self.defaults and not declared.endswith("?"):
@@ -191,17 +199,17 @@ class HandlerInfo:
         return count
 
     def takes(self, count: int) -> bool:
-        """Whether a call may have so many arguments."""
+        """Return whether the handler accepts `count` arguments."""
         return count == len(self.params) or self.least <= count < len(self.params)
 
     def check_count(self, got: int) -> None:
-        """Raises SomaError for a number of arguments that it does not take."""
+        """Raise SomaError unless the handler accepts `got` arguments."""
         if not self.takes(got):
             raise wrong_arity(self.name, len(self.params), got, self.least)
 
     @property
     def given(self) -> HandlerInfo:
-        """The same handler with the parameters that callers from outside fill."""
+        """This handler with only the parameters that external callers supply."""
         if not self.requests:
             return self
         kept = [at for at, name in enumerate(self.params) if name not in self.requests]
@@ -211,15 +219,17 @@ class HandlerInfo:
 
     @property
     def private(self) -> bool:
-        """Names with a leading underscore cannot be reached over HTTP (spec 3 §8.2), nor can what
-        is for stored calls alone."""
+        """Whether the handler is hidden from HTTP: its name starts with `_`, or only jobs run it.
+        """
         return self.inner or self.name.startswith("_")
 
 
 @dataclass(frozen=True, slots=True)
 class TimerInfo:
-    """An `every` (repeats) or `after` block; `milliseconds` is the interval or the delay, 0 for an
-    `every` that goes by a `calendar`. A `stay` is an `after` for each entity in a `state`."""
+    """An `every` block, an `after` block, or a state timeout (kind `stay`) for `state`.
+
+    `milliseconds` is the interval or the delay, and 0 for an `every` with a `calendar`.
+    """
 
     kind: str
     milliseconds: int
@@ -229,21 +239,23 @@ class TimerInfo:
 
     @property
     def title(self) -> str:
-        """When it runs, for the log, and for its due times to be found again."""
+        """The schedule as a string, used in the log and to look up its stored due times."""
         if self.state:
             return f"after {self.milliseconds}ms in {self.state}"
         return f"{self.kind} {self.calendar or f'{self.milliseconds}ms'}"
 
     def due_after(self, last: int) -> int:
-        """The due time that follows one, both in ms since the epoch, where all nodes have to mean
-        the same ones: the multiples of an interval."""
+        """Return the first due time after `last`, both in ms since the Unix epoch.
+
+        An interval is due at its multiples, so that all nodes compute the same times.
+        """
         if self.calendar is not None:
             return self.calendar.after(last)
         interval = max(1, self.milliseconds)
         return (last // interval + 1) * interval
 
     def latest_due(self, now: int) -> int:
-        """The last of these due times up to now."""
+        """Return the last due time at or before `now`."""
         if self.calendar is not None:
             return self.calendar.latest(now)
         interval = max(1, self.milliseconds)
@@ -252,7 +264,7 @@ class TimerInfo:
 
 @dataclass(frozen=True, slots=True)
 class InvariantInfo:
-    """An invariant of a memory block: the slots it belongs to and its source text."""
+    """An invariant of a memory block, with its slots and source text."""
 
     slots: tuple[str, ...]
     source: str
@@ -261,7 +273,7 @@ class InvariantInfo:
 
 @dataclass(frozen=True, slots=True)
 class TestAssert:
-    """`assert e`. With `op` the method yields both sides of the comparison, else one value."""
+    """An `assert`. With `op` the method returns both operands of the comparison, else one value."""
 
     __test__ = False
 
@@ -272,7 +284,7 @@ class TestAssert:
 
 @dataclass(frozen=True, slots=True)
 class TestProperty:
-    """`property "name" forall variable: Int in low..high count n ensures e` (core §4.3)."""
+    """A test property: `property "name" forall variable: Int in low..high count n ensures e`."""
 
     __test__ = False
 
@@ -287,7 +299,7 @@ class TestProperty:
 
 @dataclass(frozen=True, slots=True)
 class RuntimeEmit:
-    """`emit s(args)` in a `runtime` section; names among the arguments are Strings."""
+    """An `emit s(args)` in a `runtime` section. Names among the arguments become Strings."""
 
     name: str
     args: tuple[Any, ...] = ()
@@ -295,7 +307,7 @@ class RuntimeEmit:
 
 @dataclass(frozen=True, slots=True)
 class RuntimeConnect:
-    """`connect A.sig -> B`: only logged."""
+    """A `connect A.sig -> B` in a `runtime` section, which is only logged."""
 
     cell: str
     signal: str
@@ -304,7 +316,7 @@ class RuntimeConnect:
 
 @dataclass(frozen=True, slots=True)
 class RuntimeStart:
-    """`start K`: only logged."""
+    """A `start K` in a `runtime` section, which is only logged."""
 
     cell: str
 
@@ -314,7 +326,7 @@ RuntimeEntry = RuntimeEmit | RuntimeConnect | RuntimeStart
 
 @dataclass(frozen=True, slots=True)
 class ScaleSpec:
-    """The `scale` section of a cell (spec 3 §6)."""
+    """The `scale` section of a cell."""
 
     replicas: int = 1
     shard: str | None = None
@@ -327,8 +339,9 @@ class ScaleSpec:
 
 @dataclass(frozen=True, slots=True)
 class CellEvidence:
-    """What the checker knows of a cell, for the dashboard (spec 3 §8.5): the parts of its memory
-    peak in bytes, what it declares, what has no bound, each handler's peak, its promises."""
+    """The checker's results for a cell, for the dashboard: the components of its peak memory in
+    bytes, its declared budget, the unbounded parts, each handler's peak, and its promises.
+    """
 
     slots: int = 0
     handler: int = 0
@@ -341,7 +354,7 @@ class CellEvidence:
 
     @property
     def total(self) -> int:
-        """The most memory that the cell may need, as far as it is bounded."""
+        """The cell's peak memory, counting only the bounded parts."""
         return self.slots + self.handler + self.state + self.runtime
 
     @property
@@ -356,13 +369,15 @@ class CellEvidence:
 
 @dataclass(frozen=True, slots=True)
 class ServeSpec:
-    """`[serve]` of `soma.toml`: what holds unless the command line says otherwise.
+    """The `[serve]` table of `soma.toml`. Command-line options override it.
 
-    `max_body` in bytes; `timeout` in seconds, for a client to send a request or take an answer.
-    `types`: "strict", or "loose" for types that are documentation only. `grace` in seconds: for
-    requests in flight when the node stops. `docs`: whether `/openapi.json` and `/docs` are there.
-    `proxies` are the addresses and networks of those whose word counts on where a request comes
-    from. `log_format`: "text" or "json".
+    * `max_body`: in bytes.
+    * `timeout`: seconds for a client to send a request or receive a response.
+    * `types`: "strict", or "loose" if types are documentation only.
+    * `grace`: seconds for in-flight requests at shutdown.
+    * `docs`: whether `/openapi.json` and `/docs` are served.
+    * `proxies`: the addresses and networks of proxies trusted to report a request's origin.
+    * `log_format`: "text" or "json".
     """
 
     max_body: int | None = None
@@ -378,7 +393,7 @@ class ServeSpec:
 
 @dataclass(frozen=True, slots=True)
 class EtcdSpec:
-    """`[cluster]` with `engine = "etcd"`: endpoints, the prefix of all keys, PEM files."""
+    """The `[cluster]` settings for `engine = "etcd"`: endpoints, key prefix and PEM files."""
 
     endpoints: tuple[str, ...] = ()
     prefix: str = ""
@@ -389,7 +404,8 @@ class EtcdSpec:
 
 @dataclass(frozen=True, slots=True)
 class ManifestSpec:
-    """What the runtime needs of `soma.toml`. `auth` and `webhooks` name secrets, and hold none."""
+    """The run-time settings from `soma.toml`. `auth` and `webhooks` name secrets but contain none.
+    """
 
     name: str = "app"
     version: str = "0.1.0"
@@ -404,17 +420,17 @@ class ManifestSpec:
     etcd: EtcdSpec | None = None
     auth: Mapping[str, Any] = field(default_factory=dict)
     webhooks: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    history: Mapping[str, Any] = field(default_factory=dict)  # keep, days: see chronicle.py
+    history: Mapping[str, Any] = field(default_factory=dict)  # the `[history]` keys: keep, days
     settings: Mapping[str, Any] = field(default_factory=dict)  # any further keys, as parsed
 
 
 @dataclass(frozen=True)
 class SourceMap:
-    """From lines of generated Python to places in `.cell` files.
+    """A mapping from lines of generated Python to locations in `.cell` files.
 
-    `lines` maps a Python file's name (no folder) to ascending rows `(python line, cell file, line,
-    column)`; a row holds until the next one. `root` is the folder of these files, or the made-up
-    folder of a program that was compiled in memory; files elsewhere are not of the program.
+    `lines` maps a Python file's base name to ascending rows `(python line, cell file, line,
+    column)`; each row applies until the next. `root` is the directory of those files, which is
+    synthetic for a program compiled in memory. Files elsewhere do not belong to the program.
     """
 
     lines: Mapping[str, Sequence[tuple[int, str, int, int]]] = field(default_factory=dict)
@@ -422,7 +438,7 @@ class SourceMap:
     root: str = ""
 
     def find(self, filename: str, line: int) -> tuple[str, int, int] | None:
-        """The cell file, line and column behind a line of a Python file, if it is known."""
+        """Return the cell file, line and column for a line of a Python file, or None if unknown."""
         folder, name = os.path.split(filename)
         rows = self.lines.get(name)
         if not rows or (self.root and folder != self.root.rstrip("/\\")):
@@ -431,7 +447,7 @@ class SourceMap:
         return rows[index][1:] if index >= 0 else None
 
     def source_line(self, file: str, line: int) -> str:
-        """The text of a line of a cell file; empty when the file or the line is unknown."""
+        """Return a line of a cell file, or an empty string if the file or line is unknown."""
         lines = self.sources.get(file, "").split("\n")
         return lines[line - 1].rstrip("\r") if 0 < line <= len(lines) else ""
 
@@ -450,30 +466,30 @@ class ProgramSpec:
     app_class: Callable[..., App] | None = None
     evidence: Mapping[str, CellEvidence] = field(default_factory=dict)
     records: Mapping[str, tuple[tuple[str, str], ...]] = field(default_factory=dict)
-    """Record types by name: their fields with the declared types."""
+    """The fields and declared field types of each record type, by name."""
 
     modules: str = ""
-    """The folder of its modules in Python, for a program that was compiled in memory."""
+    """The directory of the Python modules of a program that was compiled in memory."""
 
     @property
     def python_folder(self) -> str:
-        """Where the modules are that its handlers name."""
+        """The directory of the Python modules that the handlers call."""
         return self.modules or str((self.folder or Path()) / PYTHON_FOLDER)
 
     @property
     def folder(self) -> Path | None:
-        """Where its package lies; None for a program that was compiled in memory."""
+        """The package directory, or None for a program that was compiled in memory."""
         file = getattr(sys.modules.get(self.package or ""), "__file__", None)
         return None if file is None else Path(file).parent
 
     @cached_property
     def live(self) -> tuple[type[Cell], ...]:
-        """Top-level plain and agent cells."""
+        """The top-level plain and agent cells."""
         return tuple(cell for cell in self.cells if cell.soma_kind in LIVE_KINDS)
 
     @cached_property
     def all_cells(self) -> tuple[type[Cell], ...]:
-        """Every cell with those of interiors, depth first, tests last."""
+        """All cells including interior ones, depth first, with test cells last."""
         found: list[type[Cell]] = []
 
         def walk(cell: type[Cell]) -> None:
@@ -487,16 +503,18 @@ class ProgramSpec:
 
     @cached_property
     def has_interior(self) -> bool:
-        """Whether `run` takes the path of core §5.2."""
+        """Whether a live cell has an interior or a `runtime` section, which changes how `run`
+        works.
+        """
         return any(cell.soma_children or cell.soma_runtime is not None for cell in self.live)
 
     def cell(self, name: str) -> type[Cell] | None:
-        """The top-level cell of that Soma name; the first one counts."""
+        """Return the first top-level cell with this Soma name, or None."""
         return next((cell for cell in self.cells if cell.soma_name == name), None)
 
 
 def served_cell(spec: ProgramSpec) -> type[Cell] | None:
-    """The first cell with `on request`, else the first with any handler (spec 3 §8.1)."""
+    """Return the first cell with `on request`, else the first with any handler, else None."""
     with_handlers = [cell for cell in spec.live if cell.soma_handlers]
     with_request = (cell for cell in with_handlers if "request" in cell.soma_handlers)
     return next(with_request, with_handlers[0] if with_handlers else None)

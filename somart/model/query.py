@@ -1,9 +1,9 @@
-"""What programs ask of a slot's rows, and which index answers it.
+"""Query conditions on a slot's rows, and index selection.
 
-A condition is a column, a comparison and a value: `("customer", "==", c)`. A column is a field of
-the rows, `state` (that of the entity whose id is the key), or `state of id` (that of the entity
-whose id stands in the field `id`). The compiler finds conditions in programs and declares an index
-for each kind of question; at run time the same function says which one that is.
+A condition is a column, a comparison and a value: `("customer", "==", c)`. A column is a row field,
+`state` (the state of the entity whose id is the row's key), or `state of id` (the state of the
+entity whose id is in the field `id`). The compiler extracts conditions and declares an index for
+each query shape; the runtime selects the index with the same function.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 Columns = tuple[str, ...]
 Asked = tuple[str, str, Any]
-"""A condition as generated code writes it; the value may be a function that gives it."""
+"""A condition as generated code writes it. The value may be a function that computes it."""
 
 STATE = "state"
 STATE_OF = "state of "
@@ -23,7 +23,7 @@ RANGES = ("<", "<=", ">", ">=")
 
 
 class QueryCondition(NamedTuple):
-    """`column op value`, as a lambda of the program asks it of each row."""
+    """A condition `column op value` that a lambda in the program tests on each row."""
 
     column: str
     op: str
@@ -31,8 +31,10 @@ class QueryCondition(NamedTuple):
 
 
 def index_columns_for(conditions: Iterable[tuple[str, str]], order: str = "") -> Columns:
-    """The columns of the index for a question: those that are to be equal, then the one by which
-    the rows are to come, or else the first one with a range. Empty: no index helps."""
+    """Return the index columns for a query, or an empty tuple if no index helps.
+
+    The equality columns come first, then the sort column or else the first range column.
+    """
     asked = list(conditions)
     equal = sorted({column for column, op in asked if op == EQUAL})
     ranged = [column for column, op in asked if op in RANGES]
@@ -43,8 +45,11 @@ def index_columns_for(conditions: Iterable[tuple[str, str]], order: str = "") ->
 def best_declared_index(
     conditions: Iterable[tuple[str, str]], declared: Iterable[Columns]
 ) -> Columns:
-    """The columns of the index for a question, if some are declared: of those the one with most
-    columns that are all to be equal to something, else that which `index_columns_for` names."""
+    """Return the index columns for a query, preferring a declared index.
+
+    The result of `index_columns_for` is used if it is declared. Otherwise the longest declared
+    index whose columns all have equality conditions is used, if there is one.
+    """
     asked = list(conditions)
     equal = {column for column, op in asked if op == EQUAL}
     own = index_columns_for(asked)
@@ -55,5 +60,5 @@ def best_declared_index(
 
 
 def is_state(column: str) -> bool:
-    """Whether a column is no field, but the state of a row's entity."""
+    """Return whether a column is the state of a row's entity rather than a field."""
     return column == STATE or column.startswith(STATE_OF)

@@ -1,20 +1,19 @@
-"""How often a stored call is tried, how many run at once, and who hears of it: what compiler and
-runtime both know."""
+"""Retry, concurrency and callback settings of jobs, shared by the compiler and the runtime."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
 DONE, FAILED = "_done", "_failed"
-"""What the names of the handlers end in that are told of an answer, and of the last error."""
+"""Name suffixes of the callback handlers that receive a job's result or its final error."""
 
 
 class RetryPolicy(NamedTuple):
-    """How often a call is tried (0: for ever), with which pauses, and how long one try outside may
-    take (ms).
+    """A job's attempt limit (0: unlimited), backoff bounds, and timeout per `[outside]` attempt
+    (ms).
 
-    Of the calls that are counted together no more than `at_once` run at a time, and no more than
-    `rate` begin within `per` ms; 0: any number. Those of a higher `priority` come first.
+    Among jobs with the same concurrency key, at most `at_once` run concurrently and at most `rate`
+    start within `per` ms; 0 means no limit. Jobs with a higher `priority` run first.
     """
 
     tries: int = 20
@@ -28,15 +27,18 @@ class RetryPolicy(NamedTuple):
 
     @property
     def counted(self) -> bool:
-        """Whether there is a limit to how many run or begin."""
+        """Whether the policy has a concurrency limit or a rate limit."""
         return bool(self.at_once or self.rate)
 
     def pause(self, failed: int, draw: float) -> int:
-        """Milliseconds until the next try after so many failed ones: twice as long each time, cut
-        by half at most. `draw` lies between 0 and 1: who failed together comes back apart."""
+        """Return the backoff in milliseconds after `failed` attempts.
+
+        It doubles with each attempt, and jitter shortens it by up to half. `draw` is a random
+        number from 0 to 1, so that jobs that failed together do not retry together.
+        """
         whole = min(self.longest, self.shortest << min(failed - 1, 40))
         return round(whole * (1 - draw / 2))
 
 
 DEFAULT = RetryPolicy()
-"""The pauses add up to some two hours."""
+"""The default policy, whose backoffs add up to about two hours."""

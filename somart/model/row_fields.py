@@ -1,8 +1,8 @@
-"""How the query functions read, order and add the values of a field.
+"""Reading, ordering and summing of field values for the query functions.
 
-Numbers, and Strings that spell one, compare as numbers; other Strings compare as text. A missing
-field, `()` and `""` are blank: aggregates skip them, as SQL skips NULL. A value that has to be a
-number and is not is an error that names its row, counted from 1.
+Numbers and numeric Strings compare as numbers; other Strings compare as text. A missing field, `()`
+and `""` are blank: aggregates skip them, as SQL skips NULL. A non-numeric value where a number is
+required is an error that names its row, counted from 1.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ class ColumnOrder:
         self._first_formatted: tuple[int, Value] | None = None
 
     def see(self, cells: Numbered) -> None:
-        """Take note of values that are not blank. Raises SomaError for one that has no order."""
+        """Record non-blank values. Raises SomaError for one that cannot be ordered."""
         for position, v in cells:
             if number_or_none(v) is not None:
                 self._has_numbers = True
@@ -123,7 +123,7 @@ def extreme_cell(
 
 
 def _number_key(v: Value) -> tuple[bool, float]:
-    x = number_or_none(v) or 0  # a blank stands between the negative and the positive numbers
+    x = number_or_none(v) or 0  # a blank sorts between negative and positive numbers
     return x != x, x  # NaN last
 
 

@@ -1,4 +1,4 @@
-"""Time zones by name, and the instants that the clocks on their walls show."""
+"""Time zone lookup, and conversion between local times and instants."""
 
 from __future__ import annotations
 
@@ -14,12 +14,13 @@ _NAME = re.compile(r"[A-Z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*")
 
 
 class UnknownZone(ValueError):
-    """No zone has that name; the text says so, and which one was meant."""
+    """No time zone has this name. The message suggests a similar one if there is any."""
 
 
 def zone_of(name: str) -> tzinfo:
-    """The zone of a name of the IANA database (`Europe/Berlin`), or of an offset (`+05:30`).
-    Raises UnknownZone."""
+    """Return the zone for an IANA name (`Europe/Berlin`) or an offset (`+05:30`). Raises
+    UnknownZone.
+    """
     if name in ("UTC", "Z"):
         return UTC
     offset = _OFFSET.fullmatch(name)
@@ -28,17 +29,17 @@ def zone_of(name: str) -> tzinfo:
         span = timedelta(hours=int(hours), minutes=int(minutes))
         return timezone(-span if sign == "-" else span)
     if _NAME.fullmatch(name):
-        from zoneinfo import ZoneInfo  # few programs need it, and it takes a while
+        from zoneinfo import ZoneInfo  # slow to import and rarely needed
 
         try:
             return ZoneInfo(name)
-        except (KeyError, OSError, ValueError):  # OSError: it is only the first half of names
+        except (KeyError, OSError, ValueError):  # OSError: the name is only a region
             pass
     raise UnknownZone(f"unknown time zone '{name}'{_suggestion(name)}")
 
 
 def _suggestion(name: str) -> str:
-    """Most who err leave out the continent, or a capital letter."""
+    """Return a "did you mean" hint. Most mistakes omit the continent or a capital letter."""
     from zoneinfo import available_timezones
 
     known = sorted(available_timezones())
@@ -51,8 +52,11 @@ def _suggestion(name: str) -> str:
 
 
 def instant_of(local: datetime, zone: tzinfo) -> datetime:
-    """When the clocks of a zone show a time, in UTC. Of two such moments it is the first; a time
-    that is left out when clocks go forward stands for the moment at which they do."""
+    """Return the UTC instant at which `zone` shows the time `local`.
+
+    An ambiguous time means its first occurrence. A time that is skipped when the clocks go forward
+    means the instant of the change.
+    """
     early = local.replace(tzinfo=zone, fold=0).astimezone(UTC)
     if early.astimezone(zone).replace(tzinfo=None) == local.replace(tzinfo=None):
         return early
@@ -68,11 +72,13 @@ def instant_of(local: datetime, zone: tzinfo) -> datetime:
 
 
 def milliseconds(instant: datetime) -> int:
-    """An instant as Unix time in milliseconds."""
+    """Convert an instant to Unix time in milliseconds."""
     return (instant - EPOCH) // _MILLISECOND
 
 
 def local_datetime(ms: int, zone: tzinfo = UTC) -> datetime:
-    """What the clocks of a zone show at a Unix time in milliseconds. Raises OverflowError beyond
-    the years 1 to 9999."""
+    """Convert Unix time in milliseconds to local time in `zone`.
+
+    Raises OverflowError outside the years 1 to 9999.
+    """
     return (EPOCH + timedelta(milliseconds=ms)).astimezone(zone)

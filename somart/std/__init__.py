@@ -1,6 +1,6 @@
-"""The standard library under its Soma names: `std.push(xs, a)`; only `with_` differs.
+"""The standard library under its Soma names, such as `std.push(xs, a)`; only `with_` differs.
 
-Arguments are positional. Builtins raise the errors of the reference; surplus arguments are ignored.
+Arguments are positional, and extra ones are ignored. See docs/reference/builtins.md.
 """
 
 from __future__ import annotations
@@ -160,7 +160,7 @@ from .unsupported import (
 )
 from .word_count import par_word_count, word_count
 
-# Other names of the same functions.
+# Aliases.
 is_a = is_type
 ln = log
 load = include = load_template

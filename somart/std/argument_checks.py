@@ -1,4 +1,4 @@
-"""Checks that many builtins share: argument counts, and what counts as a function."""
+"""Argument checks shared by many builtins."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ Args = tuple[Value, ...]
 
 
 def require_args(args: Args, count: int, message: str) -> None:
-    """Raise the builtin's own error when arguments are missing; surplus ones are ignored."""
+    """Raise `message` if there are fewer than `count` arguments. Extra arguments are ignored."""
     if len(args) < count:
         raise type_error(message)
 
@@ -39,5 +39,5 @@ def is_descending(name: str, rest: Args) -> bool:
 
 
 def is_function(v: Value) -> bool:
-    """Whether a higher-order builtin accepts `v`: a Lambda, or a plain Python function."""
+    """Return whether a higher-order builtin accepts `v`: a Lambda or a plain Python function."""
     return type(v) in (Lambda, FunctionType, MethodType)

@@ -24,7 +24,7 @@ T = TypeVar("T")
 
 
 def sign_in(*args: Value) -> None:
-    """`sign_in(user)` or `sign_in(user, roles)`: who gets the answer is this user from now on."""
+    """Start a session for the client that receives the response: `sign_in(user[, roles])`."""
     user, roles = args[0], args[1] if len(args) > 1 else []
     if type(user) is not str or not user:
         raise type_error("sign_in(user, roles) takes the name of a user as a String")
@@ -36,7 +36,7 @@ def sign_in(*args: Value) -> None:
 
 
 def sign_out(*args: Value) -> None:
-    """`sign_out()` revokes the caller's session, `sign_out(user)` all sessions of that user."""
+    """Revoke the caller's session (`sign_out()`) or all sessions of a user (`sign_out(user)`)."""
     transaction, session = CURRENT.get(), CURRENT_SESSION.get()
     if args:
         if type(args[0]) is not str or not args[0]:
@@ -50,22 +50,25 @@ def sign_out(*args: Value) -> None:
 
 
 async def hash_password(password: Value, *_: Value) -> str:
-    """What may be stored of a password."""
+    """Return a salted hash of a password, suitable for storage."""
     _require_text(password, "hash_password(password)")
     salt = b64decode(observe("hash_password", _salt))
     return await _in_thread(passwords.make_password_hash, password, salt)
 
 
 async def check_password(password: Value, stored: Value, *_: Value) -> bool:
-    """Whether a password is the one that was hashed. `()` for a user who is not there takes as long
-    as any other, so that nobody learns which users there are."""
+    """Return whether a password matches a stored hash.
+
+    A hash of `()`, for an unknown user, takes just as long, so timing does not reveal which users
+    exist.
+    """
     _require_text(password, "check_password(password, hash)")
     known = stored if type(stored) is str else ""
     return await _in_thread(passwords.verify_password, password, known)
 
 
 async def _in_thread(work: Callable[..., T], *args: object) -> T:
-    """Does what takes a while without keeping the event loop."""
+    """Run slow work without blocking the event loop."""
     if passwords.QUICK.get():
         return work(*args)
     return await current_app().aside(work, *args)

@@ -1,7 +1,7 @@
-"""Bit operations and number theory (builtins §3.2).
+"""Bit operations and number theory.
 
-Functions that take a bit position work on 64-bit integers, with the position modulo 64. Those of
-`[native]` handlers, in `somart.std.native`, work on integers of any size.
+Functions that take a bit position work on 64-bit integers, with the position modulo 64. Their
+counterparts for `[native]` handlers, in `somart.std.native`, work on integers of any size.
 """
 
 from __future__ import annotations

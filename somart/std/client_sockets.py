@@ -15,16 +15,16 @@ if TYPE_CHECKING:
     from wsproto import WSConnection
     from wsproto.events import CloseConnection, Event
 
-CONNECT_SECONDS = 10.0  # a handler must not hang on a peer that never answers
-MAX_LINE = 1024 * 1024  # one event or message: more would let a peer fill the memory
+CONNECT_SECONDS = 10.0  # a handler must not hang on a peer that never responds
+MAX_LINE = 1024 * 1024  # per event or message, so that a peer cannot exhaust memory
 
 
 class ConnectionFailed(Exception):
-    """No connection; the text is the message of the operating system."""
+    """A connection attempt failed. The message is that of the operating system."""
 
 
 def reason(error: BaseException) -> str:
-    """The innermost cause: trio wraps the errors of all addresses that it tried."""
+    """Describe the innermost cause of `error`; trio wraps the errors of all addresses it tried."""
     import ssl
 
     while True:
@@ -33,17 +33,17 @@ def reason(error: BaseException) -> str:
         if cause is None:
             break
         error = cause
-    if isinstance(error, ssl.SSLError):  # its number is none of the operating system
+    if isinstance(error, ssl.SSLError):  # its errno is not an operating system code
         return str(error.args[-1])
     if isinstance(error, OSError) and error.errno is not None:
         if error.errno > 0:
             return f"{os.strerror(error.errno)} (os error {error.errno})"
-        return error.strerror or str(error)  # of name resolution
+        return error.strerror or str(error)  # a name resolution error
     return str(error)
 
 
 async def open_tcp(host: str, port: int, tls: bool = False) -> trio.abc.Stream:
-    """A connected stream. Raises ConnectionFailed, also when it takes too long."""
+    """Return a connected stream. Raises ConnectionFailed, including on timeout."""
     import ssl
 
     import trio
@@ -65,7 +65,7 @@ async def open_tcp(host: str, port: int, tls: bool = False) -> trio.abc.Stream:
 
 
 class WebSocket:
-    """A client's side of a WebSocket: sends texts, yields the texts that arrive."""
+    """The client side of a WebSocket, for text messages."""
 
     def __init__(self, stream: trio.abc.Stream, connection: WSConnection) -> None:
         import trio
@@ -73,11 +73,11 @@ class WebSocket:
         self.stream = stream
         self._connection = connection
         self._waiting: deque[Event] = deque()
-        self._sending = trio.StrictFIFOLock()  # one writer at a time, in the order of the frames
+        self._sending = trio.StrictFIFOLock()  # one writer at a time, in frame order
 
     @classmethod
     async def connect(cls, url: str) -> WebSocket:
-        """Open `ws://` or `wss://`. Raises ConnectionFailed."""
+        """Connect to a `ws://` or `wss://` URL. Raises ConnectionFailed."""
         import trio
         from wsproto import ConnectionType, WSConnection
         from wsproto.events import AcceptConnection, Request
@@ -100,13 +100,13 @@ class WebSocket:
             raise
 
     async def send(self, message: str) -> bool:
-        """Send a text; False when the connection is gone."""
+        """Send a text message. Return False if the connection is closed."""
         from wsproto.events import TextMessage
 
         return await self._try_to_send(TextMessage(data=message))
 
     async def messages(self) -> AsyncIterator[str]:
-        """The texts that arrive until the other side closes; pings are answered."""
+        """Yield text messages until the peer closes or exceeds `MAX_LINE`, and respond to pings."""
         from wsproto.events import CloseConnection, Ping, TextMessage
 
         parts: list[str] = []
@@ -149,7 +149,7 @@ class WebSocket:
             await self.stream.send_all(data)
 
     async def _next_event(self) -> Event | None:
-        """The next event of the connection, None at its end."""
+        """Return the next event, or None when the connection has ended."""
         import trio
         from wsproto.utilities import RemoteProtocolError
 

@@ -1,4 +1,4 @@
-"""Time (builtins §9). Instants are Unix time, dates are UTC."""
+"""Clock builtins. Instants are Unix time, and dates are in UTC."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ SECONDS_A_DAY = 86_400
 
 
 def now(*_: Value) -> int:
-    """Unix time in seconds."""
+    """Return the Unix time in seconds."""
     return int(observe("now", _seconds))
 
 
 def now_ms(*_: Value) -> int:
-    """Unix time in milliseconds."""
+    """Return the Unix time in milliseconds."""
     return int(observe("now_ms", _milliseconds))
 
 
 def today(*_: Value) -> str:
-    """The UTC date, as `YYYY-MM-DD`."""
+    """Return the UTC date as `YYYY-MM-DD`."""
     return str(observe("today", lambda: format_date(_seconds())))
 
 
@@ -38,7 +38,7 @@ def _milliseconds() -> int:
 
 
 class ClockOverride(Recording):
-    """Lets handlers see the time of another clock, in milliseconds since the epoch."""
+    """A recording that makes handlers read the clock `wall`, in ms since the Unix epoch."""
 
     def __init__(self, wall: Callable[[], int]) -> None:
         super().__init__()
@@ -57,7 +57,7 @@ class ClockOverride(Recording):
 
 
 def format_date(*args: Value) -> str:
-    """The UTC date of an instant in seconds, as `YYYY-MM-DD`; `""` without argument."""
+    """Format a Unix time in seconds as the UTC date `YYYY-MM-DD`; `""` without an argument."""
     if not args:
         return ""
     year, month, day = civil_date(as_int(args[0], "format_date") // SECONDS_A_DAY)
@@ -65,7 +65,7 @@ def format_date(*args: Value) -> str:
 
 
 def civil_date(days: int) -> tuple[int, int, int]:
-    """Year, month and day of a day since 1970-01-01, in the Gregorian calendar without limits."""
+    """Convert days since 1970-01-01 to a proleptic Gregorian year, month and day, for any year."""
     era, day_of_era = divmod(days + 719_468, 146_097)  # eras of 400 years begin on 1 March
     leap_days = day_of_era // 1460 - day_of_era // 36_524 + day_of_era // 146_096
     year_of_era = (day_of_era - leap_days) // 365
@@ -77,7 +77,7 @@ def civil_date(days: int) -> tuple[int, int, int]:
 
 
 async def sleep(*args: Value) -> None:
-    """Wait for so many milliseconds; not at all without argument, or for a negative one."""
+    """Wait for the given milliseconds. A missing or negative argument means no wait."""
     import trio
 
     if args:

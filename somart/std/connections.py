@@ -1,8 +1,8 @@
-"""Connections that a program opens: `link`, `subscribe`, `ws_connect`, `ws_send` (builtins §16).
+"""Outgoing connections: the builtins `link`, `subscribe`, `ws_connect` and `ws_send`.
 
-They live as long as the event loop; what arrives calls handlers of the app, each call its own
-transaction. Subscriptions reconnect when they break, as links do
-(`somart/cluster/bus/program_links.py`); after `ws_connect`, `ws_send` fails instead.
+Connections last as long as the event loop. Incoming messages call the app's handlers, each in its
+own transaction. Subscriptions reconnect when they break, as links do
+(`somart/cluster/bus/program_links.py`). A `ws_connect` socket does not, and `ws_send` then fails.
 """
 
 from __future__ import annotations
@@ -28,13 +28,13 @@ if TYPE_CHECKING:
 _FIRST_BACKOFF_SECONDS, _MAX_BACKOFF_SECONDS = 0.1, 5.0
 
 _sockets: WeakKeyDictionary[App, WebSocket] = WeakKeyDictionary()
-"""The WebSocket that `ws_send` of an app writes to: the one opened last."""
+"""The WebSocket that each app's `ws_send` writes to: the most recently opened one."""
 
 
 async def link(*args: Value) -> dict[str, Value]:
-    """Exchange signals with a peer's bus: its events call handlers here, emitted ones go there.
+    """Link to a peer's bus: its events call handlers here, and signals emitted here go to it.
 
-    The link is mended when it breaks, for as long as the event loop runs.
+    The link reconnects when it breaks, for as long as the event loop runs.
     """
     from ..cluster.bus.channel import LinkError
     from ..protocols.wire.cluster_options import split_address
@@ -51,7 +51,8 @@ async def link(*args: Value) -> dict[str, Value]:
 
 
 def _links_of(app: App) -> Links:
-    """The links of an app; those of a program that is not served last as long as the loop."""
+    """Return the app's links, starting them if necessary. They then run as long as the event loop.
+    """
     import trio
 
     if app.links is None:
@@ -87,7 +88,7 @@ def _note(line: str) -> None:
 
 
 async def _dispatch(app: App, name: str, argument: Value) -> Value:
-    """Call `name` in the first cell that has it; errors are noted, the connection goes on."""
+    """Call `name` in the first cell that has it. Errors are logged and keep the connection open."""
     for cell in app.top_level:
         if name in cell.soma_handlers and not cell.soma_handlers[name].inner:
             try:
@@ -100,7 +101,7 @@ async def _dispatch(app: App, name: str, argument: Value) -> Value:
 
 
 async def subscribe(*args: Value) -> dict[str, Value]:
-    """Listen to a WebSocket: `{"event": n, "data": d}` calls n(d), other text calls ws(text)."""
+    """Subscribe to a WebSocket: `{"event": n, "data": d}` calls n(d); other text calls ws(text)."""
     check_final("subscribe")
     import trio
 
@@ -169,14 +170,14 @@ async def _open_socket(args: tuple[Value, ...], usage: str) -> WebSocket:
 
 
 async def _drain(socket: WebSocket) -> None:
-    """Answer pings; what arrives is not for the program."""
+    """Respond to pings and discard incoming messages."""
     async with socket.stream:
         async for _ in socket.messages():
             continue
 
 
 async def ws_send(*args: Value) -> None:
-    """Send the text of a value, `{}` without argument, to the WebSocket of `ws_connect`."""
+    """Send a value as text (`{}` without an argument) to the WebSocket of `ws_connect`."""
     check_final("ws_send")
     socket = _sockets.get(current_app())
     message = text(args[0]) if args else "{}"

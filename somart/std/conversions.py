@@ -1,4 +1,4 @@
-"""Printing, conversions and kinds (builtins §2)."""
+"""Builtins for printing, type conversion and type inspection."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ..values.value_types import Value, type_name
 
 
 def print_(*values: Value) -> Value:
-    """`print(a, b, …)`: the texts joined by a blank, on standard output; yields `()`."""
+    """Print the values to standard output, separated by spaces, and return `()`."""
     sys.stdout.write(" ".join([text(v) for v in values]) + "\n")
     return None
 
@@ -25,7 +25,7 @@ def to_string(v: Value, *_: Value) -> str:
 
 
 def to_int(v: Value, *_: Value) -> Value:
-    """The Int of a number, a numeric String or a Bool; `()` for everything else."""
+    """Convert a number, a numeric String or a Bool to an Int. Return `()` for anything else."""
     kind = type(v)
     if kind is int:
         return v
@@ -37,7 +37,8 @@ def to_int(v: Value, *_: Value) -> Value:
 
 
 def to_float(v: Value, *_: Value) -> Value:
-    """The Float of a number or a numeric String; `()` for everything else, Bools too."""
+    """Convert a number or a numeric String to a Float. Return `()` for anything else, even a Bool.
+    """
     kind = type(v)
     if kind is float:
         return v
@@ -62,7 +63,7 @@ def type_of(v: Value, *_: Value) -> str:
 
 
 def is_type(*args: Value) -> bool:
-    """Whether a Map is the record of that name; not a check of basic kinds."""
+    """Return whether a Map is a record of the named type. This does not test basic types."""
     if len(args) < 2:
         raise type_error("is_type expects (value, type_name)")
     record, name = args[:2]

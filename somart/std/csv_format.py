@@ -37,7 +37,7 @@ _OPTIONS: dict[str, tuple[Callable[[Value], bool], str]] = {
 
 
 def from_csv(*args: Value) -> list[Value]:
-    """`from_csv(source, options)`: the rows of a String, of Bytes, or of an uploaded file."""
+    """Parse a String, Bytes or an uploaded file into rows: `from_csv(source, options)`."""
     options = csv_options("from_csv", args[1:])
     try:
         return read_rows(_content(args[0], options.encoding), options)
@@ -62,7 +62,7 @@ def _content(source: Value, encoding: str | None) -> str:
 
 
 def to_csv(*args: Value) -> str:
-    """`to_csv(rows, separator)`: the text of the rows, with all their columns."""
+    """Format rows as CSV, with all their columns: `to_csv(rows, separator)`."""
     if type(args[0]) is not list:
         raise type_error("to_csv(rows, separator) takes a List of Maps")
     separator = args[1] if len(args) > 1 and args[1] is not None else ","

@@ -53,7 +53,8 @@ class CSVOptions:
     separator: str | None = None
     encoding: str | None = None
     decimal: str | None = None
-    """The decimal sign. Naming it makes numbers of all amounts, also with digit groups."""
+    """The decimal sign. If it is set, all amounts become numbers, even those with digit grouping.
+    """
     skip: int = 0
     """Lines above the column names."""
     strings: bool | frozenset[str] = False
@@ -160,10 +161,10 @@ def _column_values(name: str, column: tuple[str, ...], options: CSVOptions) -> l
 
 
 def _reversible_numbers(fields: set[str]) -> dict[str, int | float | None]:
-    """Return the numbers from which their text can be had back.
+    """Return the numbers whose original text can be reconstructed.
 
-    Trailing zeros can, if the whole column has one number of decimals: the prices 1.50 and 19.95
-    are numbers, but the section 1.10 beside 1.9 is not.
+    Trailing zeros can be if the whole column has the same number of decimals: the prices 1.50 and
+    19.95 are numbers, but the section 1.10 next to 1.9 is not.
     """
     numbers: dict[str, int | float | None] = {}
     decimals = {}

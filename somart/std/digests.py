@@ -1,4 +1,4 @@
-"""Hashes, signatures and base64 of texts, which count as UTF-8."""
+"""Builtins for hashes, HMACs and Base64. Strings are encoded as UTF-8."""
 
 from __future__ import annotations
 
@@ -21,28 +21,29 @@ _ALGORITHMS = ("sha256", "sha512", "sha1", "md5")
 
 
 def sha256(*args: Value) -> str:
-    """`sha256(text, encoding)`: in hexadecimal digits, or as `base64` or `base64url`."""
+    """Return a SHA-256 digest as `hex` (default), `base64` or `base64url`: `sha256(text,
+    encoding)`.
+    """
     return _hash("sha256", args)
 
 
 def sha512(*args: Value) -> str:
-    """The same with SHA-512."""
+    """Return a SHA-512 digest; arguments as for `sha256`."""
     return _hash("sha512", args)
 
 
 def sha1(*args: Value) -> str:
-    """The same with SHA-1: only for others who want it, as it can be forged."""
+    """Return a SHA-1 digest. SHA-1 is broken, and provided only for interoperability."""
     return _hash("sha1", args)
 
 
 def md5(*args: Value) -> str:
-    """The same with MD5: only for others who want it, as it can be forged."""
+    """Return an MD5 digest. MD5 is broken, and provided only for interoperability."""
     return _hash("md5", args)
 
 
 def hmac(*args: Value) -> str:
-    """`hmac(key, text, algorithm, encoding)`: what shows that who wrote a text knows the key. The
-    algorithm is `sha256` unless another one is named."""
+    """Return an HMAC: `hmac(key, text, algorithm, encoding)`. The default algorithm is `sha256`."""
     call = "hmac(key, text, algorithm, encoding)"
     algorithm = args[2] if len(args) > 2 and args[2] is not None else "sha256"
     if algorithm not in _ALGORITHMS:
@@ -52,13 +53,13 @@ def hmac(*args: Value) -> str:
 
 
 def base64_encode(*args: Value) -> str:
-    """`base64_encode(text, "base64url")` is for addresses: without `+`, `/` and `=`."""
+    """Encode as Base64. The encoding "base64url" is for URLs and omits `+`, `/` and `=`."""
     call = "base64_encode(text, encoding)"
     return _encoded(_bytes(args[0], call), args[1:] or ("base64",), call)
 
 
 def base64_decode(encoded: Value, *_: Value) -> str:
-    """The text behind either kind of base64, whose `=` may be missing."""
+    """Decode standard or URL-safe Base64, with or without padding, to a String."""
     text = _bytes(encoded, "base64_decode(text)").translate(bytes.maketrans(b"-_", b"+/"))
     text = b"".join(text.split()).rstrip(b"=")
     try:
@@ -76,7 +77,7 @@ def _hash(algorithm: str, args: tuple[Value, ...]) -> str:
 
 
 def bytes_(*args: Value) -> Value:
-    """`bytes(text, encoding)`: a text in UTF-8, or what is written as `hex` or `base64`."""
+    """Convert a String to Bytes: its UTF-8, or the `hex` or `base64` data that it encodes."""
     value, encoding = (*args, None)[:2]
     if type(value) is bytes and encoding is None:
         return value

@@ -1,6 +1,6 @@
-"""Files and CSV (builtins §11). Paths are relative to the working directory.
+"""File builtins, including those for CSV files. Paths are relative to the working directory.
 
-Failures of the operating system are values: a Map with the entry `error`.
+Operating system errors are returned as values: a Map with the key `error`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ Row = dict[str, Value]
 
 
 def os_message(error: OSError | ValueError) -> str:
-    """The message of the operating system, with its number."""
+    """Return the operating system's message for `error`, with its error number."""
     if isinstance(error, UnicodeError | TextDecodingError):
         return "stream did not contain valid UTF-8"
     if isinstance(error, OSError) and error.errno is not None:
@@ -41,7 +41,8 @@ def read_text(path: str, encoding: str | None = None) -> str:
 
 
 def read_file(*args: Value) -> Value:
-    """`read_file(path, encoding)` is the text of a file, `read_file(path, "bytes")` its Bytes."""
+    """Return a file's text (`read_file(path, encoding)`) or its Bytes (`read_file(path, "bytes")`).
+    """
     if not args or type(args[0]) is not str:
         raise type_error("read_file(path)")
     path, form = args[0], args[1] if len(args) > 1 else None
@@ -76,7 +77,7 @@ def write_file(*args: Value) -> Value:
 
 
 def read_csv(*args: Value) -> Value:
-    """`read_csv(path, options)`: the rows of a file. Malformed CSV raises SomaError."""
+    """Return the rows of a file: `read_csv(path, options)`. Malformed CSV raises SomaError."""
     if not args or type(args[0]) is not str:
         raise type_error("read_csv(path)")
     options = csv_options("read_csv", args[1:])
@@ -93,7 +94,7 @@ def read_csv(*args: Value) -> Value:
 
 
 def write_csv(*args: Value) -> Value:
-    """Rows under the names of all their columns; an empty file when there are none."""
+    """Write rows under a header of all their columns. No rows give an empty file."""
     check_final("write_csv")
     if len(args) < 2 or type(args[0]) is not str or type(args[1]) is not list:
         raise type_error("write_csv(path, list_of_maps)")
@@ -101,7 +102,9 @@ def write_csv(*args: Value) -> Value:
 
 
 def read_files(*args: Value) -> list[Value]:
-    """Up to n readable text files of a directory, by name, as Maps `path`, `content`."""
+    """Return up to `count` text files of a directory in name order, as Maps of `path` and
+    `content`.
+    """
     if len(args) < 2 or type(args[0]) is not str or type(args[1]) is not int:
         raise type_error("read_files(dir, count)")
     found: list[Value] = []

@@ -1,10 +1,10 @@
-"""Functions that take a lambda (builtins §7), and their twins that await it.
+"""Builtins that take a lambda, and their async variants, which await it.
 
-Errors of the lambda arrive as they were raised. `meant` is what the error for other operands
-suggests: the name that a plain call comes nearest to, nothing after a pipe (builtins §1.4).
+Errors from the lambda propagate unchanged. `meant` is the name that the error for unsuitable
+operands suggests: the closest match for a plain call, and none after a pipe.
 
-These are loops, for a lambda may call the handler that it stands in: `any` and `next` of Python
-are C functions, of which only a few hundred may be under way at once from Python 3.12 on.
+These are explicit loops because a lambda may recurse into its own handler. Python's `any` and
+`next` are C functions, and from Python 3.12 only a few hundred of those may be nested.
 """
 
 from __future__ import annotations
@@ -19,15 +19,17 @@ from .maps import make_map
 
 
 def _operands(name: str, args: Args, meant: str | None = None) -> tuple[list[Value], Value]:
-    """List (or what a slot gives bit by bit, `Slot.among`) and function of a call; other arguments
-    mean that no such builtin exists."""
+    """Return the List (or the lazy rows of `Slot.among`) and the function of a call.
+
+    Other arguments raise the error for an undefined function.
+    """
     if len(args) >= 2 and is_function(args[1]) and type(args[0]) in (list, GeneratorType):
         return args[0], getattr(args[1], "fn", args[1])
     raise undefined_function(name, meant)
 
 
 def items(name: str, xs: Value, meant: str | None = None) -> list[Value]:
-    """What a comprehension goes over in the place of the builtin of that name."""
+    """Return the List for a comprehension that replaces a call of the builtin `name`."""
     if type(xs) is list:
         return xs
     raise undefined_function(name, meant)
@@ -38,7 +40,7 @@ def _is_mapping(args: Args) -> bool:
 
 
 def map_(*args: Value) -> Value:
-    """`map(list, lambda)`; any other arguments are the keys and values of a new Map."""
+    """Evaluate `map(list, lambda)`. Any other arguments are the keys and values of a new Map."""
     if not _is_mapping(args):
         return make_map(*args)
     xs, f = _operands("map", args)
@@ -83,7 +85,7 @@ def count(*args: Value, meant: str | None = None) -> int:
 
 
 def reduce(*args: Value, meant: str | None = None) -> Value:
-    """`reduce(list, initial, p => e)`: the lambda gets a Map of `acc` and `val`."""
+    """Evaluate `reduce(list, initial, p => e)`. The lambda receives a Map of `acc` and `val`."""
     xs, acc, f = _reduce_operands(args, meant)
     for x in xs:
         acc = f({"acc": acc, "val": x})
@@ -101,7 +103,7 @@ def _reduce_operands(args: Args, meant: str | None) -> tuple[list[Value], Value,
     return args[0], args[1], getattr(args[2], "fn", args[2])
 
 
-# --- twins for lambdas whose bodies await --------------------------------------------------------
+# --- async variants, for lambdas that await -------------------------------------------------------
 
 
 async def map_async(*args: Value) -> Value:
