@@ -1,6 +1,6 @@
-"""What tests of a program use: an app of their own, and a clock that only they move.
+"""Test support: an isolated app with a manually controlled clock.
 
-A built package has the fixture in its module `testing`; decision 019 says why it lies there.
+A built package provides the fixture in its `testing` module; decision 019 explains why.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 
 
 class TestApp(EmbeddedApp):
-    """A program in a test: `app.Orders.place("o1", 5)`, and `app.clock.move(days=1)`."""
+    """A program under test: `app.Orders.place("o1", 5)`, `app.clock.move(days=1)`."""
 
-    __test__ = False  # pytest takes classes of this name for tests
+    __test__ = False  # stop pytest from collecting this class
 
     def __init__(self, spec: ProgramSpec, data: str | Path | None) -> None:
         self.clock = TestClock(self)
@@ -34,33 +34,34 @@ class TestApp(EmbeddedApp):
 
 
 class TestClock:
-    """The time of one app. It begins with the present and stands still until it is moved.
+    """The clock of one test app. It starts at the current time and stands still until it is moved.
 
-    `now`, `today`, `ttl`, `retain`, `every` and `after` go by it. `sleep` takes real time, as
-    another task may be what it waits for.
+    `now`, `today`, `ttl`, `retain`, `every` and `after` follow it. `sleep` takes real time, because
+    it may be waiting for another task.
     """
 
     __test__ = False
 
     def __init__(self, app: EmbeddedApp) -> None:
         self._app = app
-        self._milliseconds = time.time_ns() // 1_000_000_000 * 1000  # a whole second reads better
+        # whole seconds are more readable
+        self._milliseconds = time.time_ns() // 1_000_000_000 * 1000
         self._schedule = TimerSchedule()
         self._calls: JobDispatcher | None = None
         self._complaints: list[str] = []
 
     @property
     def now(self) -> datetime:
-        """What handlers take for the present, in UTC."""
+        """The current time as handlers see it, in UTC."""
         return datetime.fromtimestamp(self._milliseconds / 1000, UTC)
 
     def move(
         self, *, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0
     ) -> None:
-        """Lets time pass. Each `every`, `after` and stored call that becomes due has run on return,
-        one after the other, at its own time.
+        """Advance the clock, running each `every`, `after` and job that falls due, in order and at
+        its due time.
 
-        Raises SomaError with what the blocks that failed have said, once all have run.
+        If any of them fail, raises SomaError with their messages after all have run.
         """
         span = timedelta(days=days, hours=hours, minutes=minutes, seconds=seconds)
         if span < timedelta():
@@ -72,17 +73,19 @@ class TestClock:
             raise SomaError("\n".join(errors))
 
     def set(self, instant: datetime) -> None:
-        """Puts the clock to an instant, also an earlier one, as who sets a machine's clock does:
-        no time passes, so what waits goes on waiting for as long as before."""
+        """Set the clock to an instant, which may be in the past.
+
+        As when a system clock is set, no time elapses: pending timers keep their remaining delay.
+        """
         if instant.tzinfo is None:
             raise ValueError("an instant needs a time zone: datetime(2030, 1, 31, tzinfo=UTC)")
         self._app.portal.call(self._jump, round(instant.timestamp() * 1000))
 
-    # --- in the loop of the program --------------------------------------------------------------
+    # --- methods that run in the program's event loop ---------------------------------------------
 
     @asynccontextmanager
     async def running(self, spec: ProgramSpec, data: str | Path | None) -> AsyncIterator[App]:
-        """The life of a program that goes by this clock."""
+        """Run the program with this clock for the duration of the context."""
         from .backends.sqlite.engine import StandaloneEngine
         from .node.lifespan import LOG, app_lifespan
 
@@ -103,8 +106,11 @@ class TestClock:
         return self._milliseconds / 1000
 
     async def _pass(self, end: int, errors: list[str]) -> None:
-        """Runs what is due up to `end`. The schedule counts in seconds, whose fractions are not
-        exact: the nearest millisecond is meant."""
+        """Run everything that is due up to `end`.
+
+        The schedule uses floating-point seconds, so its times are rounded to the nearest
+        millisecond.
+        """
         schedule, app, calls = self._schedule, self._app.portal.value, self._calls
         while (due := self._next_due()) is not None and due <= end:
             self._milliseconds = max(self._milliseconds, due)

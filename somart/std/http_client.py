@@ -1,4 +1,4 @@
-"""The HTTP client under `http_get`, `http_post` and `http_request`, with its limits."""
+"""The HTTP client behind `http_get`, `http_post` and `http_request`, with its limits."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _HEADERS_FOR_ANY_ORIGIN = frozenset(
         "user-agent",
     }
 )
-"""What follows a redirect to another origin. Any other header may be a credential."""
+"""Headers that are forwarded on a cross-origin redirect. Any other may be a credential."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,18 +47,18 @@ class ClientRequest:
     redirects: int = limits.HTTP_REDIRECTS
     max_bytes: int = limits.HTTP_BODY
     truncate: bool = False
-    """Whether a body beyond `max_bytes` is cut there. Otherwise it is a failure."""
+    """Whether a body longer than `max_bytes` is truncated instead of causing a failure."""
     file: str | None = None
-    """Where the body of a successful response is stored, instead of in memory."""
+    """The file that receives the body of a successful response, instead of memory."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClientResponse:
     status: int
     headers: dict[str, str]
-    """With names in lower case."""
+    """The response headers, with lowercase names."""
     url: str
-    """After redirects, and without userinfo."""
+    """The final URL after redirects, without userinfo."""
     redirected: bool
     body: BodySink
 
@@ -103,7 +103,7 @@ async def send(request: ClientRequest) -> ClientResponse:
 def _failure(error: Exception) -> HTTPFailure:
     import httpx
 
-    below = error.__cause__  # httpcore's error, whose argument is that of the operating system
+    below = error.__cause__  # httpcore's error, which wraps the operating system's
     first = below.args[0] if below is not None and below.args else None
     detail = reason(first if isinstance(first, Exception) else error) or type(error).__name__
     if isinstance(error, BodyTooLarge):
@@ -175,7 +175,7 @@ def _check_target(url: httpx.URL) -> None:
 
 
 def _keeps_credentials(before: httpx.URL, after: httpx.URL) -> bool:
-    """Whether a redirect stays with the origin, or only upgrades it to HTTPS."""
+    """Return whether a redirect keeps the origin, or only upgrades it to HTTPS."""
     old, new = (before.scheme, port_of(before)), (after.scheme, port_of(after))
     return before.host == after.host and (
         old == new or (old, new) == (("http", 80), ("https", 443))

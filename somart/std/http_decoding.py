@@ -23,15 +23,17 @@ class BodyDecodingError(ValueError):
 
 
 class Decompressor:
-    """Undoes a `Content-Encoding`. No step holds more than one small piece for each layer."""
+    """A streaming decoder for a `Content-Encoding`. Each layer holds one small chunk at a time."""
 
     def __init__(self, content_encoding: str) -> None:
         self._names = [name.strip() for name in reversed(content_encoding.lower().split(","))]
         self._layers = [_Layer(name) for name in self._names if name in _COMPRESSED]
 
     def feed(self, data: bytes) -> Iterator[bytes]:
-        """Yield the decoded pieces. A step without output yields an empty one, so that the caller
-        can enforce its timeout. Raises BodyDecodingError."""
+        """Yield the decoded chunks. Raises BodyDecodingError.
+
+        A step without output yields an empty chunk, so that the caller can enforce its timeout.
+        """
         if unsupported := _UNSUPPORTED.intersection(self._names):
             raise BodyDecodingError(f"the Content-Encoding {min(unsupported)} is not supported")
         if len(self._layers) > _MAX_LAYERS:
@@ -58,7 +60,7 @@ class _Layer:
         self._name = name
         self._stream: zlib._Decompress | None = None
         self._head = b""
-        """The first byte of a stream; it takes two to tell its format."""
+        """The first byte of a stream, held back because detecting the format takes two."""
 
     @property
     def complete(self) -> bool:
@@ -101,7 +103,7 @@ def media_type(content_type: str) -> str:
 
 
 def body_text(data: bytes, content_type: str, truncated: bool = False) -> str | None:
-    """Return a body as text, or None if it is binary. A `truncated` one may end in a character.
+    """Return a body as text, or None if it is binary. A `truncated` body may end mid-character.
 
     As in browsers, a byte-order mark takes precedence over the declared charset, and `text/…` that
     is not valid in either is Windows-1252.

@@ -1,4 +1,4 @@
-"""`http_get` and `http_post` (builtins §12.3). Failures are values: a Map with `error`."""
+"""The builtins `http_get` and `http_post`. Failures are returned as a Map with `error`."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _MESSAGES = {
     Cause.HEADERS: "{}",
     Cause.NETWORK: "Network Error: {}",
 }
-"""Programs compare these texts."""
+"""These messages must not change, because programs compare them."""
 _IGNORED_IN_URLS = str.maketrans("", "", "\t\r\n")
 
 

@@ -1,4 +1,4 @@
-"""The option `files` of `http_request`: a form with files, as browsers send it (RFC 7578)."""
+"""The `files` option of `http_request`: a multipart form, as browsers send it (RFC 7578)."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ _UNNAMED = "upload"
 _FIELDS = ("name", "filename", "type", "content", "text", "base64")
 
 Part = tuple[str, tuple[str, bytes, str | None]]
-"""The name of a field; of its file the name, the content and the type, as httpx takes them."""
+"""A field name with its file's name, content and media type, in the form that httpx takes."""
 
 
 def parts_of(given: Value) -> list[Part]:
-    """The files by their fields; a List stands for several of the same one. Raises SomaError."""
+    """Return the parts for a Map of fields to files or Lists of files. Raises SomaError."""
     if type(given) is not dict:
         raise type_error(f"{CALL} is a Map of fields and their files")
     return [
@@ -32,7 +32,7 @@ def parts_of(given: Value) -> list[Part]:
 
 
 def _file(field: str, value: Value) -> tuple[str, bytes, str | None]:
-    """A file is its content, or a Map that says more: a file that a form has brought is one."""
+    """Return the name, content and type of a file, given as bare content or a Map like an upload."""
     if type(value) is not dict:
         return _UNNAMED, _content(value), None
     contents = [name for name in ("content", "text", "base64") if value.get(name) is not None]

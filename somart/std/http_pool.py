@@ -55,13 +55,13 @@ def _new_client(proxy: str | None) -> httpx.AsyncClient:
 
     import httpx
 
-    nobody = DefaultCookiePolicy(allowed_domains=[])  # one caller's cookies are not for the next
+    nobody = DefaultCookiePolicy(allowed_domains=[])  # never share cookies between callers
     return httpx.AsyncClient(
         verify=_ssl_context(),
         proxy=None if proxy is None else _parse_proxy(proxy),
         trust_env=False,  # `http_proxies` reads the variables: httpx fails on networks in NO_PROXY
         cookies=CookieJar(nobody),
-        timeout=None,  # the whole exchange has one
+        timeout=None,  # `send` times the whole exchange
         limits=httpx.Limits(
             max_connections=limits.HTTP_CONNECTIONS,
             keepalive_expiry=limits.HTTP_KEPT_SECONDS,
@@ -91,15 +91,17 @@ def port_of(url: httpx.URL) -> int:
 
 @cache
 def _ssl_context() -> ssl.SSLContext:
-    """The authorities that the system trusts."""
+    """Return a TLS context that trusts the system's certificate authorities."""
     import ssl
 
     return ssl.create_default_context()
 
 
 async def _add_caller_header(request: httpx.Request) -> None:
-    """A handler may call its own node: see `executor/reentrant_calls.py`. Other hosts learn nothing
-    of it."""
+    """Add the trace header, and the reentrancy header if a handler is calling its own node.
+
+    Other hosts never receive the latter; see `executor/reentrant_calls.py`.
+    """
     request.headers.pop(HEADER, None)
     call = header_for(request.url.host, port_of(request.url))
     if call is not None:
@@ -110,7 +112,7 @@ async def _add_caller_header(request: httpx.Request) -> None:
 
 
 async def _close_on_exit(kept: httpx.AsyncClient) -> None:
-    """Closes the connections when the event loop ends."""
+    """Close the client's connections when the event loop ends."""
     import trio
 
     try:

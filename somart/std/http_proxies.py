@@ -35,8 +35,10 @@ def _variable(environment: Mapping[str, str], name: str) -> str:
 
 
 def _matches(entry: str, host: str, port: int) -> bool:
-    """Whether an entry of NO_PROXY covers a host: `*`, a domain, an address or a network, each
-    with an optional port."""
+    """Return whether a NO_PROXY entry covers a host.
+
+    An entry is `*`, a domain, an address or a network, each with an optional port.
+    """
     entry = entry.rpartition("://")[2].rstrip("/")
     name, colon, only_port = entry.rpartition(":")
     if colon and (":" not in name or name.endswith("]")):

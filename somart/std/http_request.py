@@ -1,7 +1,7 @@
-"""`http_request(method, url, options)`: any request, and all of its answer as a value.
+"""The builtin `http_request(method, url, options)`, which returns the whole response as a value.
 
-The answer is a Map of `status`, `headers` (names in lower case), `url` (the last one, after
-redirects) and `body`. Where no answer came, `status` is 0, and `error` says why.
+The response is a Map of `status`, `headers` (with lowercase names), `url` (after redirects) and
+`body`. If no response arrives, `status` is 0 and `error` gives the reason.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from .http_multipart import parts_of
 from .url_credentials import redacted
 
 READING = frozenset({"GET", "HEAD", "OPTIONS"})
-"""Methods that ask and change nothing (RFC 9110, 9.2.1)."""
+"""The safe methods, which change nothing (RFC 9110, 9.2.1)."""
 
 CALL = "http_request(method, url, options)"
 OPTIONS = (
@@ -50,8 +50,7 @@ _MESSAGES = {
 
 
 async def http_request(*args: Value) -> Value:
-    """The builtin. What was asked for wrongly is an error of the program; what goes wrong outside
-    is a value."""
+    """Send a request. Invalid arguments raise SomaError; external failures are returned as values."""
     method, url, given = (*args, None, None, None)[:3]
     if type(method) is not str or type(url) is not str or not method.isalpha():
         raise type_error(CALL)
@@ -80,7 +79,7 @@ def body_of(data: bytes, content_type: str) -> dict[str, Value]:
     return {"body": parse_if_json(content) if is_json else content}
 
 
-# --- what was asked for --------------------------------------------------------------------------
+# --- building the request -------------------------------------------------------------------------
 
 
 def _request(method: str, url: str, given: Value) -> ClientRequest:
@@ -129,7 +128,7 @@ def _body(given: Mapping[str, Any], kind: str) -> bytes:
 
 
 def _fields(given: Mapping[str, Any]) -> dict[str, list[str]]:
-    """What a form has besides its files."""
+    """Return the fields of a multipart form other than its files."""
     found: dict[str, list[str]] = {}
     for name, value in _pairs(given, "form"):
         found.setdefault(name, []).append(value)
@@ -137,7 +136,7 @@ def _fields(given: Mapping[str, Any]) -> dict[str, list[str]]:
 
 
 def _pairs(given: Mapping[str, Any], name: str) -> list[tuple[str, str]]:
-    """The entries of a Map as texts; a List stands for as many of the same name."""
+    """Return the Map option `name` as pairs of strings. A List value repeats its key."""
     entries = given.get(name)
     if entries is None:
         return []

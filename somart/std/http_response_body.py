@@ -9,11 +9,11 @@ from typing import BinaryIO
 
 
 class BodyTooLarge(Exception):
-    """The body is larger than it may be."""
+    """The body exceeds its size limit."""
 
 
 class BodySink:
-    """Takes pieces inside an `async with`. `path` is None when they stay in `data`."""
+    """An async context manager that collects a body in the file `path`, or else in `data`."""
 
     def __init__(self, most: int, path: str | None, truncate: bool = False) -> None:
         self.path = path
@@ -33,8 +33,11 @@ class BodySink:
         return self
 
     async def take_all(self, pieces: Iterable[bytes]) -> bool:
-        """Store the pieces, and return whether more are wanted. An error or a cancellation is left
-        for `check` to raise, so that the caller can first end its loop over the response."""
+        """Store the chunks, and return whether more are wanted.
+
+        An error or a cancellation is left for `check` to raise, so that the caller can first end
+        its loop over the response.
+        """
         import trio
 
         if self._trouble is not None or self.truncated:

@@ -1,4 +1,4 @@
-"""The key of a stored call (decision 023)."""
+"""The `call_key` builtin, which identifies the running job (decision 023)."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from ..values.value_types import Value
 
 
 def call_key(*_: Value) -> Value:
-    """The same text at each try of a stored call, and that of no other; `()` outside of one. Sent
-    along, as an `Idempotency-Key`, it lets the other side know a repetition."""
+    """Return the running job's unique key, which is the same on every attempt; `()` outside a job.
+
+    Sent as an `Idempotency-Key`, it lets the receiver recognize a retry.
+    """
     return CALL_KEY.get()

@@ -1,4 +1,4 @@
-"""Lists (builtins §5). Every function gives a new list and leaves its argument as it was."""
+"""List builtins. None of them modifies its arguments."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ _SORTABLE = (int, float, str, bool, bytes)
 
 
 def list_(*args: Value) -> list[Value]:
-    """`list(a, b)`; a List as first of several arguments is extended by the others.
+    """Return a List of the arguments. If the first of several is a List, the others extend it.
 
-    Where the first argument is itself written `list(…)` or `[…]`, the compiler builds the nested
-    list and does not call this.
+    If the first argument is itself written as `list(…)` or `[…]`, the compiler builds the nested
+    List and does not call this function.
     """
     if len(args) >= 2 and type(args[0]) is list:
         return [*args[0], *args[1:]]
@@ -27,19 +27,19 @@ def list_(*args: Value) -> list[Value]:
 
 
 def push(*args: Value) -> list[Value]:
-    """The list with the other arguments appended."""
+    """Return the List with the other arguments appended."""
     return list_(*args)
 
 
 def append(xs: Value, *items: Value) -> list[Value]:
-    """`x = append(x, a)`, the only place where it is a function: Lists have it (builtins §1.6)."""
+    """Evaluate `x = append(x, a)`, the only form in which `append` is a function. Lists only."""
     if type(xs) is not list:
         raise undefined_function("append")
     return [*xs, *items]
 
 
 def nth(*args: Value) -> Value:
-    """The item at an index from 0, `()` when out of range."""
+    """Return the item at a zero-based index, or `()` if it is out of range."""
     require_args(args, 2, "nth(list, index)")
     xs, index = args[:2]
     if type(xs) is not list:
@@ -50,7 +50,7 @@ def nth(*args: Value) -> Value:
 
 
 def range_(*args: Value) -> list[Value]:
-    """The Ints from a to b-1."""
+    """Return the Ints from `start` up to but excluding `end`."""
     require_args(args, 2, "range expects (start, end)")
     try:
         return list(range(as_int(args[0], "range"), as_int(args[1], "range")))
@@ -65,7 +65,7 @@ def reverse(xs: Value, *_: Value) -> list[Value]:
 
 
 def sort(*args: Value) -> list[Value]:
-    """Stable order of numbers or of texts; `"desc"` turns it round.
+    """Return the List in stable ascending order, or descending for `"desc"`.
 
     Raises SomaError for mixed types and for types that have no order.
     """
@@ -102,7 +102,7 @@ def _mixed_types_error(xs: list[Value]) -> Exception:
 
 
 def flatten(xs: Value, *_: Value) -> list[Value]:
-    """One level of nesting removed."""
+    """Remove one level of nesting."""
     flat: list[Value] = []
     for x in list_argument("flatten", xs):
         if type(x) is list:
@@ -113,19 +113,19 @@ def flatten(xs: Value, *_: Value) -> list[Value]:
 
 
 def zip_(*args: Value) -> list[Value]:
-    """Maps `left`, `right` of the items at equal places."""
+    """Pair the items of two Lists by position, as Maps of `left` and `right`."""
     require_args(args, 2, "zip expects (list, list)")
     xs, ys = list_argument("zip", args[0]), list_argument("zip", args[1])
     return [{"left": x, "right": y} for x, y in zip(xs, ys, strict=False)]
 
 
 def enumerate_(xs: Value, *_: Value) -> list[Value]:
-    """Maps `index`, `value`."""
+    """Return a Map of `index` and `value` for each item."""
     return [{"index": i, "value": x} for i, x in enumerate(list_argument("enumerate", xs))]
 
 
 def distinct(*args: Value) -> list[Value]:
-    """First occurrences, of items or of the values of a field; equal are those of equal text."""
+    """Return the first occurrence of each item, or of each value of a field, compared as strings."""
     xs = list_argument("distinct", args[0])
     if len(args) > 1:
         name = text(args[1])
@@ -141,7 +141,7 @@ def _first_of(xs: list[Value]) -> list[Value]:
 
 
 def top(*args: Value) -> Value:
-    """The first n items; all when n is negative."""
+    """Return the first n items, or all of them if n is negative."""
     require_args(args, 2, "top expects (list, n)")
     return _first_items("top", args[0], args[1])
 
@@ -152,13 +152,13 @@ def _first_items(name: str, v: Value, count: Value) -> Value:
 
 
 def take(*args: Value) -> Value:
-    """The same by the name that most people look for."""
+    """Return the first n items, like `top`, under the more familiar name."""
     require_args(args, 2, "take expects (list, n)")
     return _first_items("take", args[0], args[1])
 
 
 def bottom(*args: Value) -> Value:
-    """The last n items in their order; all when n is negative."""
+    """Return the last n items in their original order, or all of them if n is negative."""
     require_args(args, 2, "bottom expects (list, n)")
     xs, n = list_argument("bottom", args[0]), as_int(args[1], "bottom")
     if args[0] is None:
@@ -167,7 +167,7 @@ def bottom(*args: Value) -> Value:
 
 
 def drop(*args: Value) -> list[Value]:
-    """The items behind the first n: what `take` leaves."""
+    """Return the items after the first n."""
     require_args(args, 2, "drop expects (list, n)")
     xs, n = args[:2]
     if type(xs) is not list or type(n) is not int:
@@ -176,7 +176,7 @@ def drop(*args: Value) -> list[Value]:
 
 
 def slice_(*args: Value) -> Value:
-    """A part of a List, a String or Bytes, by places from 0 or, if negative, from the end."""
+    """Slice a List, String or Bytes. Indexes count from 0, or from the end if negative."""
     require_args(args, 2, "slice expects (list, start)")
     xs, start = args[:2]
     end = args[2] if len(args) > 2 else None
@@ -187,12 +187,12 @@ def slice_(*args: Value) -> Value:
 
 
 def first(xs: Value, *_: Value) -> Value:
-    """The first item, `()` when there is none."""
+    """Return the first item, or `()` for an empty List."""
     return next(iter(_list(xs, "first")), None)
 
 
 def last(xs: Value, *_: Value) -> Value:
-    """The last item, `()` when there is none."""
+    """Return the last item, or `()` for an empty List."""
     return next(reversed(_list(xs, "last")), None)
 
 

@@ -1,4 +1,4 @@
-"""Maps (builtins §6). Every function gives a new map."""
+"""Map builtins. None of them modifies its arguments."""
 
 from __future__ import annotations
 
@@ -10,7 +10,10 @@ from .argument_checks import require_args
 
 
 def make_map(*args: Value) -> dict[str, Value]:
-    """`map(k, v, …)`: keys by their text; a repeated key keeps its place, takes the last value."""
+    """Build a Map from `map(k, v, …)`, converting the keys to strings.
+
+    A repeated key keeps its first position and takes its last value.
+    """
     if len(args) % 2:
         raise type_error(
             f"map() requires an even number of arguments (key-value pairs), got {len(args)}"
@@ -22,7 +25,7 @@ def make_map(*args: Value) -> dict[str, Value]:
 
 
 def with_(*args: Value) -> dict[str, Value]:
-    """A copy with entries set."""
+    """Return a copy of a Map with the given entries set."""
     if not args or type(args[0]) is not dict:
         raise type_error("with expects (map, key, value)")
     changed = dict(args[0])
@@ -32,7 +35,7 @@ def with_(*args: Value) -> dict[str, Value]:
 
 
 def without(*args: Value) -> dict[str, Value]:
-    """A copy without some entries."""
+    """Return a copy of a Map without the given keys."""
     if not args or type(args[0]) is not dict:
         raise type_error("without expects (map, keys...)")
     gone = {text(key) for key in args[1:]}
@@ -40,7 +43,7 @@ def without(*args: Value) -> dict[str, Value]:
 
 
 def merge(*args: Value) -> Value:
-    """Both maps in one; the second wins, keys of the first keep their place."""
+    """Merge two Maps. Values of the second win, and keys of the first keep their position."""
     require_args(args, 2, "merge expects (map1, map2)")
     a, b = (_map_or_unit(v) for v in args[:2])
     if a is None or b is None:

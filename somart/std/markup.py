@@ -1,7 +1,8 @@
-"""`markup("<p>{name}</p>")`: the compiler puts one of these functions around each hole.
+"""Context-aware escaping for the interpolations in `markup("<p>{name}</p>")`.
 
-Which one says the place of the hole (`somac/resolve/html_contexts.py`). What they give stands there
-as text, whatever the value is, and ends neither the text nor the attribute that it is in.
+The compiler wraps each interpolation in the function for its HTML context
+(`somac/resolve/html_contexts.py`). Whatever the value, the result cannot break out of the text or
+attribute that contains it.
 """
 
 from __future__ import annotations
@@ -15,23 +16,26 @@ from ..values.string_format import text
 from ..values.value_types import Value
 
 BLOCKED = "about:invalid"
-"""What stands for an address that would run code; a browser goes nowhere with it."""
+"""The replacement for a URL that would run code. Browsers do not navigate to it."""
 
 _SCHEME = re.compile(r"([a-z][a-z0-9+.-]*):", re.IGNORECASE)
 _SCHEMES = frozenset({"http", "https", "mailto", "tel", "sms"})
 _PICTURE = re.compile(r"data:image/(?:avif|gif|jpeg|png|webp)[;,]", re.IGNORECASE)
-_IGNORED = re.compile(r"^[\x00-\x20]+|[\t\n\r]+")  # browsers read addresses without these
+_IGNORED = re.compile(r"^[\x00-\x20]+|[\t\n\r]+")  # browsers ignore these in URLs
 _STYLE = re.compile(r"[\w .,%#+-]*")
 
 
 def markup(html: str) -> Value:
-    """The finished text as markup."""
+    """Wrap the assembled HTML as a markup value."""
     return markup_of(html)
 
 
 def in_text(value: Value) -> str:
-    """Between tags: markup as it is, the items of a List one after the other, `()` as nothing, and
-    everything else as text."""
+    """Render a value between tags.
+
+    Markup is inserted unchanged, the items of a List are concatenated, `()` is empty, and anything
+    else is escaped.
+    """
     kind = type(value)
     if kind is str:
         return escaped(value)
@@ -43,17 +47,17 @@ def in_text(value: Value) -> str:
 
 
 def _is_page(value: dict[str, Value]) -> bool:
-    """Whether a Map is what `html(…)` has made: the program says that its text is markup."""
+    """Return whether a Map came from `html(…)`, by which the program declares its body to be HTML."""
     return has_marker(value, STATUS) and str(value.get("_content_type")).startswith("text/html")
 
 
 def in_attribute(value: Value) -> str:
-    """In quotes, and in a title or a textarea: there markup, too, is text."""
+    """Escape a value, even markup, for a quoted attribute, a title or a textarea."""
     return "" if value is None else escaped(text(value))
 
 
 def in_address(value: Value) -> str:
-    """A whole address: relative, or of a scheme that runs no code; else `about:invalid`."""
+    """Escape a whole URL. Unless it is relative or has a safe scheme, return `about:invalid`."""
     address = "" if value is None else text(value)
     bare = _IGNORED.sub("", address)
     scheme = _SCHEME.match(bare)
@@ -63,8 +67,10 @@ def in_address(value: Value) -> str:
 
 
 def in_path(value: Value) -> str:
-    """One step of an address, or a part of one: a `/` in it begins no further step, and `..` leads
-    to no other page. Browsers take `%2E` for a point, so the percent sign is escaped."""
+    """Percent-encode all or part of a path segment, so that `/` and `..` cannot change the path.
+
+    Browsers treat `%2E` as a dot, so for `.` and `..` the percent sign is escaped too.
+    """
     step = "" if value is None else text(value)
     if step in (".", ".."):
         return "%252E" * len(step)
@@ -72,11 +78,11 @@ def in_path(value: Value) -> str:
 
 
 def in_query(value: Value) -> str:
-    """A name or a value in the query of an address, or its fragment."""
+    """Percent-encode a name or value in a URL's query, or its fragment."""
     return "" if value is None else quote(text(value), safe="", errors="replace")
 
 
 def in_style(value: Value) -> str:
-    """Words, numbers and colours in a `style`; anything else is left out."""
+    """Return a `style` value if it has only words, numbers and colors, else an empty string."""
     style = "" if value is None else text(value)
     return style if _STYLE.fullmatch(style) else ""

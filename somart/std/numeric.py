@@ -1,4 +1,4 @@
-"""Arithmetic helpers (builtins §3.1)."""
+"""Numeric builtins."""
 
 from __future__ import annotations
 
@@ -37,13 +37,13 @@ def _to_integer(name: str, v: Value, rounding: Callable[[float], float]) -> int:
 
 
 def _half_away(x: float) -> float:
-    """Rounding half away from zero, without the error of adding 0.5 to 0.49999999999999994."""
+    """Round half away from zero. Adding 0.5 would be wrong for 0.49999999999999994."""
     whole = math.trunc(x)
     return whole + math.copysign(1, x) if abs(x - whole) >= 0.5 else whole
 
 
 def round_(v: Value, *_: Value) -> int:
-    """Half away from zero, always an Int; a digits argument is ignored."""
+    """Round half away from zero to an Int. A digits argument is ignored."""
     return _to_integer("round", v, _half_away)
 
 
@@ -67,7 +67,7 @@ def _logarithm(x: float, function: Callable[[float], float]) -> float:
 
 
 def log(v: Value, *_: Value) -> float:
-    """The natural logarithm; -inf at 0, NaN below."""
+    """Return the natural logarithm: -inf at 0, and NaN for negative numbers."""
     return _logarithm(as_float(v, "log"), math.log)
 
 
@@ -89,13 +89,13 @@ def pow_(*args: Value) -> float:
 
 
 def power(x: float, y: float) -> float:
-    """IEEE pow, which Python turns into errors at its edges."""
+    """Return the IEEE 754 power, including the edge cases for which Python raises an error."""
     try:
         return math.pow(x, y)
     except OverflowError:
         odd = y.is_integer() and y % 2 == 1
         return -math.inf if x < 0 and odd else math.inf
-    except ValueError:  # a negative base with a fraction, or zero with a negative exponent
+    except ValueError:  # negative base with fractional exponent, or zero with negative exponent
         if x != 0:
             return math.nan
         return math.copysign(math.inf, x) if y.is_integer() and y % 2 == 1 else math.inf
@@ -151,6 +151,6 @@ def _bound(v: float) -> str:
 
 
 def idiv(*args: Value) -> int:
-    """The quotient rounded toward zero."""
+    """Return the integer quotient, rounded toward zero."""
     require_args(args, 2, "idiv(a, b) requires 2 args")
     return truncated_quotient(as_int(args[0], "idiv"), as_int(args[1], "idiv"))

@@ -1,4 +1,4 @@
-"""Random numbers (builtins §10). Programs cannot seed them."""
+"""Random number builtins. Programs cannot seed the generator."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from ..values.number_coercion import as_int
 from ..values.value_types import Value
 
 generator = _random.Random()
-"""Where `random` draws from; tests of the runtime may replace its state."""
+"""The generator behind `random`. Tests of the runtime may replace its state."""
 
 
 def random(*args: Value) -> Value:
-    """A Float in [0, 1) of six decimals, an Int in 0…n-1, or an Int in a…b-1."""
+    """Return a Float in [0, 1) with six decimals, or given bounds an Int in 0…n-1 or a…b-1."""
     if not args:
         return unit()
     bounds = [as_int(bound, "random") for bound in args[:2]]
@@ -24,13 +24,13 @@ def random(*args: Value) -> Value:
 
 
 def unit() -> float:
-    """A Float in [0, 1) of six decimals."""
+    """Return a random Float in [0, 1) with six decimals."""
     return float(observe("random", _millionths))
 
 
 def uuid(*_: Value) -> str:
-    """A new name that nobody else will ever draw (version 4)."""
-    from uuid import uuid4  # it looks at the whole platform, and few programs need it
+    """Return a random (version 4) UUID."""
+    from uuid import uuid4  # slow to import and rarely needed
 
     return str(observe("uuid", lambda: str(uuid4())))
 

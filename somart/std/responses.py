@@ -1,4 +1,4 @@
-"""Answers for the HTTP server (builtins §12.1): Maps that it interprets."""
+"""Builtins that build HTTP responses, as Maps that the server interprets."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from ..values.value_types import Value
 
 
 def response(*args: Value) -> dict[str, Value]:
-    """`response(status, body, header, value, …)`"""
+    """Build a response: `response(status, body, header, value, …)`."""
     made: dict[str, Value] = {
         STATUS: args[0] if args else 200,
         "_body": args[1] if len(args) > 1 else None,
@@ -24,7 +24,7 @@ def response(*args: Value) -> dict[str, Value]:
 
 
 def html(*args: Value) -> dict[str, Value]:
-    """`html(body)` or `html(status, body)`"""
+    """Build an HTML response: `html(body)` or `html(status, body)`."""
     status, body = (args[0], args[1]) if len(args) > 1 else (200, args[0] if args else "")
     return {
         STATUS: status,
@@ -38,5 +38,5 @@ def redirect(*args: Value) -> dict[str, Value]:
 
 
 def sse(*args: Value) -> dict[str, Value]:
-    """An event stream of these names."""
+    """Build a response that streams the events with these names."""
     return {STREAM: True, "_streams": [text(v) for v in args]}

@@ -1,4 +1,4 @@
-"""Query functions over lists of maps (builtins §8). All keep the order of rows."""
+"""Query builtins over Lists of Maps. Apart from sorting, they preserve the order of rows."""
 
 from __future__ import annotations
 
@@ -38,11 +38,11 @@ _AGGREGATES = ("sum", "avg", "min", "max", "count")
 
 
 class _NotANumber(Exception):
-    """A comparison had to read its argument as a number."""
+    """A comparison needed a number, and the exception's argument is not one."""
 
 
 def filter_by(*args: Value) -> Value:
-    """`filter_by(rows, field, op, value)`; without op it is `==`."""
+    """Evaluate `filter_by(rows, field, op, value)`. Without `op`, the comparison is `==`."""
     if len(args) < 3 or type(args[0]) is not list:
         raise type_error("filter_by expects (list, field, op, value)")
     field = text(args[1])
@@ -90,7 +90,7 @@ def _ordered(
     if x is not None and bound is not None:
         return compare(x, bound)
     if v is None or wanted is None or (v == "" and bound is not None):
-        return False  # as `() < 1` is
+        return False  # consistent with `() < 1`
     if all(type(side) is str and not is_formatted_number(side) for side in (v, wanted)):
         return compare(v, wanted)
     raise _NotANumber(v if x is None else wanted)
@@ -225,7 +225,7 @@ def count_by(*args: Value) -> int:
 
 def pluck(*args: Value) -> list[Value]:
     """Return the values of one field, with `()` where it is missing."""
-    require_args(args, 2, "map_by expects (list, field)")  # the reference has this name
+    require_args(args, 2, "map_by expects (list, field)")  # released error text, despite the name
     field = _field("pluck", args[1])
     return [cell(row, field) for row in list_argument("pluck", args[0])]
 
@@ -248,7 +248,7 @@ def inner_join(*args: Value) -> list[Value]:
 
 
 def left_join(*args: Value) -> list[Value]:
-    """Return the rows of `inner_join`, and the left rows that have no partner."""
+    """Return the rows of `inner_join`, and the left rows that have no match."""
     return _join(args, "left_join", keep_unmatched=True)
 
 
@@ -270,9 +270,10 @@ def _join(args: tuple[Value, ...], name: str, keep_unmatched: bool) -> list[Valu
 
 
 def join(*args: Value) -> Value:
-    """The texts of a list joined by a separator; with two lists and a key, `inner_join`.
+    """Join the items of a List with a separator. Given two Lists and a key, do an `inner_join`.
 
-    With markup among them all of it is markup, and the texts are written as text."""
+    If any item is markup, the result is markup and the other items are escaped.
+    """
     require_args(args, 1, "join expects a list")
     if len(args) >= 3 and type(args[0]) is list and type(args[1]) is list:
         return inner_join(*args)

@@ -1,4 +1,4 @@
-"""Texts (builtins §4). Positions count code points, except in the `str_…` functions: bytes."""
+"""String builtins. Positions count code points, except in `str_…` functions, which count bytes."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from .argument_checks import require_args
 WHITE_SPACE = "\t\n\x0b\x0c\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(
     map(chr, range(0x2000, 0x200B))
 )
-"""Unicode white space; Python's own notion adds the separators U+001C to U+001F."""
+"""Unicode white space. Python's own definition also includes U+001C to U+001F."""
 
 
 def len_(v: Value, *_: Value) -> int:
-    """Code points of a String, items of a List, entries of a Map, and how many Bytes."""
+    """Return the length of a String (in code points), List, Map or Bytes."""
     kind = type(v)
     if kind is list or kind is str or kind is dict or kind is bytes:
         return len(v)
@@ -28,7 +28,7 @@ def len_(v: Value, *_: Value) -> int:
 
 
 def concat(*args: Value) -> Value:
-    """The texts of the first two arguments; a single argument is returned unchanged."""
+    """Concatenate the first two arguments as strings. A single argument is returned unchanged."""
     require_args(args, 1, "concat expects arguments")
     return text(args[0]) + text(args[1]) if len(args) > 1 else args[0]
 
@@ -53,7 +53,7 @@ def replace(*args: Value) -> str:
 
 
 def contains(*args: Value) -> bool:
-    """Whether a String or markup has a substring, a List an item, or a Map a key."""
+    """Return whether a String or markup has a substring, a List an item, or a Map a key."""
     require_args(args, 2, "contains(string, substring)")
     whole, part = plain(args[0]), plain(args[1])
     if type(whole) is list:
@@ -92,7 +92,7 @@ def trim(v: Value, *_: Value) -> str:
 
 
 def index_of(*args: Value) -> int:
-    """The index of the first match of a substring, or of an item in a List; -1 if there is none."""
+    """Return the index of the first occurrence of a substring or List item, or -1."""
     require_args(args, 2, "index_of(string, substring)")
     whole, part = args[:2]
     if type(whole) is list:
@@ -101,7 +101,9 @@ def index_of(*args: Value) -> int:
 
 
 def substring(*args: Value) -> Value:
-    """Code points, or Bytes, from start up to end; a negative end is the end of them all."""
+    """Return the code points or Bytes from `start` up to `end`. A negative `end` means all the
+    rest.
+    """
     require_args(args, 3, "substring(string, start, end)")
     s, start, end = args[:3]
     if s is None:
@@ -119,7 +121,7 @@ def escape_html(*args: Value) -> str:
 
 
 def str_len(s: Value, *_: Value) -> int:
-    """Bytes of the text in UTF-8."""
+    """Return the length of a String in UTF-8 bytes."""
     if type(s) is not str:
         raise type_error("str_len expects a String")
     return len(s) if s.isascii() else len(_encoded(s))
@@ -127,12 +129,12 @@ def str_len(s: Value, *_: Value) -> int:
 
 @lru_cache(maxsize=4)
 def _encoded(s: str) -> bytes:
-    """The text in UTF-8; the last few are kept, as loops ask for one byte after the other."""
+    """Return `s` in UTF-8. The last few are cached, because loops read one byte at a time."""
     return s.encode()
 
 
 def str_at(s: Value, i: Value, *_: Value) -> int:
-    """The byte at a byte index."""
+    """Return the byte at index `i` of a String's UTF-8 encoding."""
     if type(s) is not str or type(i) is not int:
         raise type_error("str_at expects (String, Int)")
     if s.isascii() and 0 <= i < len(s):

@@ -1,4 +1,4 @@
-"""Templates (builtins §12.2)."""
+"""Template builtins, which replace `{key}` placeholders."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def render(*args: Value) -> str:
 
 
 def render_each(*args: Value) -> str:
-    """The template once for each Map of a list, filled from its entries."""
+    """Fill the template once for each Map in a List, and concatenate the results."""
     require_args(args, 2, "render_each expects 2 arguments")
     rows, template = args[:2]
     if type(rows) is not list or type(template) is not str:
@@ -48,7 +48,10 @@ def render_each(*args: Value) -> str:
 
 
 def load_template(*args: Value) -> str:
-    """A file, its `{key}`s replaced pair after pair; inserted text is looked at again."""
+    """Read a file and replace its `{key}` placeholders, one key after another.
+
+    Text inserted for one key is subject to replacement by the later keys.
+    """
     if not args or type(args[0]) is not str:
         raise type_error("load_template expects a file path string")
     try:

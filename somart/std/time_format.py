@@ -1,4 +1,4 @@
-"""Instants as text, and back: `format_time` and `parse_time`. Instants are those of `now_ms`."""
+"""The builtins `format_time` and `parse_time`. Instants are Unix time in milliseconds."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ from .time_parser import AmbiguousTime, read_time, read_time_with_format
 
 
 def format_time(*args: Value) -> str:
-    """`format_time(ms, zone, format)`: what the clocks of a zone show, as ISO 8601 or by the codes
-    of strftime."""
+    """Format an instant in a zone as ISO 8601 or with strftime codes: `format_time(ms, zone,
+    format)`.
+    """
     ms, zone, pattern = _arguments(args, "format_time(ms, zone, format)")
     if type(ms) is not int:
         raise type_error("format_time(ms, zone, format) takes milliseconds, as `now_ms` gives them")
@@ -28,8 +29,10 @@ def format_time(*args: Value) -> str:
 
 
 def parse_time(*args: Value) -> int:
-    """`parse_time(text, zone, format)`: a text of ISO 8601, the date of an HTTP or mail header, or
-    one that fits the codes of strptime. What it says of its zone wins."""
+    """Parse ISO 8601, an HTTP or mail date, or a strptime format: `parse_time(text, zone, format)`.
+
+    A zone in the text takes precedence over the `zone` argument.
+    """
     text, zone, pattern = _arguments(args, "parse_time(text, zone, format)")
     if type(text) is not str:
         raise invalid_value(f"parse_time(text, zone, format) takes a String, got {excerpt(text)}")
@@ -45,7 +48,7 @@ def parse_time(*args: Value) -> int:
 
 
 def _arguments(args: tuple[Value, ...], call: str) -> tuple[Value, tzinfo, str]:
-    """The first argument as it is, a zone (UTC), and a format (empty)."""
+    """Return the first argument, the zone (default UTC) and the format (default empty)."""
     first, zone, pattern = (*args, None, None, None)[:3]
     if not all(option is None or type(option) is str for option in (zone, pattern)):
         raise type_error(f"{call} takes the zone and the format as Strings")

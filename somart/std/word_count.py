@@ -1,4 +1,4 @@
-"""Counting words (builtins §11)."""
+"""Word counting builtins."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def _strings(items: list[Value], wrong: SomaError) -> list[str]:
 
 
 def word_count(*args: Value) -> dict[str, Value]:
-    """Lower-cased words and how often each occurs, in order of first appearance."""
+    """Return a Map from lowercased words to their counts, in order of first appearance."""
     wrong = type_error("word_count(text) or word_count(list)")
     if args and type(args[0]) is str:
         return _count([args[0]])
@@ -38,7 +38,7 @@ def word_count(*args: Value) -> dict[str, Value]:
 
 
 def par_word_count(*args: Value) -> dict[str, Value]:
-    """As `word_count`, of lists only."""
+    """Count words like `word_count`, but accept only a List."""
     wrong = type_error("par_word_count(list)")
     if not args or type(args[0]) is not list:
         raise wrong

@@ -1,1 +1,1 @@
-"""What comes in from outside, as the program has declared it."""
+"""Validation of external input against the types that the program declares."""

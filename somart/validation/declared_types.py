@@ -1,8 +1,9 @@
-"""Declared types, as what comes from outside is checked against them.
+"""Declared types, and the validation of external values against them.
 
-A type is read once (`type_of`). It takes values of JSON (`accept`) and texts of URLs, forms and
-command lines (`read`), converts them where nothing is lost, and else raises `TypeMismatch`. Names
-that are no types of data (`T`, `Money`, a sum type) are documentation, and let everything through.
+A type is parsed once (`type_of`). It takes JSON values (`accept`) and strings from URLs, forms and
+command lines (`read`), converts them if that is lossless, and otherwise raises `TypeMismatch`.
+Names that are not data types (`T`, `Money`, a sum type) are documentation only and accept any
+value.
 """
 
 from __future__ import annotations
@@ -28,12 +29,12 @@ _TRUTH = {"true": True, "1": True, "on": True, "yes": True}
 _TRUTH |= {"false": False, "0": False, "off": False, "no": False}
 _SHOWN_CHARS = 40
 _EXACT = 2.0**53
-"""Beyond that a Float stands for many an Int, and does not say which one was meant."""
+"""Above this, several Ints round to the same Float, so the intended one is unknown."""
 _WORD = re.compile(r"\s*([A-Za-z_][A-Za-z0-9_.]*|[<>,?])")
 
 
 class TypeMismatch(ValueError):
-    """A value that is not what was declared: where, what came, what is wanted."""
+    """A value does not match its declared type. `place` is its path within the argument."""
 
     def __init__(self, wanted: str, got: str, place: Place = ()) -> None:
         super().__init__(f"expected {wanted}, got {got}")
@@ -42,12 +43,12 @@ class TypeMismatch(ValueError):
         self.place = place
 
     def inside(self, key: str | int) -> TypeMismatch:
-        """The same, seen from the value around it."""
+        """Return this error with `key` prepended to its path."""
         return TypeMismatch(self.wanted, self.got, (key, *self.place))
 
 
 def preview_value(value: Value) -> str:
-    """A value for a message: JSON, cut short."""
+    """Return a value as truncated JSON, for an error message."""
     found = to_json(_beginning(value, [_SHOWN_CHARS]))
     return found if len(found) <= _SHOWN_CHARS else f"{found[: _SHOWN_CHARS - 1]}…"
 
@@ -64,34 +65,34 @@ def _beginning(value: Value, budget: list[int]) -> Value:
 
 
 class Type:
-    """Any value: the type of what is not declared more closely."""
+    """The base class of types, which itself accepts any value."""
 
     optional = True
-    """Whether a value may be missing; it is `()` then."""
+    """Whether a value may be omitted, in which case it is `()`."""
 
     plain = True
-    """Whether a URL can carry its values."""
+    """Whether values of this type can be passed in a URL."""
 
     exact: type | None = None
-    """The Python type whose values `accept` gives back as they are."""
+    """The Python type whose values `accept` returns unchanged."""
 
     def __init__(self, name: str = "Any") -> None:
         self.name = name
 
     def schema(self) -> Schema:
-        """What `accept` takes and the program gets, as JSON Schema; record types by reference."""
+        """Return the JSON Schema of this type. Record types appear as references."""
         return {}
 
     def accept(self, value: Value) -> Value:
-        """The value of JSON as the program gets it. Raises Mismatch."""
+        """Validate and convert a JSON value. Raises TypeMismatch."""
         return value
 
     def read(self, word: str) -> Value:
-        """The value that a text of a URL, a form or a command line stands for. Raises Mismatch."""
+        """Parse a string from a URL, a form or a command line. Raises TypeMismatch."""
         return word
 
     def read_all(self, words: Sequence[str]) -> Value:
-        """The value of a field that was given once or several times; the last one counts."""
+        """Parse a field that was given one or more times. The last occurrence wins."""
         return self.read(words[-1])
 
 
@@ -105,7 +106,7 @@ class StringType(Type):
     def accept(self, value: Value) -> Value:
         if type(value) is str:
             return value
-        if type(value) in (int, float):  # nothing is lost, and many clients send ids so
+        if type(value) in (int, float):  # lossless, and many clients send ids as numbers
             spend(10 if type(value) is float else 1 + value.bit_length() // 16)
             return text(value)
         raise TypeMismatch(self.name, preview_value(value))
@@ -169,7 +170,7 @@ class BoolType(Type):
         raise TypeMismatch(self.name, preview_value(value))
 
     def read(self, word: str) -> Value:
-        """Also what forms send for a tick: `on`."""
+        """Parse a Bool, including the `on` that forms send for a checked box."""
         found = _TRUTH.get(word.lower())
         if found is None:
             raise TypeMismatch(self.name, preview_value(word))
@@ -177,7 +178,7 @@ class BoolType(Type):
 
 
 class BytesType(Type):
-    """Bytes: of a body as they are, of JSON and URLs as base64, of a form as the file."""
+    """The `Bytes` type: a raw body, Base64 in JSON and URLs, or a file in a form."""
 
     optional = False
     plain = False
@@ -190,7 +191,7 @@ class BytesType(Type):
             return value
         if type(value) is dict and {"name", "type", "bytes"} <= value.keys():
             found = value.get("text", value.get("base64"))
-            if type(found) is str:  # a file of a form
+            if type(found) is str:  # an uploaded file
                 return found.encode() if "text" in value else self.accept(found)
         found = bytes_of(value) if type(value) is str else None
         if found is None:
@@ -238,7 +239,7 @@ class ListType(Type):
         return self.read_all([word])
 
     def read_all(self, words: Sequence[str]) -> Value:
-        """JSON, or the values of a field that is repeated."""
+        """Parse a JSON array, or the values of a repeated field."""
         if len(words) == 1 and words[0].lstrip()[:1] == "[":
             return self.accept(_json(words[0], self.name))
         return [self.item.read(word) for word in words]
@@ -268,11 +269,11 @@ class MapType(Type):
 
 
 RECORD_MARK = "_type"
-"""Where a record that was written `Order { … }` says what it is, also in the JSON of an answer."""
+"""The key that names the type of a record written as `Order { … }`, also in response JSON."""
 
 
 class RecordType(Type):
-    """A Map with these fields and no others. A client may send back what it got, mark and all."""
+    """A Map with exactly these fields. `RECORD_MARK` is allowed, so clients can send records back."""
 
     optional = False
     plain = False
@@ -285,7 +286,7 @@ class RecordType(Type):
         return {"$ref": f"#/components/schemas/{self.name}"}
 
     def definition(self) -> Schema:
-        """What `schema` refers to."""
+        """Return the schema definition that `schema` refers to."""
         fields = {name: kind.schema() for name, kind in self.fields.items()}
         needed = [name for name, kind in self.fields.items() if not kind.optional]
         return {
@@ -322,7 +323,7 @@ class RecordType(Type):
 
 
 class OptionalType(Type):
-    """`T?`: the value may be missing, or null."""
+    """A type `T?`, whose value may be missing or null."""
 
     def __init__(self, inner: Type) -> None:
         super().__init__(f"{inner.name}?")
@@ -357,14 +358,14 @@ _SCALARS: Mapping[str, type[Type]] = {
 
 
 BYTES = "Bytes"
-"""Younger than programs that may have a record type of this name, which then counts."""
+"""A record type of this name takes precedence, because programs may predate the builtin type."""
 
 
 Records = Mapping[str, RecordType]
 
 
 def records_of(declared: Mapping[str, Fields]) -> Records:
-    """The record types of a program, which may hold each other and themselves."""
+    """Build the record types of a program, which may be recursive or mutually recursive."""
     fields: dict[str, dict[str, Type]] = {name: {} for name in declared}
     records = {name: RecordType(name, fields[name]) for name in declared}
     for name, listed in declared.items():
@@ -373,12 +374,12 @@ def records_of(declared: Mapping[str, Fields]) -> Records:
 
 
 def type_of(declared: str, records: Records | None = None) -> Type:
-    """The type that a text like `Map<String, Int?>` declares."""
+    """Parse a type declaration such as `Map<String, Int?>`."""
     return _read(_WORD.findall(declared), records or {})
 
 
 def _read(words: list[str], records: Records) -> Type:
-    """Takes a type from the beginning of the words."""
+    """Parse one type from the front of `words`, consuming its tokens."""
     if not words:
         return ANYTHING
     name, items = words.pop(0), list[Type]()

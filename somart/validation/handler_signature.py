@@ -1,8 +1,8 @@
-"""What a handler takes from outside, and how a request fills it.
+"""Binding of external input to a handler's parameters.
 
-Arguments come from the path, then from the query, then from the body; from a message, a signal or
-a command line they come in order. Each is checked against its declared type; what does not fit is
-refused with its name, what came and what is wanted.
+Arguments come from the path, then the query, then the body. Those of a message, a signal or a
+command line are positional. Each is validated against its declared type, and a rejection names the
+field, the value received and the type expected.
 """
 
 from __future__ import annotations
@@ -36,17 +36,17 @@ if TYPE_CHECKING:
 
 _DECIMAL = re.compile(r"[+-]?[0-9]{1,30}")
 MAX_UNKNOWN_FIELDS = 20
-"""Unknown fields that one error names: looking for a similar name is slow."""
+"""Maximum unknown fields listed in one error, because finding a similar name is slow."""
 _LONGEST_NAME = 100
 NOTHING = "nothing"
 LOOSE = "loose"
-"""`[serve] types`: what comes in is passed on as it is."""
+"""The value of `[serve] types` that passes input on without validation."""
 CATCH_ALL = "request"
-"""The handler of all other paths. It gets texts and bodies as they are, whatever it declares."""
+"""The handler for all other paths. It receives raw strings and bodies, whatever it declares."""
 
 
 class HandlerLike(Protocol):
-    """What a contract needs to know of a handler."""
+    """The attributes of a handler that `HandlerContract` needs."""
 
     @property
     def name(self) -> str: ...
@@ -60,15 +60,15 @@ class HandlerLike(Protocol):
 
     @property
     def defaults(self) -> Mapping[str, Value]:
-        """What a parameter is when nothing is sent for it, for those that say so."""
+        """The default values of the parameters that have one."""
 
     @property
     def least(self) -> int:
-        """How many arguments a call has at least."""
+        """The minimum number of arguments."""
 
 
 class FieldError(NamedTuple):
-    """One field that does not fit."""
+    """One field that failed validation."""
 
     field: str
     got: str
@@ -76,7 +76,7 @@ class FieldError(NamedTuple):
 
 
 class ValidationError(Exception):
-    """The input does not fit the handler: nothing has been called."""
+    """The input does not match the handler's parameters. The handler was not called."""
 
     def __init__(self, message: str, problems: Sequence[FieldError] = ()) -> None:
         super().__init__(message)
@@ -84,11 +84,11 @@ class ValidationError(Exception):
 
 
 class Form(dict[str, list[Value]]):
-    """The fields of a form or a query, each with all its values: texts, or Maps for files."""
+    """The fields of a form or query, each with all its values: strings, or Maps for files."""
 
 
 class HandlerContract:
-    """The parameters of one handler. `loose`: their types are documentation."""
+    """The parameters of one handler, for validating calls. With `loose`, types are not checked."""
 
     def __init__(self, handler: HandlerLike, records: Records, loose: bool = False) -> None:
         self.name = handler.name
@@ -108,16 +108,16 @@ class HandlerContract:
         )
 
     def waits_for(self, name: str) -> bool:
-        """Whether a call has to give this parameter."""
+        """Return whether the parameter `name` is required."""
         kind = self.types[self.params.index(name)]
         return name not in self.defaults and not isinstance(kind, OptionalType)
 
     def arguments(
         self, words: Sequence[str], query: Sequence[tuple[str, str]], body: Value | Form | None
     ) -> list[Value]:
-        """The arguments of a call. Raises Unfit.
+        """Return the arguments for an HTTP request. Raises ValidationError.
 
-        `words` are the path's segments, decoded; `body` is None without one.
+        `words` are the decoded path segments, and `body` is None if there is no body.
         """
         if type(body) is dict and not words and not query and len(body) == len(self.params):
             try:
@@ -126,26 +126,26 @@ class HandlerContract:
                     for name, exact, accept in self._accepts
                 ]
             except (KeyError, TypeMismatch):
-                pass  # said more closely below, if it is wrong at all
+                pass  # the slow path below reports any error in detail
         return _ArgumentBinder(self).fill(words, query, body)
 
     def values(self, given: Sequence[Value]) -> list[Value]:
-        """The arguments of a call that gives values in their order. Raises Unfit."""
+        """Validate positional values and return the arguments. Raises ValidationError."""
         if len(given) == len(self.params):
             try:
                 both = zip(self._accepts, given, strict=True)
                 return [accept(one) for (_, _, accept), one in both]
             except TypeMismatch:
-                pass  # said with the names of all that does not fit below
+                pass  # the slow path below names every invalid argument
         return _ArgumentBinder(self).in_order(_accept, given)
 
     def texts(self, given: Sequence[str]) -> list[Value]:
-        """The arguments that texts stand for, in their order. Raises Unfit."""
+        """Parse positional strings and return the arguments. Raises ValidationError."""
         return _ArgumentBinder(self).in_order(_read, given)
 
 
 class ContractRegistry:
-    """The contracts of all handlers of a program, each made when it is first asked for."""
+    """The contracts of a program's handlers, each created on first use."""
 
     def __init__(self, spec: ProgramSpec) -> None:
         self.records = records_of(spec.records)
@@ -153,16 +153,16 @@ class ContractRegistry:
         self._made: dict[int, tuple[HandlerInfo, HandlerContract]] = {}
 
     def of(self, handler: HandlerInfo) -> HandlerContract:
-        """What callers from outside give to a handler."""
+        """Return the contract for the parameters that external callers pass to `handler`."""
         found = self._made.get(id(handler))
-        if found is None:  # the handler is kept beside it, so that nothing else gets its id
+        if found is None:  # keep a reference to the handler so that its id is not reused
             contract = HandlerContract(handler.given, self.records, self.loose)
             found = self._made[id(handler)] = (handler, contract)
         return found[1]
 
 
 class _ArgumentBinder:
-    """The arguments of one call, as far as they are known."""
+    """The partly bound arguments of one call."""
 
     def __init__(self, contract: HandlerContract) -> None:
         self._contract = contract
@@ -194,7 +194,7 @@ class _ArgumentBinder:
         return [(name, kind) for name, kind in both if name not in self._given]
 
     def _bind_next(self, convert: Callable[[Type, Any], Value], given: object) -> None:
-        """Fills the first parameter that is open."""
+        """Bind the first unbound parameter, or count an extra argument."""
         waiting = self._unbound_params
         if waiting:
             name, kind = waiting[0]
@@ -203,7 +203,7 @@ class _ArgumentBinder:
             self._surplus += 1
 
     def _bind_query(self, pairs: Sequence[tuple[str, str]]) -> None:
-        """By name, when the names are those of parameters; else in order."""
+        """Bind query fields by name if any names an unbound parameter, else by position."""
         waiting = dict(self._unbound_params)
         if not any(name in waiting for name, _ in pairs):
             for _, word in pairs:
@@ -263,7 +263,7 @@ class _ArgumentBinder:
     def _is_left_blank(self, name: str, kind: Type, values: list[Value]) -> bool:
         return not self._contract.waits_for(name) and _is_blank(kind, values)
 
-    # --- judging ---------------------------------------------------------------------------------
+    # --- validation -------------------------------------------------------------------------------
 
     def _bind_param(
         self, name: str, kind: Type, convert: Callable[[Type, Any], Value], given: object
@@ -283,7 +283,10 @@ class _ArgumentBinder:
             self._problems.append(FieldError(name, "an unknown field", meant[0]))
 
     def _check_missing(self, named: bool) -> None:
-        """Judges what is missing: by name where names were given, else by number."""
+        """Fill in defaults, then raise ValidationError if there are any problems.
+
+        Missing arguments are reported by name if the call was `named`, else as a wrong count.
+        """
         contract, got = self._contract, len(self._given) + self._surplus
         for name, kind in self._unbound_params:
             if name in contract.defaults:
@@ -300,7 +303,7 @@ class _ArgumentBinder:
 
 
 def form_of(pairs: Iterable[tuple[str, str]]) -> Form:
-    """Pairs of names and values, by name."""
+    """Group name-value pairs by name."""
     found = Form()
     for name, value in pairs:
         found.setdefault(name, []).append(value)
@@ -308,7 +311,7 @@ def form_of(pairs: Iterable[tuple[str, str]]) -> Form:
 
 
 def last_values(form: Form) -> dict[str, Value]:
-    """The fields as a Map of Strings; of equal names the last one counts."""
+    """Return the fields as a Map. For a repeated name, the last value wins."""
     return {name: values[-1] for name, values in form.items()}
 
 
@@ -357,16 +360,16 @@ def _whole_form(kind: Type, form: Form) -> Value:
 
 
 def takes_maps(kind: Type) -> bool:
-    """Whether a body that is a Map may be the value of a parameter of this type."""
+    """Return whether a Map body can be the value of a parameter of this type."""
     try:
         kind.accept({})
     except TypeMismatch as mismatch:
-        return bool(mismatch.place)  # a record, which wants fields
+        return bool(mismatch.place)  # a record with required fields
     return True
 
 
 def _segment(kind: Type, word: str) -> Value:
-    """A segment of a path. Where nothing is declared, what reads as a 64-bit Int is one."""
+    """Parse a path segment. For an untyped parameter, a decimal that fits 64 bits becomes an Int."""
     if type(kind) is Type and _DECIMAL.fullmatch(word) is not None:
         number = int(word)
         if I64_MIN <= number <= I64_MAX:

@@ -1,4 +1,4 @@
-"""Arguments of a call from Python, by place and by name, as a handler takes them."""
+"""Binding of positional and keyword arguments from Python to a handler's parameters."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .handler_signature import HandlerContract, ValidationError
 def arguments_of(
     contract: HandlerContract, args: Sequence[object], named: Mapping[str, object]
 ) -> list[Value]:
-    """Copies of what was given, of the declared types. Raises SomaError for what does not fit."""
+    """Return copies of the arguments, converted to the declared types. Raises SomaError if invalid."""
     params = contract.params
     if len(args) > len(params):
         raise wrong_arity(contract.name, len(params), len(args))
@@ -27,5 +27,5 @@ def arguments_of(
         return contract.arguments((), (), values or None)
     except ValidationError as invalid:
         raise SomaError(str(invalid)) from invalid
-    except RecursionError:  # a list that holds itself
+    except RecursionError:  # a list that contains itself
         raise stack_overflow() from None

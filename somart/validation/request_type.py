@@ -1,7 +1,7 @@
-"""The request as a value: what a parameter `req: Request` holds.
+"""The value of a `req: Request` parameter.
 
-Only the node fills such parameters. Whoever calls a handler from outside gives the others, and the
-request is put among them, whatever its place.
+Only the node fills such parameters. An external caller supplies the other arguments, and the
+request is inserted among them at its position.
 """
 
 from __future__ import annotations
@@ -19,8 +19,10 @@ COMMAND_LINE = "run"
 
 
 def request_value(via: str, found: Mapping[str, Value] | None = None) -> dict[str, Value]:
-    """A request with what is known of it. `via` is how it came in; a key is never missing, so that
-    a handler reads the same fields whoever has called it."""
+    """Return a request value with the fields in `found`. `via` names the transport.
+
+    Every key is always present, so a handler can read the same fields however it was called.
+    """
     return {
         "via": via,
         "method": "",
@@ -39,8 +41,10 @@ def request_value(via: str, found: Mapping[str, Value] | None = None) -> dict[st
 
 
 def with_request(info: HandlerInfo, args: Sequence[Value], request: Value) -> list[Value]:
-    """All arguments of a call from outside: those that were given, and the request in its places.
-    Raises SomaError for a wrong number of given ones."""
+    """Return `args` with `request` inserted at the position of each `Request` parameter.
+
+    Raises SomaError if the number of `args` is wrong.
+    """
     given = iter(args)
     if len(args) != len(info.params) - len(info.requests):
         raise wrong_arity(info.name, len(info.params) - len(info.requests), len(args))

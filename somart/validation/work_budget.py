@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 
 MAX_WORK = 300_000
-"""In units of about a microsecond."""
+"""The budget of one request, in units of about a microsecond."""
 
 _LEFT: ContextVar[list[int] | None] = ContextVar("somart_validation_work", default=None)
 

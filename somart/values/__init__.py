@@ -1,4 +1,4 @@
-"""The values of Soma: their kinds, text, arithmetic, comparison and JSON form."""
+"""Soma values: their types, string form, arithmetic, comparison and JSON encoding."""
 
 from __future__ import annotations
 

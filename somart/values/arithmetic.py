@@ -1,4 +1,4 @@
-"""Arithmetic beyond the fast paths of `somart.ops`: mixed kinds, floats, errors (core §3.3)."""
+"""The slow paths of the arithmetic in `somart.ops`: mixed types, Floats and errors."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _PLURALS: dict[type, str] = {str: "strings", list: "lists", bool: "bools"}
 
 
 def invalid_operands(verb: str, op: str, a: Value, b: Value) -> SomaError:
-    """The error of an operator that its operands do not have."""
+    """Return the error for an operator that does not support its operands."""
     ka, kb = type(a), type(b)
     if ka is float:
         return type_error(f"expected Float, got {debug(b)}")
@@ -27,7 +27,9 @@ def invalid_operands(verb: str, op: str, a: Value, b: Value) -> SomaError:
 
 
 def float_pair(verb: str, op: str, a: Value, b: Value) -> tuple[float, float]:
-    """Both operands as Floats, when one is a Float and the other a number; else an error."""
+    """Return both operands as Floats. Raises SomaError unless one is a Float and the other a
+    number.
+    """
     ka, kb = type(a), type(b)
     if ka is float:
         if kb is float:
@@ -69,7 +71,7 @@ def modulo_slow(a: Value, b: Value) -> Value:
 
 
 def divide_floats(x: float, y: float) -> float:
-    """IEEE division: by zero it is infinite, or NaN."""
+    """Divide as in IEEE 754: division by zero gives infinity or NaN."""
     if y:
         return x / y
     if x != x or y != y or x == 0:
@@ -78,14 +80,14 @@ def divide_floats(x: float, y: float) -> float:
 
 
 def modulo_floats(x: float, y: float) -> float:
-    """The remainder with the sign of the left operand; NaN by zero and of infinities."""
+    """Return the remainder with the sign of `x`, or NaN if `y` is zero or `x` is infinite."""
     if y == 0 or math.isinf(x):
         return math.nan
     return math.fmod(x, y)
 
 
 def truncated_quotient(a: int, b: int) -> int:
-    """The quotient of Ints, rounded toward zero."""
+    """Return the quotient of two Ints, rounded toward zero."""
     if a >= 0 and b > 0:
         return a // b
     if b == 0:
@@ -95,7 +97,7 @@ def truncated_quotient(a: int, b: int) -> int:
 
 
 def truncated_remainder(a: int, b: int) -> int:
-    """The remainder of Ints, with the sign of the left operand."""
+    """Return the remainder of two Ints, with the sign of the left operand."""
     if a >= 0 and b > 0:
         return a % b
     if b == 0:
@@ -105,7 +107,7 @@ def truncated_remainder(a: int, b: int) -> int:
 
 
 def divide_ints(a: int, b: int) -> int | float:
-    """Exact quotients stay Int, others are Floats; beyond 64 bit they truncate."""
+    """Divide two Ints, giving an Int if exact and else a Float. Operands beyond 64 bits truncate."""
     if b == 0:
         raise type_error("division by zero")
     if I64_MIN <= a <= I64_MAX and I64_MIN <= b <= I64_MAX:

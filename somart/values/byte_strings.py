@@ -1,7 +1,8 @@
-"""Bytes as a value: what is no text, such as a picture. In memory it is Python's `bytes`.
+"""The Bytes type, for binary data such as images. It is represented by Python's `bytes`.
 
-Whatever has only texts gets it as base64: JSON, print, keys. It is stored as a variant of a type
-that no program can declare, so that versions without this kind store it, and pass it on, unchanged.
+Where only strings are possible (JSON, printing, keys), Bytes appear as Base64. They are stored as a
+variant of a type that no program can declare, so that versions without Bytes store and forward them
+unchanged.
 """
 
 from __future__ import annotations
@@ -14,12 +15,12 @@ NAME = "bytes"
 
 
 def base64_of(value: bytes) -> str:
-    """The text form."""
+    """Return the Base64 string form of Bytes."""
     return b64encode(value).decode("ascii")
 
 
 def bytes_of(text: str) -> bytes | None:
-    """What base64 stands for, be it of either kind and without `=`; None for other texts."""
+    """Decode standard or URL-safe Base64, with or without padding. Return None if it is invalid."""
     encoded = "".join(text.split()).replace("-", "+").replace("_", "/").rstrip("=")
     try:
         return a2b_base64(encoded + "=" * (-len(encoded) % 4), strict_mode=True)

@@ -1,4 +1,4 @@
-"""Equality and order of values (core §3.4, with lists and maps compared by structure)."""
+"""Equality and ordering of values. Lists and Maps compare structurally."""
 
 from __future__ import annotations
 
@@ -9,8 +9,10 @@ from .value_types import Value, Variant, operand_type_name
 
 
 def equal(a: Value, b: Value) -> bool:
-    """Soma's `==` without its errors: unlike kinds are unequal; Int and Float mix, and so do markup
-    and the String of its HTML."""
+    """Evaluate `==` without type errors: values of different types are unequal.
+
+    The exceptions are Int with Float, and markup with the String of its HTML.
+    """
     ka, kb = type(a), type(b)
     if ka is not kb:
         if _is_number(ka) and _is_number(kb):
@@ -25,7 +27,8 @@ def equal(a: Value, b: Value) -> bool:
     return bool(a == b)
 
 
-# Loops, not all(map(…)): nesting then costs Python frames, which are limited, and no C stack.
+# Loops instead of all(map(…)), so that nesting uses Python frames, which are limited, and no C
+# stack.
 def _equal_lists(a: list[Value], b: list[Value]) -> bool:
     if len(a) != len(b):
         return False
@@ -45,7 +48,7 @@ def _equal_maps(a: dict[str, Value], b: dict[str, Value]) -> bool:
 
 
 def equals_strictly(a: Value, b: Value) -> bool:
-    """Equality of payloads of variants: as `equal`, but 2 and 2.0 differ."""
+    """Compare like `equal` but without mixing types (2 differs from 2.0), as for variant payloads."""
     if type(a) is not type(b):
         return False
     if type(a) is Variant:
@@ -82,9 +85,9 @@ def _is_number(kind: type) -> bool:
 
 
 def order(a: Value, b: Value) -> int | None:
-    """-1, 0 or 1; None where order is always false (Unit, NaN).
+    """Return -1, 0 or 1, or None if every ordering comparison is false (Unit, NaN).
 
-    Raises the errors of core §3.4 for kinds without an order.
+    Raises SomaError for types that cannot be ordered.
     """
     ka, kb = type(a), type(b)
     if (_is_number(ka) and _is_number(kb)) or (ka is kb and ka in (str, bytes)):
@@ -99,7 +102,7 @@ def order(a: Value, b: Value) -> int | None:
 
 
 def incomparable(a: Value, b: Value) -> SomaError:
-    """The error of comparing two kinds that do not compare."""
+    """Return the error for comparing values of incompatible types."""
     ka, kb = type(a), type(b)
     if ka is float and kb is not int:
         return type_error(f"expected Float, got {debug(b)}")
@@ -109,7 +112,7 @@ def incomparable(a: Value, b: Value) -> SomaError:
 
 
 def comparable(a: Value, b: Value) -> bool:
-    """Whether `==` of two values is allowed."""
+    """Return whether `==` is allowed between two values."""
     ka, kb = type(a), type(b)
     if ka is kb:
         return ka in (int, str, float, bool, list, dict, Variant, type(None), bytes)
@@ -119,5 +122,5 @@ def comparable(a: Value, b: Value) -> bool:
 
 
 def _is_markup_and_string(a: Value, b: Value) -> bool:
-    """Whether one is markup and the other a String."""
+    """Return whether one value is markup and the other a String."""
     return (type(a) is str and is_markup(b)) or (type(b) is str and is_markup(a))

@@ -1,9 +1,8 @@
-"""`each`: what a handler leaves to be done in steps, each of them a transaction (decision 020).
+"""Execution of `each` in batches, with one transaction per batch (decision 020).
 
-A handler that comes to its `each` ends there, with a plan as its result. Its commit is the first
-step. Who called it from outside then carries out the plan, by the same means as any call: so each
-step is durable before the next one begins, runs again alone when it meets a conflict, and others
-have their turns in between.
+A handler that reaches its `each` stops there and returns a plan; its commit is the first step. The
+external caller then runs the plan, each step like an ordinary call. So each step is durable before
+the next begins and is retried on its own after a conflict, and other calls can run in between.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class Steps:
-    """A plan: `step` for each `size` of the items, then `rest`. `name` is the loop's variable."""
+    """A plan: call `step` on each batch of `size` items, then `rest`. `name` is the loop variable."""
 
     __slots__ = ("items", "name", "rest", "size", "step")
 
@@ -41,15 +40,17 @@ class Steps:
         self.rest = rest
 
     def parts(self) -> Iterator[Sequence[Value]]:
-        """The items of one step after the other."""
+        """Yield the items in batches."""
         for start in range(0, len(self.items), self.size):
             yield list(self.items[start : start + self.size])
 
     def failed(self, cause: SomaError, stored: int, begun: bool) -> SomaError:
-        """The error of a step, with the number of items that the steps before it have stored.
-        `begun`: the handler had written something before its `each`."""
+        """Return the error for a failed step, given that earlier steps committed `stored` items.
+
+        `begun` says whether the handler wrote anything before its `each`.
+        """
         failure = cause
-        if self.items and cause.stored is None:  # else an `each` in the rest has told where it is
+        if self.items and cause.stored is None:  # else a later `each` already reported its position
             failure = SomaError(self._outcome(cause, stored), cause.kind)
             failure.stored = stored
             if cause.kind == TYPE:
@@ -70,15 +71,18 @@ class Steps:
 
 
 async def run_batches(app: App, owner: Cell, plan: Steps, begun: bool) -> Value:
-    """Runs what a handler has left to be done; the value of its rest. Raises SomaError, with the
-    number of items that are stored. `begun`: the handler has written something before."""
+    """Run a plan and return the value of its `rest`.
+
+    Raises SomaError with the number of committed items. `begun` says whether the handler wrote
+    anything before its `each`.
+    """
     import trio
 
-    token = TICK.set(None)  # the due time of a timer is used up by the commit of its first step
+    token = TICK.set(None)  # the first step's commit consumed the timer's due time
     stored = 0
     try:
         for items in plan.parts():
-            await trio.lowlevel.checkpoint()  # a commit in memory has let nobody else have a turn
+            await trio.lowlevel.checkpoint()  # an in-memory commit does not yield to other tasks
             await app.run(owner, iscoroutinefunction(plan.step), plan.step, (items,))
             stored += len(items)
         if plan.rest is None:
@@ -91,8 +95,10 @@ async def run_batches(app: App, owner: Cell, plan: Steps, begun: bool) -> Value:
 
 
 def within(result: Value) -> Value:
-    """What a handler yields once all that it has left is done in the running transaction: an
-    assertion of a test cell is one, and sees the whole effect."""
+    """Run any remaining plan inside the current transaction and return the handler's result.
+
+    An assertion in a test cell is a single transaction, and must see the whole effect.
+    """
     while type(result) is Steps:
         for items in result.parts():
             result.step(items)
@@ -101,7 +107,7 @@ def within(result: Value) -> Value:
 
 
 async def within_async(result: Value) -> Value:
-    """The same when something in a step may wait."""
+    """Run any remaining plan like `within`, awaiting the steps that are coroutines."""
     while type(result) is Steps:
         for items in result.parts():
             await _awaited(result.step(items))

@@ -1,4 +1,4 @@
-"""Fields and methods of ordinary values (core §3.10, builtins §15)."""
+"""Field access and method calls on ordinary values."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .value_types import Value
 
 
 def field(v: Value, name: str) -> Value:
-    """`v.name`. Properties of Maps hide entries of the same name."""
+    """Evaluate `v.name`. The built-in properties of a Map shadow entries of the same name."""
     kind = type(v)
     if kind is dict:
         return v.get(name) if name not in _MAP_PROPERTIES else _map_property(v, name)
@@ -26,7 +26,7 @@ def field(v: Value, name: str) -> Value:
 
 
 def _bytes_field(v: bytes, name: str) -> Value:
-    """How many there are, and what they are as a text: in UTF-8, or as `base64`."""
+    """Return a field of Bytes: the length, `text` (decoded as UTF-8) or `base64`."""
     if name in ("length", "len", "size"):
         return len(v)
     if name == "base64":
@@ -40,7 +40,7 @@ def _bytes_field(v: bytes, name: str) -> Value:
 
 
 def entry(v: Value, name: str) -> Value:
-    """`v.name` for names that no property has: most likely an entry of a Map."""
+    """Evaluate `v.name` where `name` is not a Map property, with a fast path for Map entries."""
     try:
         return v.get(name)
     except AttributeError:
@@ -48,8 +48,10 @@ def entry(v: Value, name: str) -> Value:
 
 
 def _field_of_json(v: str, name: str) -> Value:
-    """A String has no fields; one that reads as a JSON Map has those of the Map, so that programs
-    which keep `to_json` texts can read them."""
+    """Return a field of a String that contains a JSON Map, or `()` for any other String.
+
+    This lets programs read the `to_json` strings that they store.
+    """
     found = looks_like_json(v)
     return field(found, name) if type(found) is dict else None
 
@@ -74,7 +76,9 @@ def _list_field(v: list[Value], name: str) -> Value:
 
 
 def method(v: Value, name: str, args: Sequence[Value] = (), target: str | None = None) -> Value:
-    """`v.name(args)`. `target` is the source text of v when it is a plain name, for the error."""
+    """Evaluate `v.name(args)`. `target` is the source text of `v` if it is a plain name, for
+    errors.
+    """
     kind = type(v)
     if kind is dict and name in ("get", "has", "keys", "values"):
         return _map_method(v, name, args)
@@ -104,12 +108,12 @@ def _list_size(v: list[Value], name: str) -> int | None:
 
 
 def list_item(v: list[Value], index: Value) -> Value:
-    """The item at an index from 0; `()` when out of range, negative or no Int."""
+    """Return the item at a zero-based index; `()` if that is negative, out of range or not an Int."""
     if type(index) is int and 0 <= index < len(v):
         return v[index]
     return None
 
 
 def split(s: str, separator: str) -> list[Value]:
-    """The pieces between separators; an empty one splits at every character, ends included."""
+    """Split `s` at `separator`. An empty separator splits at every character and at both ends."""
     return s.split(separator) if separator else ["", *s, ""]

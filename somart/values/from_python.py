@@ -1,7 +1,7 @@
-"""Values that cross the border between a Soma program and Python around it, as copies.
+"""Copying of values between a Soma program and the Python code around it.
 
-A cell never changes a value that somebody else may hold, and Python code does. So neither side gets
-to see a list or a dict of the other: what is stored changes in transactions only.
+Cells never mutate a shared value, but Python code may. So neither side sees the other's lists or
+dicts, which ensures that stored data changes only in transactions.
 """
 
 from __future__ import annotations
@@ -11,12 +11,14 @@ from .markup import is_markup, plain
 from .value_types import Lambda, Value, Variant
 
 _FINAL = frozenset({str, bytes, int, float, bool, type(None), Lambda})
-"""Kinds whose values nobody can change."""
+"""Immutable types, which need no copy."""
 
 
 def from_python(given: object) -> Value:
-    """The value of Soma that an object of Python stands for. Raises SomaError for one that stands
-    for none: a guess would come back as something else than was stored."""
+    """Convert a Python object to a Soma value.
+
+    Raises SomaError if it has no equivalent, since a guessed conversion would not round-trip.
+    """
     kind = type(given)
     if kind in _FINAL:
         return given
@@ -39,7 +41,7 @@ def from_python(given: object) -> Value:
 
 
 def to_python(value: Value) -> Value:
-    """A copy of a value, for code that may change it; markup as its text."""
+    """Return a copy of a value that Python code may mutate. Markup becomes its HTML string."""
     kind = type(value)
     if kind is dict:
         return {

@@ -1,4 +1,4 @@
-"""JSON: `to_json`, which is always valid, and a parser with bounded work."""
+"""A JSON encoder whose output is always valid, and a parser with bounded work."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ MAX_DEPTH = 127
 TOO_DEEP = "nested too deeply"
 
 _EXPONENT = re.compile(rb"e[-+]?[0-9]+(?![^,\]}])")
-"""How a number ends that has an exponent. Few Strings have the like in them."""
+"""Matches the end of a number with an exponent. Few Strings contain such a sequence."""
 
 MAX_REQUEST_VALUES = 750_000
 """Values in the JSON of one request; an object member counts as two. Its size alone does not bound
@@ -48,9 +48,9 @@ class JSONLimitExceeded(InvalidJSON):
 
 
 def to_json(v: Value) -> str:
-    """Valid JSON with the spacing of the text form: Strings quoted, NaN and infinities null.
+    """Return valid JSON, spaced like the printed form. NaN and infinities become null.
 
-    Variants and lambdas become strings of their text.
+    Variants and lambdas become strings of their printed form.
     """
     kind = type(v)
     if kind is str:
@@ -69,28 +69,31 @@ def to_json(v: Value) -> str:
 
 
 def json_bytes(v: Value) -> bytes:
-    """`to_json` in UTF-8, with `?` for half a character. It is several times as quick for Lists
-    and Maps, which a library writes unless it would write them in another way."""
+    """Return `to_json(v)` in UTF-8, with `?` for lone surrogates.
+
+    This is several times faster for Lists and Maps, because msgspec encodes them unless its output
+    would differ.
+    """
     write, space = _fast_encoder()
     try:
         written = write(v)
         if _EXPONENT.search(written) is None:
             return space(written, indent=0)
     except (TypeError, ValueError, RecursionError):
-        pass  # half a character, more digits than Python writes, or a key that is no String
+        pass  # a lone surrogate, an Int with too many digits, or a non-String key
     return to_json(v).encode("utf-8", "replace")
 
 
 @cache
 def _fast_encoder() -> tuple[Callable[[Value], bytes], Callable[..., bytes]]:
-    """Imported with the first answer: a program that serves nobody starts sooner without it."""
+    """Return msgspec's encoder and formatter, imported on first use to keep startup fast."""
     import msgspec
 
     return msgspec.json.Encoder(enc_hook=text).encode, msgspec.json.format
 
 
 def json_or_text(v: Value) -> str:
-    """What is sent to others: a String and markup as they are, everything else as JSON."""
+    """Return a value for sending to a peer: Strings and markup unchanged, anything else as JSON."""
     v = plain(v)
     return v if type(v) is str else to_json(v)
 
@@ -154,7 +157,7 @@ def _depth(syntax: bytes) -> int:
 
 
 def looks_like_json(value: str) -> Value:
-    """A String as a Map or List when it reads as one, else as it is (system §1.5)."""
+    """Return the Map or List that a String contains as JSON, or else the String itself."""
     first = value[:1]
     if first not in "{[" and not first.isspace():
         return value
@@ -176,8 +179,11 @@ def parse_if_json(s: str) -> Value:
 
 
 def from_json(v: Value) -> Value:
-    """The builtin. Programs test for invalid JSON by getting their String back, so only a text
-    beyond the parser's limits is an error. Maps, Lists and `()` are returned as they are."""
+    """Parse a JSON String. Maps, Lists and `()` are returned unchanged.
+
+    Programs detect invalid JSON by getting their String back, so only a text beyond the parser's
+    limits is an error.
+    """
     if type(v) is not str:
         return v if v is None or type(v) in (list, dict) else text(v)
     try:

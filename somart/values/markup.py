@@ -1,7 +1,7 @@
-"""Markup as a value: HTML that the program has written, apart from texts that only look like it.
+"""The markup type: HTML written by the program, as distinct from Strings that look like HTML.
 
-It is a variant of a type that no program can declare. So slots, links and clusters carry it like
-any other, and nothing that a client sends can become one.
+Markup is a variant of a type that no program can declare. Slots, links and clusters therefore carry
+it like any other variant, and no client input can become markup.
 """
 
 from __future__ import annotations
@@ -15,27 +15,26 @@ _ESCAPES = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;",
 
 
 def markup_of(html: str) -> Variant:
-    """The value whose text is this HTML. Whoever calls it answers for each character."""
+    """Wrap `html` as markup without escaping it. The caller must ensure that it is safe."""
     return Variant(TYPE, _NAME, (html,))
 
 
 def is_markup(value: Value) -> bool:
-    """Whether a value is markup."""
     return type(value) is Variant and value.type_name == TYPE
 
 
 def plain(value: Value) -> Value:
-    """Markup as the String of its HTML, and any other value as it is."""
+    """Return the HTML String of markup, and any other value unchanged."""
     return value.items[0] if is_markup(value) else value
 
 
 def escaped(plain: str) -> str:
-    """The text with references for what ends a text or a quoted attribute (WHATWG HTML, 13.1)."""
+    """Escape the characters that could end text or a quoted attribute (WHATWG HTML, 13.1)."""
     return plain.translate(_ESCAPES)
 
 
 def sum_of(a: Value, b: Value) -> Value:
-    """`a + b` where one of them is markup and the other markup or a String; else None."""
+    """Concatenate two values as markup, escaping Strings. Return None if either is of another type."""
     pieces = [_html_fragment(a), _html_fragment(b)]
     return None if None in pieces else markup_of("".join(map(str, pieces)))
 
@@ -47,7 +46,7 @@ def _html_fragment(value: Value) -> str | None:
 
 
 def with_htmx(page: str) -> str:
-    """Pages that use htmx attributes and do not load it get its script (builtins §12.1)."""
+    """Add the htmx script to a whole page that uses htmx attributes but does not load it."""
     whole = any(tag in page for tag in ("<html", "<!DOCTYPE", "<!doctype"))
     if not whole or "hx-" not in page or "htmx.org" in page:
         return page

@@ -1,4 +1,4 @@
-"""How builtins read a number from an argument or a field: the right one, or an error."""
+"""Coercion of builtin arguments and fields to numbers. A value that is not numeric is an error."""
 
 from __future__ import annotations
 
@@ -36,8 +36,10 @@ def number_or_none(v: Value) -> int | float | None:
 
 
 def is_formatted_number(s: str) -> bool:
-    """Whether `s` is a number with a decimal comma or digit groups, whose value depends on the
-    locale: "1,250" is either 1250 or 1.25."""
+    """Return whether `s` is a number with a decimal comma or digit groups.
+
+    The value of such a number depends on the locale: "1,250" is either 1250 or 1.25.
+    """
     return len(s) <= _LONGEST_FORMATTED and _FORMATTED.fullmatch(s) is not None
 
 

@@ -9,7 +9,7 @@ I64_MIN = -(2**63)
 I64_MAX = 2**63 - 1
 
 MAX_DIGITS = 4_000
-"""Digits of an integer that is read from a String: the conversion takes quadratic time."""
+"""Maximum digits of an integer parsed from a String, since the conversion takes quadratic time."""
 TOO_MANY_DIGITS = f"a number has more than {MAX_DIGITS:,} digits"
 
 # Possessive quantifiers: backtracking over a long run of digits would take quadratic time.
@@ -21,12 +21,12 @@ _FLOAT = re.compile(
 
 
 def is_big(n: int) -> bool:
-    """Whether an Int lies outside signed 64 bit, and so is called BigInt."""
+    """Return whether an Int is outside the signed 64-bit range, which makes it a BigInt."""
     return not I64_MIN <= n <= I64_MAX
 
 
 def int_to_float(n: int) -> float:
-    """The Float of an Int: nearest within 64 bit, beyond it rounded toward zero (core §3.3)."""
+    """Convert an Int to a Float, rounding to nearest within 64 bits and toward zero beyond."""
     if I64_MIN <= n <= I64_MAX:
         return float(n)
     excess = abs(n).bit_length() - 53
@@ -37,7 +37,7 @@ def int_to_float(n: int) -> float:
 
 
 def wrap(n: int) -> int:
-    """The signed 64-bit integer with the same low 64 bits."""
+    """Return the signed 64-bit integer with the same low 64 bits as `n`."""
     return ((n + 2**63) & (2**64 - 1)) - 2**63
 
 
@@ -49,7 +49,7 @@ def parse_integer(s: str) -> int | None:
 
 
 def has_too_many_digits(s: str) -> bool:
-    """Whether `s` is an integer with more than MAX_DIGITS digits."""
+    """Return whether `s` is an integer with more than MAX_DIGITS digits."""
     return len(s.lstrip("+-")) > MAX_DIGITS and _INT.fullmatch(s) is not None
 
 

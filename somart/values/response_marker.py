@@ -1,9 +1,9 @@
-"""Which Maps are answers of the HTTP server: those that the program has made, never data.
+"""Markers that distinguish HTTP responses built by the program from Maps that are only data.
 
-`response`, `html`, `redirect` and `sse` yield Maps with a key like `_status`. A client can send the
-same text as a key, and would decide how the next reader is answered. So the key itself tells them
-apart: Python keeps one string for all constants of that text, and makes another one for each text
-that it reads.
+`response`, `html`, `redirect` and `sse` return Maps with a key such as `_status`. A client could
+store an equal key and so control the response to the next reader. Markers are therefore compared by
+identity: Python interns these string constants, but creates a new object for each string that it
+reads from input.
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ from typing import Any
 STATUS = "_status"
 STREAM = "_sse"
 SET_COOKIE = "set-cookie"
-"""The header that may be repeated: its value is then a List."""
+"""The only header that may be repeated, in which case its value is a List."""
 
 
 def has_marker(value: dict[str, Any], mark: str) -> bool:
-    """Whether the program has put this mark (`STATUS` or `STREAM`) into a Map."""
+    """Return whether the program itself put `mark` (`STATUS` or `STREAM`) into a Map."""
     return mark in value and any(key is mark for key in value)
 
 
 def as_data(value: dict[str, Any]) -> dict[str, Any]:
-    """The Map as memory keeps it: what is read from there is data, before a restart as after it."""
+    """Return the Map with its markers as ordinary keys, so it is data before and after a restart."""
     if STATUS not in value and STREAM not in value:
         return value
     return {
@@ -31,5 +31,5 @@ def as_data(value: dict[str, Any]) -> dict[str, Any]:
 
 
 def _uninterned(key: str) -> str:
-    """An equal string that is no constant."""
+    """Return an equal string that is a different object from the constant."""
     return key.encode().decode()

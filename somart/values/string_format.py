@@ -1,4 +1,4 @@
-"""The text form of values (core §3.2), and the debug form that some errors show (builtins §1.5)."""
+"""The printed form of values, and the debug form that some error messages show."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _ESCAPES = {chr(c): f"\\u{c:04x}" for c in range(0x20)} | {
 
 
 def text(v: Value) -> str:
-    """The printed form: of `print`, `to_string`, interpolation, map keys and results."""
+    """Return the printed form, as used by `print`, `to_string`, interpolation, keys and results."""
     kind = type(v)
     if kind is str:
         return v  # type: ignore[no-any-return]
@@ -70,7 +70,7 @@ def _variant_text(v: Variant) -> str:
 
 
 def quote(s: str) -> str:
-    """A String as it stands inside a List or a Map: quoted, with JSON escapes."""
+    """Return a String as it prints inside a List or Map: quoted, with JSON escapes."""
     if _SPECIAL_CHARACTERS.search(s) is None:
         return f'"{s}"'
     return f'"{_SPECIAL_CHARACTERS.sub(lambda m: _ESCAPES[m.group()], s)}"'
@@ -85,7 +85,7 @@ def excerpt(v: Value) -> str:
 
 
 def int_text(n: int) -> str:
-    """Decimal digits of any length; Python's own conversion refuses very long ones."""
+    """Return the decimal digits of an Int of any length; Python's `str` rejects very long ones."""
     try:
         return str(n)
     except ValueError:
@@ -93,7 +93,7 @@ def int_text(n: int) -> str:
 
 
 def float_text(x: float) -> str:
-    """All digits before the point, shortest round-trip ones after it, never an exponent."""
+    """Format a Float with all its integer digits, the shortest round-trip fraction and no exponent."""
     shortest = repr(x)
     if "e" in shortest:
         return f"{int(x)}.0" if abs(x) >= 1 else f"{Decimal(shortest):f}"
@@ -101,7 +101,7 @@ def float_text(x: float) -> str:
 
 
 def number_text(x: float) -> str:
-    """A Float as the messages of `round` and `clamp` show it: padded shortest digits, no `.0`."""
+    """Format a Float for errors of `round` and `clamp`: shortest digits, zero-padded, without `.0`."""
     shortest = repr(x)
     if shortest in ("nan", "inf", "-inf"):
         return float_text(x)
@@ -112,7 +112,7 @@ def number_text(x: float) -> str:
 
 
 def debug(v: Value) -> str:
-    """The form in messages such as `expected Float, got String("x")`."""
+    """Return the debug form, as in the message `expected Float, got String("x")`."""
     kind = type(v)
     if kind is int:
         return f"Int(SomaInt({int_text(v)}))"
@@ -148,7 +148,7 @@ def _debug_variant(v: Variant) -> str:
 
 
 def _debug_float(x: float) -> str:
-    """Like Python's repr, with the exponent bare: 1e16, 1e-7."""
+    """Format a Float like `repr`, but without `+` or zero padding in the exponent: 1e16, 1e-7."""
     shortest = repr(x)
     if "e" not in shortest:
         return "NaN" if shortest == "nan" else shortest
@@ -157,6 +157,6 @@ def _debug_float(x: float) -> str:
 
 
 def debug_quote(s: str) -> str:
-    """A string in debug form: `"`, backslash, newline, return and tab escaped."""
+    """Quote a string for the debug form, escaping `"`, backslash, newline, return and tab."""
     s = s.replace("\\", "\\\\").replace('"', '\\"')
     return '"' + s.replace("\n", "\\n").replace("\r", "\\r").replace("\t", "\\t") + '"'

@@ -1,4 +1,4 @@
-"""The kinds that Python does not have, and the names of all kinds (core §3.1)."""
+"""The value types that have no Python equivalent, and the names of all types."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ Value = Any
 
 
 class Lambda:
-    """`param => body`; `fn` takes the argument and returns the value (or an awaitable of it)."""
+    """A lambda `param => body`. `fn` takes the argument and returns the value or an awaitable."""
 
     __slots__ = ("fn", "param")
 
@@ -26,9 +26,9 @@ class Lambda:
 
 
 class Variant:
-    """A value of a sum type; `items` for tuple shape, `fields` for struct shape, else a unit.
+    """A value of a sum type: a tuple variant has `items`, a struct `fields`, and a unit neither.
 
-    Equality is the language's (core §3.4): same type, same variant, payload strictly equal.
+    Equality follows the language: the same type, the same variant and strictly equal payloads.
     """
 
     __slots__ = ("fields", "items", "name", "type_name")
@@ -74,7 +74,7 @@ _TYPE_NAMES: dict[type, str] = {
 
 
 def type_name(v: Value) -> str:
-    """The kind as `type_of` names it."""
+    """Return the name of a value's type, as `type_of` reports it."""
     name = _TYPE_NAMES.get(type(v), "Unit")
     if name == "Int" and not -0x8000000000000000 <= v <= 0x7FFFFFFFFFFFFFFF:
         return "BigInt"
@@ -82,6 +82,6 @@ def type_name(v: Value) -> str:
 
 
 def operand_type_name(v: Value) -> str:
-    """The kind as errors of operators name it."""
+    """Return the name of a value's type, as operator errors report it."""
     name = type_name(v)
     return {"Lambda": "Function", "Unit": "Null"}.get(name, name)

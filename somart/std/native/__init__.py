@@ -1,8 +1,8 @@
-"""What `[native]` handlers call: their own names, and ordinary builtins with the native meaning.
+"""The builtins of `[native]` handlers: their own, and native variants of the ordinary ones.
 
-The differences are those of core §6: integers of any size in bit functions, truncating division,
-byte lengths, Floats as text without `.0`, failures of files as empty text. `as_int`, `as_float` and
-`as_bool` are the conversions to the kind of a variable or a result.
+In the native variants, bit functions take integers of any size, division truncates, lengths count
+bytes, Floats print without `.0`, and an unreadable file gives an empty string. `as_int`, `as_float`
+and `as_bool` convert a value to the type of a variable or result.
 """
 
 from __future__ import annotations

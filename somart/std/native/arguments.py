@@ -1,4 +1,4 @@
-"""What a `[native]` handler is called with becomes what its parameters declare (core §6)."""
+"""Conversion of a `[native]` handler's arguments to the declared parameter types."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from .numeric import as_float, as_int
 
 
 def as_list(v: Value) -> list[Value]:
-    """A List as it is. Raises SomaError for other kinds."""
+    """Return a List unchanged. Raises SomaError for other types."""
     if type(v) is not list:
         raise type_error(f"expected List, got {debug(v)}")
     return v
 
 
 def as_ints(v: Value) -> list[int]:
-    """A `List<Int>`; items of other kinds are converted like Int variables."""
+    """Convert to `List<Int>`. Items of other types are converted as for an Int variable."""
     items = as_list(v)
     if all(type(item) is int for item in items):
         return items
@@ -24,7 +24,7 @@ def as_ints(v: Value) -> list[int]:
 
 
 def as_floats(v: Value) -> list[float]:
-    """A `List<Float>`; items of other kinds are converted like Float variables."""
+    """Convert to `List<Float>`. Items of other types are converted as for a Float variable."""
     items = as_list(v)
     if all(type(item) is float for item in items):
         return items
@@ -32,5 +32,5 @@ def as_floats(v: Value) -> list[float]:
 
 
 def as_text(v: Value) -> str:
-    """A String; other values are their text."""
+    """Return a String unchanged, and the string form of any other value."""
     return v if type(v) is str else text(v)

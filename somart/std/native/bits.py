@@ -1,4 +1,4 @@
-"""Bits and number theory on integers of any size (core §6)."""
+"""Bit operations and number theory on integers of any size."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ def bnot(a: int) -> int:
 
 
 def shl(a: int, n: int) -> int:
-    """Shift left without loss; a negative count shifts right."""
+    """Shift left without overflow. A negative count shifts right."""
     return a << n if n >= 0 else a >> -n
 
 
 def shr(a: int, n: int) -> int:
-    """Arithmetic shift right; a negative count shifts left."""
+    """Shift right, keeping the sign. A negative count shifts left."""
     return a >> n if n >= 0 else a << -n
 
 
@@ -47,7 +47,7 @@ def bit_clr(a: int, n: int) -> int:
 
 
 def bit_next(a: int, n: int) -> int:
-    """The index of the lowest set bit from n on, or -1."""
+    """Return the position of the lowest set bit from `n` on, or -1."""
     rest = a >> n
     return n + (rest & -rest).bit_length() - 1 if rest else -1
 
@@ -61,7 +61,7 @@ def gcd(a: int, b: int) -> int:
 
 
 def sqrt_int(n: int) -> int:
-    """The truncated square root."""
+    """Return the truncated square root."""
     if n < 0:
         raise type_error("sqrt_int: negative argument")
     return math.isqrt(n)

@@ -1,4 +1,4 @@
-"""The mutable things of `[native]` handlers: arrays, hash maps, text buffers (builtins §20)."""
+"""The mutable collections of `[native]` handlers: arrays, hash maps and string buffers."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections import defaultdict
 from ...errors import type_error
 from ...values.string_format import int_text
 
-MAX_BUFFER = 1 << 28  # cells: a larger array is a mistake, not a plan
+MAX_BUFFER = 1 << 28  # elements; a larger array is assumed to be a mistake
 
 
 def _size(n: int) -> int:
@@ -17,7 +17,7 @@ def _size(n: int) -> int:
 
 
 def buffer(n: int) -> list[int]:
-    """An array of n zeros."""
+    """Return an array of `n` zeros."""
     return [0] * _size(n)
 
 
@@ -54,7 +54,7 @@ HashMap = defaultdict[int, int]
 
 
 def hashmap(*_: int) -> HashMap:
-    """A map from Int to Int, where missing keys are 0."""
+    """Return an empty map from Int to Int, in which missing keys read as 0."""
     return defaultdict(int)
 
 
@@ -79,7 +79,7 @@ def hm_len(m: HashMap) -> int:
 
 
 class StringBuffer:
-    """Text in the making; `length` counts bytes."""
+    """A string builder. `length` counts UTF-8 bytes."""
 
     __slots__ = ("length", "parts")
 
@@ -92,7 +92,7 @@ class StringBuffer:
         self.length += len(s) if s.isascii() else len(s.encode())
 
     def finish(self) -> str:
-        """The text; the buffer is empty afterwards."""
+        """Return the accumulated string and empty the buffer."""
         whole = "".join(self.parts)
         self.parts.clear()
         self.length = 0
@@ -100,7 +100,7 @@ class StringBuffer:
 
 
 def strbuf(capacity: int = 0) -> StringBuffer:
-    """An empty text buffer; it grows by itself, whatever its capacity."""
+    """Return an empty string buffer. It grows as needed, so `capacity` is ignored."""
     return StringBuffer()
 
 
@@ -113,7 +113,7 @@ def sb_push_int(b: StringBuffer, n: int) -> None:
 
 
 def sb_push_char(b: StringBuffer, code: int) -> None:
-    """Append a character by its code point; what is none becomes U+FFFD."""
+    """Append the character with this code point, or U+FFFD if it is invalid."""
     valid = 0 <= code < 0x110000 and not 0xD800 <= code < 0xE000
     b.push(chr(code) if valid else "\ufffd")
 

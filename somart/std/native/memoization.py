@@ -1,4 +1,4 @@
-"""What recursive `[native]` handlers remember: results by arguments, in plain dictionaries."""
+"""Memoization tables for recursive `[native]` handlers: dicts from arguments to results."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from typing import Any
 
 
 def no_results() -> dict[Any, Any]:
-    """An empty table for the results of one handler."""
+    """Return an empty memoization table for one handler."""
     return {}
 
 
 def forget_half(known: dict[Any, Any]) -> None:
-    """Drops the older half of the results. What a recursion needs next it has found last."""
+    """Drop the older half of the results, since a recursion tends to need the newest ones next."""
     for key in list(islice(known, len(known) // 2)):
         known.pop(key, None)

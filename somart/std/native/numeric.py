@@ -1,4 +1,4 @@
-"""Numbers in `[native]` handlers (core §6): kinds are static, integers of any size."""
+"""Numeric builtins for `[native]` handlers, where types are static and integers unbounded."""
 
 from __future__ import annotations
 
@@ -53,14 +53,14 @@ float_mod = modulo_floats
 
 
 def div(a: float, b: float) -> float:
-    """`a / b`: truncating for Ints, IEEE when a side is a Float."""
+    """Evaluate `a / b`: truncating for Ints, IEEE 754 if either operand is a Float."""
     if type(a) is int and type(b) is int:
         return int_div(a, b)
     return divide_floats(as_float(a), as_float(b))
 
 
 def mod(a: float, b: float) -> float:
-    """`a % b`, with the sign of the left operand."""
+    """Evaluate `a % b`. The result has the sign of the left operand."""
     if type(a) is int and type(b) is int:
         return int_mod(a, b)
     return modulo_floats(as_float(a), as_float(b))
@@ -79,7 +79,7 @@ def as_float(v: Value) -> float:
 
 
 def as_bool(v: Value) -> bool:
-    """A condition: a Bool, or an Int other than 0."""
+    """Convert a condition, a Bool or an Int, to a Bool. Any Int but 0 is true."""
     return bool(v)
 
 
@@ -100,7 +100,7 @@ def clamp(v: N, low: N, high: N) -> N:
 
 
 def pow_(a: float, b: float) -> float:
-    """Always a Float."""
+    """Return the power, always as a Float."""
     return power(as_float(a), as_float(b))
 
 
@@ -115,17 +115,17 @@ def cos(v: float) -> float:
 
 
 def random(*_: Value) -> float:
-    """A Float in [0, 1)."""
+    """Return a random Float in [0, 1)."""
     return unit()
 
 
 def nth(xs: list[Item], i: int) -> Item:
-    """The item at an index from 0."""
+    """Return the item at a zero-based index. Raises SomaError if it is out of range."""
     if 0 <= i < len(xs):
         return xs[i]
     raise type_error(f"nth: index {i} out of range for list of length {len(xs)}")
 
 
 def range_(a: int, b: int) -> list[int]:
-    """The Ints from a to b-1, where they are not counted by a `for`."""
+    """Return the Ints from `a` to `b - 1`, for a `range` that is not the subject of a `for`."""
     return lists.range_(as_int(a), as_int(b))

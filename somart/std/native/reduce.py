@@ -1,4 +1,4 @@
-"""`reduce` with the static kind of its start, which is that of its result (core §6)."""
+"""A `reduce` whose result has the static type of its initial value."""
 
 from __future__ import annotations
 
@@ -15,5 +15,5 @@ def reduce(xs: Value, start: T, f: Value, /) -> T: ...
 @overload
 def reduce(*args: Value) -> Value: ...
 def reduce(*args: Value) -> Value:
-    """`reduce(list, initial, p => e)`: the lambda gets a Map of `acc` and `val`."""
+    """Evaluate `reduce(list, initial, p => e)`. The lambda receives a Map of `acc` and `val`."""
     return higher_order.reduce(*args)

@@ -1,4 +1,4 @@
-"""Texts, regular expressions and streams in `[native]` handlers (builtins §20)."""
+"""String, regular expression and I/O builtins for `[native]` handlers."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ __all__ = [
 
 
 def to_string(v: Value) -> str:
-    """The text of a value; Floats in shortest form, without `.0`."""
+    """Return the string form of a value. Floats take their shortest form, without `.0`."""
     return text(v).removesuffix(".0") if type(v) is float else text(v)
 
 
@@ -46,7 +46,7 @@ def to_float(v: Value) -> float:
 
 
 def len_(v: Value) -> int:
-    """Bytes of a text, items of a list or a buffer."""
+    """Return the number of bytes in a String, or of items in a List, buffer or Map."""
     if isinstance(v, list | dict):
         return len(v)
     if type(v) is str:
@@ -63,12 +63,12 @@ def _pattern(source: str) -> re.Pattern[str]:
 
 
 def regex_count(s: str, pattern: str) -> int:
-    """How many matches there are, none overlapping."""
+    """Count the non-overlapping matches of `pattern`."""
     return sum(1 for _ in _pattern(pattern).finditer(s))
 
 
 def regex_match(s: str, pattern: str) -> int:
-    """1 when the pattern occurs anywhere, else 0."""
+    """Return 1 if `pattern` matches anywhere, else 0."""
     return int(_pattern(pattern).search(s) is not None)
 
 
@@ -76,7 +76,7 @@ _GROUP = re.compile(r"\$(?:\$|\{(\w+)\}|(\w+))")
 
 
 def regex_replace(s: str, pattern: str, new: str) -> str:
-    """All matches replaced; `$1` and `${name}` stand for groups, `$$` for a dollar."""
+    """Replace all matches. In `new`, `$1` and `${name}` refer to groups, and `$$` is a dollar sign."""
 
     def expand(found: re.Match[str]) -> str:
         def group(reference: re.Match[str]) -> str:
@@ -94,12 +94,12 @@ def regex_replace(s: str, pattern: str, new: str) -> str:
 
 
 def read_stdin(*_: Value) -> str:
-    """All of standard input."""
+    """Read all of standard input."""
     return sys.stdin.read()
 
 
 def write_str(s: str) -> None:
-    """Write a text to standard output, without a line end."""
+    """Write a string to standard output, without a newline."""
     sys.stdout.write(s)
 
 
