@@ -81,7 +81,7 @@ def type_error(message: str) -> SomaError:
 
 
 def invalid_value(message: str) -> SomaError:
-    """Return the error for data that a builtin cannot read. The status is 422, as for a parameter."""
+    """Return the error for data that a builtin cannot read. Its status is 422, as for arguments."""
     error = SomaError(message)
     error.status = 422
     return error

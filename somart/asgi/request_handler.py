@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 
 class AsgiExchange:
-    """One request and response, run in a server task. Calls to the site run in the program's loop."""
+    """One request and response, run in a server task. The site runs in the program's loop."""
 
     def __init__(self, site: Site, portal: LoopPortal[Any], scope: Scope, send: Send) -> None:
         self._site = site

@@ -33,7 +33,7 @@ def make_folder(folder: Path) -> None:
 
 
 def write_atomic(path: Path, content: bytes) -> None:
-    """Write a file atomically, so that not even a power failure leaves it partial. Raises OSError."""
+    """Write a file atomically, so that a power failure cannot leave it partial. Raises OSError."""
     fresh = path.with_name(f".{path.name}.new")
     with open(fresh, "wb", opener=private_opener) as out:
         out.write(content)

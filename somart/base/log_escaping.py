@@ -15,6 +15,6 @@ HIDDEN = "…"
 
 
 def printable(text: str) -> str:
-    """Truncate `text` and escape its control characters, so that a client cannot forge log lines."""
+    """Truncate `text` and escape its control characters, so that clients cannot forge log lines."""
     shown = text if len(text) <= _SHOWN else f"{text[:_SHOWN]}…"
     return _CONTROL.sub(lambda found: found.group().encode("unicode_escape").decode(), shown)

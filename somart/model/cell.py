@@ -349,7 +349,7 @@ class Cell:
     # --- id allocation ----------------------------------------------------------------------------
 
     def next_id(self) -> int:
-        """Return the cell's next id (1, 2, 3 …); always 1 in a program without slots or machines."""
+        """Return the cell's next id, from 1; always 1 if the program has no slot or machine."""
         table = self.app.counter(self)
         if table is None:
             return 1

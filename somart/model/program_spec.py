@@ -219,7 +219,7 @@ class HandlerInfo:
 
     @property
     def private(self) -> bool:
-        """Whether the handler is hidden from HTTP: its name starts with `_`, or only jobs run it."""
+        """Whether the handler is hidden from HTTP: its name starts with `_`, or it is `inner`."""
         return self.inner or self.name.startswith("_")
 
 
@@ -403,7 +403,7 @@ class EtcdSpec:
 
 @dataclass(frozen=True, slots=True)
 class ManifestSpec:
-    """The run-time settings from `soma.toml`. `auth` and `webhooks` name secrets but contain none."""
+    """Run-time settings from `soma.toml`. `auth` and `webhooks` name secrets but hold none."""
 
     name: str = "app"
     version: str = "0.1.0"

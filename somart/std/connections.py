@@ -51,7 +51,7 @@ async def link(*args: Value) -> dict[str, Value]:
 
 
 def _links_of(app: App) -> Links:
-    """Return the app's links, starting them if necessary. They then run as long as the event loop."""
+    """Return the app's links, starting them if necessary. They run until the event loop ends."""
     import trio
 
     if app.links is None:

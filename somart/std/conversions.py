@@ -37,7 +37,7 @@ def to_int(v: Value, *_: Value) -> Value:
 
 
 def to_float(v: Value, *_: Value) -> Value:
-    """Convert a number or a numeric String to a Float. Return `()` for anything else, even a Bool."""
+    """Convert a number or a numeric String to a Float. Anything else, even a Bool, gives `()`."""
     kind = type(v)
     if kind is float:
         return v

@@ -41,7 +41,7 @@ def read_text(path: str, encoding: str | None = None) -> str:
 
 
 def read_file(*args: Value) -> Value:
-    """Return a file's text (`read_file(path, encoding)`) or its Bytes (`read_file(path, "bytes")`)."""
+    """Return a file's text (`read_file(path, encoding)`) or Bytes (`read_file(path, "bytes")`)."""
     if not args or type(args[0]) is not str:
         raise type_error("read_file(path)")
     path, form = args[0], args[1] if len(args) > 1 else None

@@ -32,7 +32,7 @@ def parts_of(given: Value) -> list[Part]:
 
 
 def _file(field: str, value: Value) -> tuple[str, bytes, str | None]:
-    """Return the name, content and type of a file, given as bare content or a Map like an upload."""
+    """Return a file's name, content and type, given bare content or a Map like an upload."""
     if type(value) is not dict:
         return _UNNAMED, _content(value), None
     contents = [name for name in ("content", "text", "base64") if value.get(name) is not None]

@@ -50,7 +50,7 @@ _MESSAGES = {
 
 
 async def http_request(*args: Value) -> Value:
-    """Send a request. Invalid arguments raise SomaError; external failures are returned as values."""
+    """Send a request. Invalid arguments raise SomaError; external failures become values."""
     method, url, given = (*args, None, None, None)[:3]
     if type(method) is not str or type(url) is not str or not method.isalpha():
         raise type_error(CALL)

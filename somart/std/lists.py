@@ -125,7 +125,7 @@ def enumerate_(xs: Value, *_: Value) -> list[Value]:
 
 
 def distinct(*args: Value) -> list[Value]:
-    """Return the first occurrence of each item, or of each value of a field, compared as strings."""
+    """Return the first occurrence of each item or of each field value, compared as strings."""
     xs = list_argument("distinct", args[0])
     if len(args) > 1:
         name = text(args[1])

@@ -47,7 +47,7 @@ def in_text(value: Value) -> str:
 
 
 def _is_page(value: dict[str, Value]) -> bool:
-    """Return whether a Map came from `html(…)`, by which the program declares its body to be HTML."""
+    """Return whether a Map came from `html(…)`, which declares its body to be HTML."""
     return has_marker(value, STATUS) and str(value.get("_content_type")).startswith("text/html")
 
 

@@ -273,7 +273,7 @@ RECORD_MARK = "_type"
 
 
 class RecordType(Type):
-    """A Map with exactly these fields. `RECORD_MARK` is allowed, so clients can send records back."""
+    """A Map with exactly these fields. `RECORD_MARK` is allowed, so clients can echo records."""
 
     optional = False
     plain = False

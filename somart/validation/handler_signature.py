@@ -369,7 +369,7 @@ def takes_maps(kind: Type) -> bool:
 
 
 def _segment(kind: Type, word: str) -> Value:
-    """Parse a path segment. For an untyped parameter, a decimal that fits 64 bits becomes an Int."""
+    """Parse a path segment. For an untyped parameter, a 64-bit integer becomes an Int."""
     if type(kind) is Type and _DECIMAL.fullmatch(word) is not None:
         number = int(word)
         if I64_MIN <= number <= I64_MAX:

@@ -13,7 +13,7 @@ from .handler_signature import HandlerContract, ValidationError
 def arguments_of(
     contract: HandlerContract, args: Sequence[object], named: Mapping[str, object]
 ) -> list[Value]:
-    """Return copies of the arguments, converted to the declared types. Raises SomaError if invalid."""
+    """Return copies of the arguments in their declared types. Raises SomaError if invalid."""
     params = contract.params
     if len(args) > len(params):
         raise wrong_arity(contract.name, len(params), len(args))

@@ -107,7 +107,7 @@ def truncated_remainder(a: int, b: int) -> int:
 
 
 def divide_ints(a: int, b: int) -> int | float:
-    """Divide two Ints, giving an Int if exact and else a Float. Operands beyond 64 bits truncate."""
+    """Divide two Ints, giving an Int if exact and else a Float. BigInt operands truncate."""
     if b == 0:
         raise type_error("division by zero")
     if I64_MIN <= a <= I64_MAX and I64_MIN <= b <= I64_MAX:

@@ -48,7 +48,7 @@ def _equal_maps(a: dict[str, Value], b: dict[str, Value]) -> bool:
 
 
 def equals_strictly(a: Value, b: Value) -> bool:
-    """Compare like `equal` but without mixing types (2 differs from 2.0), as for variant payloads."""
+    """Compare variant payloads: like `equal`, but without mixing types (2 differs from 2.0)."""
     if type(a) is not type(b):
         return False
     if type(a) is Variant:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class Steps:
-    """A plan: call `step` on each batch of `size` items, then `rest`. `name` is the loop variable."""
+    """A plan: `step` for each batch of `size` items, then `rest`. `name` is the loop variable."""
 
     __slots__ = ("items", "name", "rest", "size", "step")
 

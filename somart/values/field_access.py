@@ -108,7 +108,7 @@ def _list_size(v: list[Value], name: str) -> int | None:
 
 
 def list_item(v: list[Value], index: Value) -> Value:
-    """Return the item at a zero-based index; `()` if that is negative, out of range or not an Int."""
+    """Return the item at a zero-based index; `()` for a negative, too large or non-Int index."""
     if type(index) is int and 0 <= index < len(v):
         return v[index]
     return None

@@ -34,7 +34,7 @@ def escaped(plain: str) -> str:
 
 
 def sum_of(a: Value, b: Value) -> Value:
-    """Concatenate two values as markup, escaping Strings. Return None if either is of another type."""
+    """Concatenate two values as markup, escaping Strings. Return None for any other type."""
     pieces = [_html_fragment(a), _html_fragment(b)]
     return None if None in pieces else markup_of("".join(map(str, pieces)))
 

@@ -22,7 +22,7 @@ def has_marker(value: dict[str, Any], mark: str) -> bool:
 
 
 def as_data(value: dict[str, Any]) -> dict[str, Any]:
-    """Return the Map with its markers as ordinary keys, so it is data before and after a restart."""
+    """Turn a Map's markers into ordinary keys, so it is data before a restart as well as after."""
     if STATUS not in value and STREAM not in value:
         return value
     return {

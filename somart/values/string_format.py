@@ -93,7 +93,7 @@ def int_text(n: int) -> str:
 
 
 def float_text(x: float) -> str:
-    """Format a Float with all its integer digits, the shortest round-trip fraction and no exponent."""
+    """Format a Float with all integer digits, the shortest round-trip fraction and no exponent."""
     shortest = repr(x)
     if "e" in shortest:
         return f"{int(x)}.0" if abs(x) >= 1 else f"{Decimal(shortest):f}"
@@ -101,7 +101,7 @@ def float_text(x: float) -> str:
 
 
 def number_text(x: float) -> str:
-    """Format a Float for errors of `round` and `clamp`: shortest digits, zero-padded, without `.0`."""
+    """Format a Float for `round` and `clamp` errors: shortest digits, zero-padded, no `.0`."""
     shortest = repr(x)
     if shortest in ("nan", "inf", "-inf"):
         return float_text(x)

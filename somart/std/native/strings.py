@@ -76,7 +76,7 @@ _GROUP = re.compile(r"\$(?:\$|\{(\w+)\}|(\w+))")
 
 
 def regex_replace(s: str, pattern: str, new: str) -> str:
-    """Replace all matches. In `new`, `$1` and `${name}` refer to groups, and `$$` is a dollar sign."""
+    """Replace all matches. In `new`, `$1` and `${name}` refer to groups, and `$$` gives `$`."""
 
     def expand(found: re.Match[str]) -> str:
         def group(reference: re.Match[str]) -> str:
