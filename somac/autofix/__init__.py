@@ -1,4 +1,4 @@
-"""Repairs of source texts that need no judgement (`soma fix`, spec 3 §10)."""
+"""Automatic, unambiguous fixes to source code (`soma fix`)."""
 
 from ..frontend.text_edits import Edit, apply_edits
 from .fixes import Fix, find_fixes

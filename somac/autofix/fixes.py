@@ -1,7 +1,7 @@
-"""What can be repaired without asking: missing face handlers, contradicting properties and
-duplicate signals (spec 3 §10). Each fix is a message and the edits of the source that it means.
+"""Fixes for misspelt types, missing face handlers, conflicting properties and duplicate signals.
 
-Only the main file is edited; what is wrong in an imported file is repaired there.
+Each fix is a message and a set of source edits. Only the main file is edited; an imported file must
+be fixed separately.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from .section_placement import CellLayout
 
 
 class Fix(Frozen):
-    """One repair: `message` says in the past tense what it did, `kind` is check's JSON kind."""
+    """One fix. `message` describes it in the past tense; `kind` is the JSON kind from `check`."""
 
     kind: str
     message: str
@@ -31,7 +31,7 @@ class Fix(Frozen):
 
 
 def find_fixes(program: Program) -> tuple[Fix, ...]:
-    """All repairs of the main file of a program, in source order of the cells."""
+    """Return all fixes for the program's main file: misspelt types first, then cell by cell."""
     scanned = scan(program.source.text)
     table = property_table(program)
     found = list(_misspelt_types(program))
@@ -52,7 +52,7 @@ def _misspelt_types(program: Program) -> Iterator[Fix]:
             yield Fix("misspelt_type", message, ref.span.line, (edit,))
 
 
-# --- handlers that a face promises ----------------------------------------------------------------
+# --- Missing face handlers ------------------------------------------------------------------------
 
 
 def _missing_handlers(cell: n.Cell) -> Iterator[Fix]:
@@ -73,7 +73,7 @@ def _missing_handlers(cell: n.Cell) -> Iterator[Fix]:
         )
 
 
-# --- signals declared twice -----------------------------------------------------------------------
+# --- Duplicate signals ----------------------------------------------------------------------------
 
 
 def _duplicate_signals(cell: n.Cell, scanned: ScanResult) -> Iterator[Fix]:
@@ -90,19 +90,19 @@ def _duplicate_signals(cell: n.Cell, scanned: ScanResult) -> Iterator[Fix]:
 
 
 def _without_line(text: str, start: int, end: int) -> Edit:
-    """Deletes a declaration, with its line when nothing else stands there."""
+    """Return an edit that deletes a declaration, and its line if the line is otherwise empty."""
     line_start = text.rfind("\n", 0, start) + 1
     line_end = text.find("\n", end)
     line_end = len(text) if line_end < 0 else line_end + 1
     before, after = text[line_start:start], text[end:line_end]
     if not before.strip() and not after.strip():
         return Edit(line_start, line_end)
-    if not after.strip():  # something stands before it: the blank between goes with it
+    if not after.strip():  # Code precedes it, so also delete the space between them.
         return Edit(line_start + len(before.rstrip()), end)
     return Edit(start, end + len(after) - len(after.lstrip(" \t")))
 
 
-# --- properties that cannot stand together --------------------------------------------------------
+# --- Conflicting slot properties ------------------------------------------------------------------
 
 
 def _contradictions(cell: n.Cell, table: PropertyTable, scanned: ScanResult) -> Iterator[Fix]:
@@ -121,7 +121,7 @@ def _contradictions(cell: n.Cell, table: PropertyTable, scanned: ScanResult) -> 
 
 
 def _to_drop(slot: n.Slot, table: PropertyTable) -> list[n.Property]:
-    """The properties to drop until none excludes another: `ephemeral` first, else the second."""
+    """Return the properties to drop: of each conflicting pair, `ephemeral` or else the second."""
     kept = list(slot.properties)
     dropped = []
     while pair := _first_pair(kept, table):
@@ -142,7 +142,7 @@ def _first_pair(
 
 
 def _without_property(prop: n.Property, leading: bool, scanned: ScanResult) -> tuple[Edit, ...]:
-    """Deletes a property and the comma between it and those that stay; comments stay, too."""
+    """Return edits that delete a property and its separating comma but preserve comments."""
     text, tokens = scanned.text, scanned.tokens
     start, end = prop.span.start, prop.span.end
     beside = scanned.token_at(end) if leading else scanned.token_at(start) - 1

@@ -1,4 +1,4 @@
-"""What is written as in another language: repaired until nothing of it is left, and told so."""
+"""Repair and reporting of syntax borrowed from other languages."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ from .fixes import Fix
 if TYPE_CHECKING:
     from ..frontend.suggestions import RepairStep, TrackedText
 
-_LARGE = 60_000  # characters: larger texts are told one repair at a time, to answer at once
+_LARGE = 60_000  # Characters. Larger sources report one repair at a time, to stay fast.
 _NO_MANIFEST = Manifest()
-_ROUNDS = 100  # names that mean nothing, one after the other
+_ROUNDS = 100  # Maximum number of undefined names to repair, one per round.
 
 
 class _RepairResult(NamedTuple):
-    """The repairs in their order, and the text after them, with its program if it is one."""
+    """The repair steps in order, the repaired source, and its program if it parses."""
 
     steps: list[RepairStep]
     text: TrackedText
@@ -38,7 +38,7 @@ class _RepairResult(NamedTuple):
 
 
 def repair_foreign_syntax(text: str, path: str) -> tuple[tuple[Fix, ...], str]:
-    """What was repaired, and the text without it: the same text when it would be no program."""
+    """Return the fixes and the repaired source, or the original if the result does not parse."""
     repaired = _repair(text, path, load_text(text, path).program)
     if repaired.program is None:
         return (), text
@@ -50,9 +50,11 @@ def repair_foreign_syntax(text: str, path: str) -> tuple[tuple[Fix, ...], str]:
 def explain(
     loaded: LoadResult, found: Sequence[Diagnostic] = (), manifest: Manifest = _NO_MANIFEST
 ) -> tuple[Diagnostic, ...]:
-    """The findings about a program: one message for each habit, with its lines as they are when
-    everything is repaired, and what is wrong without them. `found` is what `check` says with this
-    manifest, if the text is a program."""
+    """Return a program's diagnostics, with one message for each use of foreign syntax.
+
+    Each message shows the fully repaired lines. Errors that remain after the repair are included.
+    If the source parses, `found` must be the result of `check` with `manifest`.
+    """
     findings = (*loaded.diagnostics, *found)
     main = loaded.program.source if loaded.program is not None else None
     spans = (d.span for d in findings if d.edits and d.span is not None)
@@ -70,22 +72,22 @@ def explain(
     ]
     places = [(edit.start, edit.end) for d in told for edit in d.edits]
     if loaded.program is None:
-        left = [d for d in left if not _within(d, source, places)]  # a line has one message
+        left = [d for d in left if not _within(d, source, places)]  # One message per line.
         elsewhere = [d for d in findings if d.span is None or d.span.source is not source]
         return (*sorted([*told, *left], key=_offset), *elsewhere)
     known, remaining = {d.message for d in findings}, {d.message for d in left}
     made: list[Diagnostic] = []
     for finding in findings:
         if _is_foreign_syntax(finding, source):
-            made += told  # all of them, where the first one stood
+            made += told  # Insert all of them at the position of the first.
             told = []
         elif finding.message in remaining or not _within(finding, source, places):
-            made.append(finding)  # else an echo of what is repaired
+            made.append(finding)  # The others are consequences of repaired errors.
     return (*made, *(d for d in left if d.message not in known))
 
 
 def _within(finding: Diagnostic, source: Source, places: Sequence[tuple[int, int]]) -> bool:
-    """Whether an error stands in lines that are repaired."""
+    """Return whether `finding` is an error that starts in one of the repaired ranges."""
     span = finding.span
     if span is None or span.source is not source or not _is_error(finding):
         return False
@@ -105,7 +107,8 @@ def _offset(finding: Diagnostic) -> int:
 
 
 def _repair_diagnostics(repaired: _RepairResult, source: Source) -> list[Diagnostic]:
-    from ..frontend.suggestions import report_repairs  # see `frontend.habits`
+    # Imported lazily; valid programs do not need it.
+    from ..frontend.suggestions import report_repairs
 
     return [
         Diagnostic(
@@ -123,7 +126,7 @@ def _repair_diagnostics(repaired: _RepairResult, source: Source) -> list[Diagnos
 
 
 def _map_to_original(finding: Diagnostic, source: Source, repaired: _RepairResult) -> Diagnostic:
-    """A finding about the repaired text, at its place in the original."""
+    """Map a diagnostic about the repaired source to its position in the original."""
     span = finding.span
     if span is None or repaired.program is None or span.source is not repaired.program.source:
         return finding
@@ -132,7 +135,7 @@ def _map_to_original(finding: Diagnostic, source: Source, repaired: _RepairResul
 
 
 def _repair(text: str, path: str, program: Program | None) -> _RepairResult:
-    """Takes the grammar's errors away, then the names that mean nothing."""
+    """Repair the syntax errors first, then the undefined names."""
     from ..frontend.suggestions import RepairStep, TrackedText
 
     steps, state = list[RepairStep](), TrackedText.original(text)
@@ -155,7 +158,7 @@ def _repair(text: str, path: str, program: Program | None) -> _RepairResult:
 
 
 def _first_foreign_name(program: Program, text: str, path: str) -> Diagnostic | None:
-    """The first name that means nothing and is a habit, if the text is a program without it."""
+    """Return the first diagnostic about a foreign name whose edits leave a source that parses."""
     context = CheckContext(program, Manifest())
     for found in (*check_names(context), *check_stray(context), *check_type_misuse(context)):
         own = found.span is not None and found.span.source is program.source

@@ -1,4 +1,4 @@
-"""Where a new section of a cell goes, in the style of those that are there."""
+"""Insertion of a new section into a cell, matching the existing layout."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ INDENT = "    "
 
 
 class CellLayout:
-    """The layout of one cell: its line ends, its indentation, and the place before its `}`."""
+    """A cell's line endings, its indentation and the position of its closing brace."""
 
     def __init__(self, cell: n.Cell) -> None:
         self.text = cell.span.source.text
@@ -24,7 +24,7 @@ class CellLayout:
         self.apart = bool(cell.sections)
 
     def section(self, head: str, statement: str) -> Edit:
-        """Inserts `head { statement }` as the last section; a cell on one line stays on it."""
+        """Return an edit that appends `head { statement }`. A one-line cell stays on one line."""
         if self.text[self.line_start : self.brace].strip():
             blank = "" if self.text[self.brace - 1].isspace() else " "
             return Edit(self.brace, self.brace, f"{blank}{head} {{ {statement} }} ")
@@ -39,7 +39,7 @@ class CellLayout:
         return line[: len(line) - len(line.lstrip(" \t"))]
 
     def _own_line(self, section: n.Section) -> str | None:
-        """The indentation of a section that begins its line."""
+        """Return the section's indentation, or None if it does not start its line."""
         start = self.text.rfind("\n", 0, section.span.start) + 1
         before = self.text[start : section.span.start]
         return before if not before.strip() else None

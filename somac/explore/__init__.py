@@ -1,6 +1,7 @@
-"""Runs a program's own handlers on small data, to see whether what is demanded of it holds.
+"""Explicit-state model checking of a program's real handlers on small inputs.
 
-See decision 029. Above code generation: what is explored is the code that runs.
+This package sits above code generation, so the code that is explored is the code that runs. See
+decision 029.
 """
 
 from .explorer import ExplorationResult as ExplorationResult

@@ -1,4 +1,4 @@
-"""What can happen to a program: calls of clients, and what `times` brings about."""
+"""The actions enabled in a state: client calls and the time-driven events of `timer_actions`."""
 
 from __future__ import annotations
 
@@ -25,13 +25,15 @@ if TYPE_CHECKING:
 
 VIA = "http"
 IDS_MAX = 3
-"""Of those that the program has given itself, and that clients call it with."""
+"""Maximum number of program-generated ids that clients pass as arguments."""
 _WORDS = re.compile(r"\w+")
 
 
 class EntryPoint:
-    """A handler that clients call, with the values of its parameters; None for an id. Of their
-    combinations the `most` ordinary ones are tried."""
+    """A handler that clients call, with the candidate values of each parameter (None for an id).
+
+    Only the `most` simplest combinations are tried.
+    """
 
     def __init__(
         self,
@@ -46,10 +48,10 @@ class EntryPoint:
         self._most = most
         self._known: dict[tuple[str, ...], list[Action]] = {}
         self.cut = False
-        """Whether there were more calls than are tried."""
+        """Whether some argument combinations were skipped because of the limit."""
 
     def actions(self, world: ModelWorld, ids: tuple[str, ...]) -> list[Action]:
-        """All calls of it, when these ids are there."""
+        """Return the calls to try when `ids` are the known ids."""
         found = self._known.get(ids)
         if found is None:
             domains = [ids if values is None else values for values in self.values]
@@ -61,7 +63,7 @@ class EntryPoint:
         return found
 
     def called(self, world: ModelWorld, given: Sequence[object], user: str) -> Action:
-        """The call with the arguments that a client gives."""
+        """Return the call with the client's arguments `given`, made as `user`."""
         info, others = self.info, iter(given)
         args = [_request(info, user) if p in info.requests else next(others) for p in info.params]
         return self._make_action(world, tuple(args))
@@ -84,8 +86,10 @@ class EntryPoint:
 def _combinations_simplest_first(
     domains: Sequence[Sequence[object]],
 ) -> Iterator[tuple[object, ...]]:
-    """All combinations: that of the first values, then those that differ from it in one place, in
-    two, and so on. So each value of each parameter is among the first ones."""
+    """Yield all combinations, ordered by how many positions differ from the first values.
+
+    Every value of every parameter therefore appears early.
+    """
     places = range(len(domains))
     for count in range(len(domains) + 1):
         for others in itertools.combinations(places, count):
@@ -95,19 +99,19 @@ def _combinations_simplest_first(
 
 
 def _request(info: HandlerInfo, user: str) -> object:
-    """A request of somebody who may call a handler."""
+    """Return a request from `user` that has the roles the handler requires."""
     roles = list(info.access.roles) if info.access else []
     return request_value(VIA, {"method": "POST", "user": user, "roles": roles})
 
 
 class ActionGenerator:
-    """All that can happen in a state."""
+    """Generator of the actions that are enabled in a state."""
 
     def __init__(self, world: ModelWorld, program: Program, values: ValueGenerator) -> None:
         self.world = world
         self.usual = values.ids
         self.left_out: list[str] = []
-        """Handlers whose parameters there are no values for."""
+        """Handlers that are skipped because a parameter has no candidate values."""
         self._more_ids = False
         self._records = records_of(world.app.spec.records)
         entry_points = list(self._find_entry_points(program, values))
@@ -141,11 +145,11 @@ class ActionGenerator:
                 yield None if values.is_id(name, kind) else values.of(name, kind)
 
     def ids(self, state: State) -> tuple[str, ...]:
-        """Those that demands are about: the usual ones, and all other keys that there are."""
+        """Return the ids that properties range over: the default ids, then all other keys."""
         return (*self.usual, *(key for key in self.world.keys(state) if key not in self.usual))
 
     def _client_ids(self, state: State) -> tuple[str, ...]:
-        """Those that clients send. Keys that are made of ids (`a/b`) are nobody's name."""
+        """Return the ids that clients send. Composite keys such as `a/b` are not ids."""
         own = [one for one in self.ids(state)[len(self.usual) :] if not self._is_composite_key(one)]
         self._more_ids |= len(own) > IDS_MAX
         return (*self.usual, *own[:IDS_MAX])
@@ -156,35 +160,35 @@ class ActionGenerator:
 
     @property
     def complete(self) -> bool:
-        """Whether nothing was left out so far: without that, nothing is proved."""
+        """Whether no action has been skipped so far, which a proof requires."""
         cut = any(entrance.cut for entrance in self.entry_points)
         return not (self.left_out or self._more_ids or cut)
 
     @property
     def sampled(self) -> bool:
-        """Whether a parameter takes more values than can be tried."""
+        """Whether some parameter has more possible values than are tried."""
         domains = (values for entrance in self.entry_points for values in entrance.values)
         return any(values not in (None, [True, False]) for values in domains)
 
     def calls(self, state: State) -> Iterator[Action]:
-        """What clients can call to change something."""
+        """Yield the client calls that can change the state."""
         ids = self._client_ids(state)
         for entrance in self.entry_points:
             yield from entrance.actions(self.world, ids)
         yield from self._named.values()
 
     def read_actions(self, state: State) -> Iterator[Action]:
-        """What clients can ask of memory. It leads nowhere, but may fail."""
+        """Yield the read-only calls. They lead to no new state, but may fail."""
         ids = self._client_ids(state)
         for entrance in self._asked:
             yield from entrance.actions(self.world, ids)
 
     def all(self, state: State) -> Iterator[Action]:
-        """What can happen next; calls of clients first."""
+        """Yield all enabled actions, client calls first."""
         yield from self.calls(state)
         yield from self.times.all()
 
-    # --- calls beyond the small data -------------------------------------------------------------
+    # --- Calls with arguments outside the generated values ----------------------------------------
 
     def _entry_point_of(self, call: TraceEvent) -> EntryPoint | None:
         for entrance in self.entry_points:
@@ -194,13 +198,13 @@ class ActionGenerator:
         return None
 
     def allow(self, titles: Iterable[str]) -> None:
-        """Lets the calls among some steps happen, whatever values they have."""
+        """Enable the calls among the trace steps `titles`, whatever their arguments."""
         for call in filter(None, map(parse_call, titles)):
             if (entrance := self._entry_point_of(call)) is not None:
                 self._named[call.title] = entrance.called(self.world, call.args, call.user)
 
     def series(self, action: Action) -> Iterator[Iterator[Action]]:
-        """A call for ever: as it is, and with another name each time for one of its texts."""
+        """Yield infinite repetitions of a call: unchanged, then with one string argument varied."""
         yield itertools.repeat(action)
         call = action.happening
         entrance = self._entry_point_of(call)
@@ -220,7 +224,7 @@ class ActionGenerator:
 
 
 def _readers(program: Program) -> Iterator[tuple[str, str]]:
-    """Cells with those of their handlers that look at memory, themselves or by a private one."""
+    """Yield (cell, handler) for each handler that mentions a slot or calls a private handler."""
     for cell in program.live:
         slots = slots_of(cell)
         for name, handler in handlers_of(cell).items():

@@ -1,4 +1,4 @@
-"""Ends calls that do not end by themselves: a handler may loop for ever on some data."""
+"""A timeout for explored calls, because a handler may loop forever on some inputs."""
 
 from __future__ import annotations
 
@@ -8,16 +8,19 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 SECONDS = 1.0
-"""Of processor time, for one call; others take a few microseconds."""
+"""CPU time allowed for one call. A typical call takes a few microseconds."""
 
 
 class HandlerTimeout(BaseException):
-    """Raised in the thread that explores, inside of the call that takes too long."""
+    """Raised asynchronously in the exploring thread, inside the call that timed out."""
 
 
 class Watchdog:
-    """Watches the thread that explores. `begun` counts its calls, so that it is seen when one of
-    them goes on and on; `busy` is set while a handler runs."""
+    """A watchdog for the exploring thread.
+
+    `begun` counts the calls started, so that a stalled call can be detected. `busy` is set while a
+    handler runs.
+    """
 
     def __init__(self) -> None:
         self.begun = 0
@@ -25,7 +28,7 @@ class Watchdog:
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        """Within the block, a call that takes too long ends with Endless."""
+        """Interrupt any call inside the block that runs too long with `HandlerTimeout`."""
         done, thread = threading.Event(), threading.get_ident()
         watch = threading.Thread(target=self._watch, args=(done, thread), daemon=True)
         watch.start()
@@ -43,7 +46,7 @@ class Watchdog:
             if self.begun != call or not self.busy:
                 call, since = self.begun, now
             elif now - since > SECONDS:
-                import ctypes  # hardly ever needed
+                import ctypes  # Rarely needed.
 
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(
                     ctypes.c_ulong(thread), ctypes.py_object(HandlerTimeout)

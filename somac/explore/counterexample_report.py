@@ -1,4 +1,4 @@
-"""What a search has found, as findings of the report: sentences, and lines for a shell."""
+"""Conversion of search results to report findings, with shell commands that reproduce them."""
 
 from __future__ import annotations
 
@@ -22,14 +22,16 @@ _STOPPED = ("", "up to its `each`", "up to the end of the first step of its `eac
 
 
 class TracedFinding(Finding):
-    """A finding that knows the way there as data, so that a test can go it again."""
+    """A finding that carries its trace, so that a test can replay it."""
 
     way: tuple[TraceEvent, ...] = ()
 
 
 class FindingFormatter:
-    """Puts findings into words. `path` is the program's, as the user wrote it.
-    `forgotten` names the memory that a way needs and that no process leaves to the next."""
+    """Formatter of search results.
+
+    `forgotten` returns the names of the volatile memory that a counterexample depends on.
+    """
 
     def __init__(
         self, program: Program, sources: SourceMap, forgotten: Callable[[Violation], list[str]]
@@ -44,7 +46,7 @@ class FindingFormatter:
     def all(
         self, seen: CombinedResults, demands: Sequence[StateProperty]
     ) -> Iterator[TracedFinding]:
-        """What was demanded, in its order, then the calls that fail."""
+        """Yield a finding for each property, in order, then the findings for failing calls."""
         yield from (self._property_finding(demand, seen) for demand in demands)
         found = seen.alone
         unknown = [one for one in found.failing if one.unknown]
@@ -55,7 +57,7 @@ class FindingFormatter:
             yield self._unknown_id_finding(unknown)
 
     def _unknown_id_finding(self, failing: list[FailedCall]) -> TracedFinding:
-        """One finding for all handlers that do not expect an id that nobody has created."""
+        """Return one finding that covers all handlers that fail on an unknown id."""
         names = dict.fromkeys(f"`{one.steps[-1].handler}`" for one in failing)
         first = failing[0]
         verb = "fails" if len(names) == 1 else "fail"
@@ -111,7 +113,7 @@ class FindingFormatter:
         return TracedFinding(status, sentence, demand.name, demand.place, calls=calls, way=steps)
 
     def stuck(self, machine: str, state: str, steps: tuple[TraceEvent, ...]) -> TracedFinding:
-        """Values that were not tried may lead on, so it is no reason to refuse a program."""
+        """Report a stuck entity. It is only a warning, because untried values may unblock it."""
         after = count(len(steps), "step")
         sentence = f"a stays '{state}' after {after}: no call that was tried leads it on from there"
         calls = tuple(self.lines(steps))
@@ -120,7 +122,7 @@ class FindingFormatter:
         )
 
     def _failure_finding(self, one: FailedCall) -> TracedFinding:
-        """Nobody has asked whether these can happen, so they are no reason to refuse a program."""
+        """Report a failing call. It is only a warning, because no property forbids it."""
         last = one.steps[-1]
         call = f"`{last.short}`" if last.handler else last.told.replace(" runs", "")
         if one.refused:
@@ -135,10 +137,10 @@ class FindingFormatter:
             "warning", sentence, calls=calls, counted=not one.refused, way=one.steps
         )
 
-    # --- lines for a shell -----------------------------------------------------------------------
+    # --- Shell commands ---------------------------------------------------------------------------
 
     def lines(self, steps: Iterable[TraceEvent]) -> Iterator[str]:
-        """One for each step; what no command does is a comment."""
+        """Yield one shell line per step. A step that has no command becomes a comment."""
         for step in steps:
             made = [arg for arg in step.args if isinstance(arg, str) and arg.startswith(NEW)]
             remarks = [
@@ -155,14 +157,14 @@ class FindingFormatter:
         if not step.handler:
             return f"# {step.told}"
         if self._owners.get(step.handler) != step.cell:
-            return f"# {step.short} of {step.cell}"  # `run` finds the other one
+            return f"# {step.short} of {step.cell}"  # `run` would pick another cell's handler.
         words = [step.handler, *map(_format_value, step.args)]
         dashes = ["--"] if any(word.startswith("-") for word in words) else []
         return shlex.join(["soma", "run", self._path, *dashes, *words])
 
 
 def describe_coverage(found: SearchResult) -> str:
-    """How far a search has looked."""
+    """Describe how much of the state space a search covered."""
     states = "the one state" if found.states == 1 else f"all {found.states:,} states"
     if found.whole:
         ids = f"ids {', '.join(found.ids[:-1])} and {found.ids[-1]}"
@@ -173,7 +175,7 @@ def describe_coverage(found: SearchResult) -> str:
 
 
 def count(number: int, noun: str) -> str:
-    """`six steps`."""
+    """Format a count with its noun, as in `six steps`."""
     word = _NUMBERS[number] if number < len(_NUMBERS) else f"{number:,}"
     return f"{word} {noun}{'' if number == 1 else 's'}"
 

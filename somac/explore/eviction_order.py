@@ -1,4 +1,4 @@
-"""Who is evicted next from a full slot is part of a state, though no entry says it."""
+"""The eviction order of bounded slots, which is part of the state although no entry stores it."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ from somart.txn.transaction import Transaction
 
 
 def eviction_order_after(table: Table, transaction: Transaction) -> list[Key]:
-    """The keys of a table in the order in which they go, were a transaction committed. The table's
-    own order is left changed: `set_eviction_order` puts it right."""
+    """Return the table's keys in the eviction order that committing `transaction` would produce.
+
+    This modifies the table's own order; restore it with `set_eviction_order`.
+    """
     order = table.order
     assert order is not None
     pending = transaction.writes.get(table)
@@ -29,7 +31,7 @@ def eviction_order_after(table: Table, transaction: Transaction) -> list[Key]:
 
 
 def set_eviction_order(table: Table, line: Sequence[Key]) -> None:
-    """Lets the entries of a table go in some order; those that it does not name go last."""
+    """Set the table's eviction order to `line`. Keys that are not listed are evicted last."""
     order, entries = table.order, dict(table.items())
     assert order is not None
     table.rng = Random(0)

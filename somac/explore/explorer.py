@@ -1,4 +1,4 @@
-"""The door of the explorer: a program and its manifest in, findings out."""
+"""The explorer's entry point, which turns a program and its manifest into findings."""
 
 from __future__ import annotations
 
@@ -47,12 +47,15 @@ if TYPE_CHECKING:
     from .write_coverage import CoverageBlock
 
 BEFORE_REPEATING = 3
-"""So many steps may prepare a call that is then made again and again."""
+"""Maximum number of setup steps before a call is repeated."""
 
 
 class ExplorationResult(Frozen):
-    """All that was found. `diagnostics` are about demands that cannot be read, and then nothing was
-    tried; `notes` are what else there is to know. `late`: there was no time to see all."""
+    """The result of an exploration.
+
+    `diagnostics` report malformed properties, in which case nothing was explored. `notes` say what
+    was skipped. `late` is set if the search ran out of budget.
+    """
 
     findings: tuple[TracedFinding, ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
@@ -63,7 +66,7 @@ class ExplorationResult(Frozen):
 def explore(
     program: Program, manifest: Manifest, budget: SearchBudget | None = None
 ) -> ExplorationResult:
-    """Tries what can happen to a program."""
+    """Explore the program's state space and check its properties."""
     program, wrong = with_rules(program, manifest)
     if wrong:
         return ExplorationResult(diagnostics=tuple(wrong))
@@ -82,21 +85,21 @@ def explore(
 
 
 class ProgramExplorer:
-    """A program that can be explored, with what is demanded of it."""
+    """A compiled program and its properties, ready for exploration."""
 
     def __init__(self, program: Program, manifest: Manifest) -> None:
         self.program, self._manifest = program, manifest
         demanding = has_properties(program, manifest)
         self._parts: list[CoverageBlock] = []
         self._rules: dict[str, n.DataRule] = {}
-        runnable = program  # the same object keeps what `resolve` knows of it
+        runnable = program  # Reusing the object keeps the cached result of `resolve`.
         if demanding:
             from .write_coverage import instrument_coverage
 
             runnable, self._parts = instrument_coverage(program)
             runnable, self._rules = as_handlers(runnable)
         spec = load_in_memory(generate(runnable, manifest, runtime="somart"))
-        forgetful = replace(spec.manifest, history={"keep": 0})  # the past is no part of a state
+        forgetful = replace(spec.manifest, history={"keep": 0})  # History is not state.
         self._spec = replace(spec, manifest=forgetful)
         self.world = ModelWorld(self._spec)
         self.demands = StateProperties(self.world, self._rules, manifest)
@@ -106,8 +109,11 @@ class ProgramExplorer:
         self._left_out: list[str] = []
 
     def search(self, budget: SearchBudget) -> CombinedResults:
-        """Goes through the rounds. A long exploration begins with a usual one, so that it has
-        found no less whenever it is ended, and goes on only while a demand is open."""
+        """Run the search rounds and combine their results.
+
+        A thorough exploration starts with a normal one, so that it finds at least as much even if
+        interrupted. It continues only if a property is undecided or none is declared.
+        """
         demands = [demand for demand in self.demands.all if not demand.mistake]
         usual = replace(budget, seconds=min(budget.seconds, SearchBudget.seconds), thorough=False)
         done = list(self._rounds(usual if budget.thorough else budget, demands))
@@ -119,7 +125,7 @@ class ProgramExplorer:
     def _rounds(
         self, budget: SearchBudget, open_: list[StateProperty]
     ) -> Iterator[tuple[SearchRound, SearchResult]]:
-        """Each round has its share of the time, and what others have left."""
+        """Yield each round with its result. A round gets its share of time plus any left over."""
         demanding = bool(open_) or budget.thorough
         near, seconds = SearchResult(), 0.0
         limited = has_limits(self.program)
@@ -140,7 +146,7 @@ class ProgramExplorer:
                 break
 
     def _redundant_rounds(self, demands: Sequence[StateProperty]) -> set[str]:
-        """The kinds of rounds in which nothing else can happen to this program."""
+        """Return the kinds of round that cannot reveal new behavior in this program."""
         from .fault_injection import has_each_loop, volatile_tables
         from .replicas import nodes_differ
 
@@ -182,8 +188,7 @@ class ProgramExplorer:
         demands: list[StateProperty] | None = None,
         alike: bool = True,
     ) -> SearchResult:
-        """One search of all states. Without `alike`, nothing is left out for being the same with
-        other ids."""
+        """Run one exhaustive search. `alike` enables symmetry reduction."""
         actions = ActionGenerator(
             self.world, self.program, ValueGenerator(self.hints, edges, count)
         )
@@ -199,7 +204,7 @@ class ProgramExplorer:
         budget: SearchBudget,
         kind: str,
     ) -> SearchResult:
-        """One search that passes over states. What it finds is gone again with fewer steps."""
+        """Run one non-exhaustive search: repeat calls, or go deep and minimize the traces found."""
         end = time.thread_time() + (budget.seconds if demands else budget.aside)
         if kind == AGAIN:
             budget = replace(budget, seconds=budget.seconds / 2, depth=BEFORE_REPEATING)
@@ -232,7 +237,7 @@ class ProgramExplorer:
 
     @contextmanager
     def nodes(self, count: int, names: Names[str]) -> Iterator[ReplicaSearch]:
-        """Two nodes with so many entities, and the demands of these names."""
+        """Set up a two-node search with `count` entities for the properties in `names`."""
         from .replicas import ReplicaSearch, merged_tables
 
         world = ModelWorld(self._spec, merged_tables(self._spec))
@@ -245,7 +250,10 @@ class ProgramExplorer:
         world.close()
 
     def volatile_dependencies(self, broken: Violation) -> list[str]:
-        """What a way needs and a restart forgets: one `soma run` after the other does not go it."""
+        """Return the names of the volatile memory that a counterexample depends on.
+
+        If there are any, separate `soma run` commands cannot reproduce the trace.
+        """
         from .fault_injection import FaultInjector, volatile_tables
 
         names = sorted(set(filter(None, volatile_tables(self.world).values())))
@@ -263,8 +271,11 @@ class ProgramExplorer:
         return names
 
     def stuck(self) -> Iterator[tuple[str, str, tuple[TraceEvent, ...]]]:
-        """Machines that are demanded to go on, states in which data keep an entity, and the ways
-        there. It is looked for where the searches have given a reason."""
+        """Yield (machine, state, trace) for each state in which data blocks an entity's progress.
+
+        Only machines with a liveness property are checked, and only if the earlier searches suggest
+        that an entity may be stuck.
+        """
         world, wanted = self.world, self._manifest.verify
         machines = [machine for cell in world.app.cells.values() for machine in cell.soma_bound]
         asked = {
@@ -287,19 +298,19 @@ class ProgramExplorer:
                 yield machine.decl.name, state, way
 
     def _never_left(self, machine: Machine) -> set[str]:
-        """The states with arrows that entities have come to, and none has gone on from."""
+        """Return the non-final states that some entity has entered and none has left."""
         facts = [(at, f) for at, f in enumerate(self.world.facts) if f.table is machine.table]
         left = {fact.entry.value for at, fact in facts if at in self.world.moved}
         return {fact.entry.value for _, fact in facts} - left - machine.decl.final
 
     def notes(self) -> list[str]:
-        """What was not tried."""
+        """Return notes about the handlers that were not explored."""
         if not self._left_out:
             return []
         return [f"not explored, for want of values: {', '.join(self._left_out)}"]
 
 
 def _undecided(demands: list[StateProperty], every: Iterable[SearchResult]) -> list[StateProperty]:
-    """Those that some searches have not settled. What a mishap breaks may break without one."""
+    """Return the undecided properties. One violated only by a fault may still fail without one."""
     settled = {one.demand.name for found in every for one in found.broken if not one.needs_fault}
     return [demand for demand in demands if demand.name not in settled]

@@ -1,7 +1,7 @@
-"""What the explorer puts in the place of everything outside of a program.
+"""Deterministic stubs for everything outside the explored program.
 
-Nothing is sent or written while a program is explored, and nothing is left to chance: time, random
-numbers and the answers of servers are chosen here, so that the same call does the same again.
+Exploration sends and writes nothing. Time, random numbers and server responses are chosen here, so
+that repeating a call gives the same result.
 """
 
 from __future__ import annotations
@@ -20,15 +20,15 @@ from somart.values import Value, text
 
 LOST = "no answer (the explorer lets it fail)"
 PASSED = "\0passed"
-"""What explored handlers print before the number of a part of theirs (`parts`)."""
+"""The marker that instrumented handlers print before a block number (see `write_coverage`)."""
 
 
 class StubEnvironment(ClockOverride):
-    """Gives `now`, random numbers and new names.
+    """The source of the time, random numbers and UUIDs during exploration.
 
-    `bad` turns what has two outcomes: servers do not answer, and random numbers are the largest
-    ones. `asked` says whether the last call took anything of that kind, so that there is another
-    outcome to try. `passed` are the parts of handlers that it has run.
+    `bad` selects the second outcome of a nondeterministic operation: requests fail and random
+    numbers take their maximum. `asked` records whether the last call used such an operation, and so
+    has another outcome to try. `passed` lists the coverage blocks that the call ran.
     """
 
     def __init__(self, wall: Callable[[], int], new_name: Callable[[], str]) -> None:
@@ -38,11 +38,11 @@ class StubEnvironment(ClockOverride):
         self.timed = False
         self.passed: list[int] = []
         self.answer: dict[str, Value] = {}
-        """What servers answer, besides what they were sent."""
+        """The fields that stubbed servers return in addition to echoing the request body."""
         self._new_name = new_name
 
     def begin(self, bad: bool) -> None:
-        """Before each call."""
+        """Reset the environment before a call."""
         self.bad, self.asked = bad, False
         self.passed.clear()
 
@@ -53,7 +53,7 @@ class StubEnvironment(ClockOverride):
         if name == "uuid":
             return self._new_name()
         if name == "hash_password":
-            return "salt"  # the same password has the same hash, or no state would be known
+            return "salt"  # A fixed salt; otherwise no state would ever be seen twice.
         if name != "random":
             return draw()
         self.asked = True
@@ -64,18 +64,18 @@ class StubEnvironment(ClockOverride):
 
 
 class _ExtremeRandom:
-    """Stands in for the generator of random numbers while one is drawn."""
+    """A replacement random number generator that returns the minimum or the maximum."""
 
     def __init__(self, high: bool) -> None:
         self._high = high
 
     def randrange(self, low: int, high: int | None = None) -> int:
-        """The first or the last number of the range."""
+        """Return the first or the last number of the range."""
         first, last = (0, low) if high is None else (low, high)
         return last - 1 if self._high else first
 
     def through(self, draw: Callable[[], Any]) -> Any:
-        """What a draw gives with this one."""
+        """Call `draw` with this generator installed."""
         from somart.std import randomness
 
         before = randomness.generator
@@ -87,7 +87,7 @@ class _ExtremeRandom:
 
 
 class _NullOutput:
-    """Where prints go."""
+    """A stream that discards its output."""
 
     def write(self, words: str) -> int:
         return len(words)
@@ -98,7 +98,7 @@ class _NullOutput:
 
 @contextmanager
 def sandboxed(luck: StubEnvironment) -> Iterator[None]:
-    """Within the block handlers reach no server, no clock and no terminal."""
+    """Isolate handlers from the network, the clock and the terminal inside the block."""
 
     async def request(url: Value = "", body: Value = None, *_: Value) -> Value:
         luck.asked = True
@@ -145,7 +145,7 @@ def sandboxed(luck: StubEnvironment) -> Iterator[None]:
 async def _call_inline(
     border: handler_call.PythonBridge, target: str, args: list[Value], pure: bool, *_: object
 ) -> handler_call.Outcome:
-    """Functions of Python run here and now if they are `pure`; others would reach outside."""
+    """Call a `pure` Python function in this process. Others fail, as they may have side effects."""
     if not pure:
         return {"failed": f"{target} is not called while exploring: it is not `pure`"}
     return handler_call.encode_outcome(target, call_function(border.folder, target, args))

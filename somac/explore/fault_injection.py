@@ -1,6 +1,6 @@
-"""What befalls a program besides calls: it is restarted, or seen between the steps of an `each`.
+"""Fault injection: restarts, and interruptions between the steps of an `each`.
 
-A demand that only these break is a doubt, as it is for the properties of lifecycles.
+A property that only a fault violates is reported as inconclusive, as for state machines.
 """
 
 from __future__ import annotations
@@ -21,13 +21,16 @@ from .program_state import Action, ActionResult, Look, ModelWorld, State
 from .trace_step import RESTART, TraceEvent
 
 STOPS = (1, 2)
-"""After how many transactions a handler with an `each` is stopped: before its steps, and after the
-first one."""
+"""The transaction counts after which a handler with an `each` is interrupted: before its first
+step, and after it.
+"""
 
 
 def volatile_tables(world: ModelWorld) -> dict[Table, str]:
-    """The tables that a restart empties, with the name of their slot or machine. What a cell shares
-    with other nodes comes back from these."""
+    """Map each table that a restart empties to the name of its slot or state machine.
+
+    Replicated tables are excluded, because they are restored from other nodes.
+    """
     app = world.app
     names: dict[str, str] = {}
     for cell in app.cells.values():
@@ -51,21 +54,21 @@ def volatile_tables(world: ModelWorld) -> dict[Table, str]:
 
 
 def has_each_loop(program: Program) -> bool:
-    """Whether a program has an `each`."""
+    """Return whether the program contains an `each`."""
     return any(isinstance(node, n.Each) for cell in program.live for node in walk(cell))
 
 
 class FaultInjector(ActionGenerator):
-    """All that can happen in a state, with the mishaps."""
+    """An action generator that also injects faults."""
 
     def __init__(self, world: ModelWorld, program: Program, values: ValueGenerator) -> None:
         super().__init__(world, program, values)
         self._forgotten = volatile_tables(world)
         self._stepping = {one.info.name for one in self.entry_points if one.info.steps}
-        self._stepping |= {""} if has_each_loop(program) else set()  # timers have no name
+        self._stepping |= {""} if has_each_loop(program) else set()  # Timers have no name.
 
     def all(self, state: State) -> Iterator[Action]:
-        """What can happen next; the mishaps last."""
+        """Yield all enabled actions, faults last."""
         usual = list(super().all(state))
         yield from usual
         for action in usual:
@@ -85,7 +88,7 @@ class FaultInjector(ActionGenerator):
         return Action(replace(action.happening, stopped=after), do)
 
     def restart(self) -> Action:
-        """The process ends, and another one begins."""
+        """Return the action that restarts the process, which empties the volatile tables."""
         world = self.world
 
         def forget() -> None:

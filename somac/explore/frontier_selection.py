@@ -1,8 +1,8 @@
-"""Which states a search goes on from that cannot see all of them.
+"""Selection of the states that a non-exhaustive search expands.
 
-Most of what is wrong shows in few states, some of them many steps away. Of those that look the same
-from afar (`ModelWorld.shape`) one is enough. And most bugs take two things that meet, such as an
-expired booking and a paid one: states in which two meet for the first time go before the others.
+Most bugs show in few states, some of them deep. One state per abstract shape (`ModelWorld.shape`)
+is enough. Most bugs also involve two interacting entities, such as an expired booking and a paid
+one, so states that contain a new pair are expanded first.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from .program_state import ModelWorld, State
 
 
 class NoveltyFilter:
-    """What a search has seen from afar. `in_order`: the nearest states first, whatever meets."""
+    """The shapes that a search has seen. `in_order` keeps breadth-first order, ignoring pairs."""
 
     def __init__(self, world: ModelWorld, in_order: bool) -> None:
         self._world = world
@@ -26,11 +26,11 @@ class NoveltyFilter:
 
     @property
     def any(self) -> bool:
-        """Whether a state was looked at, and so others may have been passed over."""
+        """Whether any state has been filtered, in which case some may have been skipped."""
         return bool(self._shapes)
 
     def should_expand(self, state: State) -> bool:
-        """Whether to go on from a state at once. If not, it is put off or passed over."""
+        """Return whether to expand `state` now. If not, it is deferred or skipped."""
         shape = self._world.shape(state)
         if shape in self._shapes:
             return False
@@ -45,6 +45,6 @@ class NoveltyFilter:
         return len(self._pairs) > known
 
     def take_deferred(self) -> list[State]:
-        """The states that were put off since the last time."""
+        """Return and clear the deferred states."""
         later, self._later = self._later, []
         return later

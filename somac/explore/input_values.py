@@ -1,7 +1,7 @@
-"""Small data: which values the parameters of handlers are tried with.
+"""Generation of the small set of values that each handler parameter is tried with.
 
-They come from the program: its literals, the boundaries of its comparisons, and a few small values
-of each type. Parameters whose values become keys of slots or instances of machines get ids.
+The values are the program's literals, the boundaries of its comparisons, and a few small values of
+each type. Parameters that are used as slot keys or state machine instances get ids.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ TEXTS = ("x", "y")
 NUMBERS = (1, 2, 0, -1)
 FRACTIONS = (1.0, 0.5, 0.0, -1.0)
 VALUES_MAX = 7
-"""Of one parameter: calls are all combinations."""
+"""Maximum number of values per parameter. Every combination of values is a call."""
 MAPS_MAX = 24
-"""Of one that is a map: most handlers for HTTP have no other."""
+"""Maximum number of values for a map parameter, often the only parameter of an HTTP handler."""
 
 CALLS_MAX = 120
-"""Of one handler: combinations of its values."""
+"""Maximum number of argument combinations per handler."""
 WIDER = 6
-"""So many times as many values and calls are tried in a wide search."""
+"""The factor by which a wide search raises the limits on values and calls."""
 LIMIT_MAX = 100
-"""So often a call is repeated at most."""
+"""The largest limit in a program that repeating a call tries to reach."""
 ROUND = (10, 100, 1_000, 1_000_000)
 
 _KEYED = frozenset({"get", "set", "has", "delete", "add", "subtract", "put", "remove"})
@@ -47,37 +47,37 @@ _LISTS = frozenset({"contains", "distinct", "index_of", "push"})
 
 @dataclass(eq=False, repr=False)
 class ValueHints:
-    """What the text of a program says of values, by the names that they go under."""
+    """Hints about values, collected from the source and keyed by variable or field name."""
 
     ids: set[str] = field(default_factory=set)
     texts: dict[str, list[str]] = field(default_factory=dict)
     told_apart: set[str] = field(default_factory=set)
-    """Those of texts that are compared with each other, or looked for in lists."""
+    """Names of values that are compared with non-literals or looked up in lists."""
     numbers: dict[str, list[int | float]] = field(default_factory=dict)
     common: list[int | float] = field(default_factory=list)
-    """Numbers of the program that are compared with nothing."""
+    """All numeric literals in the program."""
     read: dict[str, set[str]] = field(default_factory=dict)
-    """The fields that are read of a Map."""
+    """The fields that are read from each Map."""
     factors: list[int] = field(default_factory=list)
-    """Those that something is multiplied with, or divided by."""
+    """Integer literals used as factors or divisors."""
     parsed: dict[str, str] = field(default_factory=dict)
-    """Texts that are read as JSON, with the name that the result gets."""
+    """Maps each string that is parsed as JSON to the variable that holds the result."""
 
     @property
     def answer(self) -> dict[str, object]:
-        """The fields that the program compares with a literal, as a server might give them."""
+        """A plausible server response, with the fields that the program compares with literals."""
         fields = {name for names in self.read.values() for name in names} - {"error", "body"}
         known: dict[str, Sequence[object]] = {**self.numbers, **self.texts}
         return {name: known[name][0] for name in sorted(fields) if known.get(name)}
 
     @property
     def limit(self) -> int:
-        """A count that is beyond those which the program allows, as far as that can be reached."""
+        """A repeat count above the program's own limits, ignoring those above `LIMIT_MAX`."""
         return max([10, *(v for v in self.common if isinstance(v, int) and v <= LIMIT_MAX)]) + 2
 
 
 def hints_of(program: Program, inside: bool = False) -> ValueHints:
-    """Reads a program; with `inside` also for what it looks for within texts: paths and JSON."""
+    """Collect value hints. `inside` adds hints about string contents, such as paths and JSON."""
     found = ValueHints()
     for cell in program.all_cells:
         if cell.kind == "test":
@@ -92,7 +92,7 @@ def hints_of(program: Program, inside: bool = False) -> ValueHints:
 
 
 def has_limits(program: Program) -> bool:
-    """Whether an invariant names a number that small data do not reach, and repeated calls do."""
+    """Return whether an invariant mentions a number that only repeated calls can reach."""
     blocks = (memory for cell in program.live for memory in sections(cell, n.Memory))
     nodes = (node for memory in blocks for rule in memory.invariants for node in walk(rule))
     return any(isinstance(node, n.Int) and 1 < node.value <= LIMIT_MAX for node in nodes)
@@ -152,7 +152,7 @@ def _names(node: n.Node) -> Iterator[n.Name]:
 
 
 def _compare(one: n.Node, literal: n.Node, found: ValueHints) -> None:
-    """Notes a literal under the name that it is compared with."""
+    """Record a literal under the name of the value that it is compared with."""
     name = _subject(one)
     if name is not None and isinstance(literal, n.Str):
         found.texts.setdefault(name, []).append(literal.value)
@@ -163,7 +163,7 @@ def _compare(one: n.Node, literal: n.Node, found: ValueHints) -> None:
 
 
 def _subject(node: n.Node) -> str | None:
-    """The name of a value: of a variable, or of a field of something."""
+    """Return the name of the variable or field that an expression reads, if any."""
     match node:
         case n.Name(name) | n.Field(_, name):
             return name
@@ -175,9 +175,11 @@ def _subject(node: n.Node) -> str | None:
 
 
 class ValueGenerator:
-    """Gives the values for parameters by their names and declared types. Those at the `edges` are
-    none that an ordinary caller would send: zero, less than that, nothing at all. `count` is how
-    many entities there are. `wide` adds what the program compares under other names."""
+    """Generator of parameter values, based on the parameter's name and declared type.
+
+    `edges` includes edge cases: zero, negative and empty values. `count` is the number of entities.
+    `wide` adds the literals that the program compares with other names.
+    """
 
     def __init__(
         self, hints: ValueHints, edges: bool = True, count: int = 2, wide: bool = False
@@ -190,7 +192,7 @@ class ValueGenerator:
         self.calls_max = CALLS_MAX * self._room
 
     def is_id(self, name: str, kind: Type) -> bool:
-        """Whether a parameter takes the ids of entities."""
+        """Return whether a parameter takes entity ids."""
         from somart.validation.declared_types import StringType
 
         named = name == "id" or name.endswith("_id")
@@ -199,7 +201,7 @@ class ValueGenerator:
         )
 
     def of(self, name: str, kind: Type) -> list[object]:
-        """The values to try, the simplest first; each is one that the type lets in."""
+        """Return the values to try that the type accepts, simplest first."""
         from somart.validation.declared_types import MapType, TypeMismatch
 
         found: dict[str, object] = {}
@@ -239,7 +241,7 @@ class ValueGenerator:
         return [self._small(name)]
 
     def _string_values(self, name: str) -> list[str]:
-        """Those that it is compared with, and at least one that is none of them."""
+        """Return the strings that `name` is compared with, and at least one other string."""
         hints = self._hints
         if name in hints.parsed:
             return list(map(json.dumps, self._maps(sorted(hints.read.get(hints.parsed[name], ())))))
@@ -251,8 +253,7 @@ class ValueGenerator:
         return [*dict.fromkeys((*own, *TEXTS, self.ids[0], "", *(() if own else elsewhere)))]
 
     def _maps(self, fields: list[str]) -> list[object]:
-        """One for each choice of ids, with the simplest values; others that differ from these in
-        one field; and an empty one."""
+        """Return a simplest map per choice of ids, its one-field variations, and the empty map."""
         ids = [name for name in fields if self._is_id_name(name)][:2]
         simple = {name: self._small(name) for name in fields}
         bases = [
@@ -269,7 +270,7 @@ class ValueGenerator:
         return [*bases, *others, {}]
 
     def _alternatives(self, name: str) -> list[object]:
-        """What a field may be besides its simplest value; its type is not declared."""
+        """Return the values to try for an untyped field, other than its simplest one."""
         hints = self._hints
         found: list[object] = [*hints.texts.get(name, ())[1:]]
         unsure = name in hints.told_apart or self._wide
@@ -278,15 +279,16 @@ class ValueGenerator:
         return [value for value in found if self._edges or not _is_edge(value)][: 2 * self._room]
 
     def _whole(self, name: str) -> list[int]:
-        """Small numbers, the boundaries of comparisons, and a number larger than all of the
-        program's: what a balance does not cover."""
+        """Return small integers, comparison boundaries, and the program's largest literal below a
+        million, which stands for an amount that a balance does not cover.
+        """
         near = [int(value) for value in self._nearby_numbers(name)]
         common = [v for v in self._hints.common if isinstance(v, int) and 2 < v < 1_000_000]
         found = [*NUMBERS, *near[:2], *([max(common)] if common else []), *near[2:]]
         return list(dict.fromkeys([*found, *self._boundary_numbers()])) if self._wide else found
 
     def _boundary_numbers(self) -> Iterator[int]:
-        """What is beside any number of the program, also before it is multiplied."""
+        """Yield the program's numbers and their neighbors, also divided by its factors."""
         hints = self._hints
         compared = [value for values in hints.numbers.values() for value in values]
         numbers = [int(value) for value in dict.fromkeys([*compared, *hints.common])]
@@ -308,7 +310,7 @@ class ValueGenerator:
         return self._hints.texts[name][0] if name in self._hints.texts else 1
 
     def _records(self, kind: Type, depth: int) -> list[object]:
-        """One with the simplest values, and others that differ from it in one field."""
+        """Return the record with the simplest values, then its one-field variations."""
         from somart.validation.declared_types import RecordType
 
         assert isinstance(kind, RecordType)
@@ -327,7 +329,7 @@ class ValueGenerator:
 
 
 def _with_duplicate(values: list[object]) -> list[object]:
-    """Of the values of a list, the one that has an item twice."""
+    """Return, from the candidate values of a list, the one that contains an item twice."""
     return [value for value in values[3:][-1:] if isinstance(value, list)]
 
 

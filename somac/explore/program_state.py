@@ -1,12 +1,11 @@
-"""A program in memory whose handlers run without leaving a trace.
+"""An in-memory program whose handlers run without side effects.
 
-A handler is a transaction: what it has written lies beside the tables until its commit. The
-explorer never commits. It reads the writes, and has the next state without copying or undoing
-anything.
+A handler is a transaction, so its writes are buffered until commit. The explorer never commits. It
+derives the next state from the write buffer, without copying or undoing anything.
 
-A state is a set of *facts*, numbers that stand for a key of a table with its value. Two states are
-the same when these sets are equal, and differ in few facts from those around them: that makes it
-cheap to tell them apart, and to put another one into the tables.
+A state is a set of *facts*: integers that each identify a table key with its value. Two states are
+equal when their sets are equal. Neighboring states differ in few facts, so comparing states and
+loading one into the tables are both cheap.
 """
 
 from __future__ import annotations
@@ -44,19 +43,19 @@ if TYPE_CHECKING:
 
 State = frozenset[int]
 BEGINNING = 1_767_225_600_000
-"""The time at which every exploration begins: midnight, 1 January 2026."""
+"""The start time of every exploration: midnight UTC on 1 January 2026, in milliseconds."""
 
 NEW = "new-"
-"""Begins the names that `uuid` gives."""
+"""The prefix of the ids that `uuid` returns."""
 ENDLESS = f"it does not end within {SECONDS:g} s"
-"""What is said of a call that goes on and on."""
+"""The error message for a call that times out."""
 
 Body = Callable[..., Any]
 _NO_ID = ("", True)
 
 
 class TableRow(NamedTuple):
-    """One key of a table, and what is there."""
+    """A fact: one key of a table and its entry."""
 
     table: Table
     key: Key
@@ -66,25 +65,30 @@ class TableRow(NamedTuple):
 Place = tuple[Table, Key]
 Change = tuple[Place, int | None]
 Memory = dict[tuple[Place, ...], dict[tuple[int | None, ...], list[Change]]]
-"""What a call has done, by the places that it has read and what was there. Where it would read the
-same, it does the same: no need to run it."""
+"""The memoized writes of a call, keyed by the locations it read and the facts it found there.
+
+A call that would read the same facts makes the same writes, so it need not run again.
+"""
 
 
 class ActionResult(NamedTuple):
-    """What a call has come to: the next state, or the error that undid it."""
+    """The result of an action: the next state, or the error that rolled it back."""
 
     state: State
     error: SomaError | None = None
     found: Any = None
-    """What `look` has seen of the next state."""
+    """The value that the `look` callback returned for the next state."""
 
 
 Look = Callable[[State], Any]
 
 
 class Action(Frozen):
-    """One thing that can happen. `do` runs it in the state that lies in the world's tables, with
-    good luck or bad."""
+    """A step in the state space.
+
+    `do(bad, look)` runs it from the currently loaded state. `bad` selects the failing outcome of
+    nondeterministic operations.
+    """
 
     happening: TraceEvent
     do: Callable[[bool, Look], ActionResult]
@@ -92,18 +96,21 @@ class Action(Frozen):
 
 
 class _ExplorerEngine(StandaloneEngine):
-    """Lets handlers of `merged` tables add as they do on nodes of a cluster."""
+    """An engine that records increments to `merged` tables as a cluster node does."""
 
     merged: Collection[str] = ()
 
     def sums(self, table: Table) -> bool:
-        """Whether an addition is written as such."""
+        """Return whether an addition to `table` is recorded as an increment."""
         return table.name in self.merged
 
 
 class ModelWorld:
-    """A program whose calls are tried. `now` is its time, in ms since the epoch. Tables that are
-    `merged` are those of one replica among others."""
+    """The running program under exploration.
+
+    `now` is its clock, in milliseconds since the Unix epoch. The tables in `merged` behave like
+    those of one replica in a cluster.
+    """
 
     def __init__(self, spec: ProgramSpec, merged: Collection[str] = ()) -> None:
         self.now = BEGINNING
@@ -113,34 +120,34 @@ class ModelWorld:
         engine.merged = merged
         self.app = (spec.app_class or App)(spec, engine)
         self.taken = Table("#taken")
-        """How often entities have taken the arrows that are to be taken once."""
+        """Records which entities have taken the transitions that a `once` property names."""
         self.names = Table("#names")
-        """How many names `uuid` has given: none is given twice."""
+        """Counts the ids that `uuid` has returned, so that none repeats."""
         self.passed: set[int] = set()
-        """The parts of handlers that have run in calls that succeeded."""
+        """The coverage blocks that ran in successful calls."""
         self.moved: set[int] = set()
-        """The facts that calls have written over."""
+        """The facts that some call has overwritten or deleted."""
         self.stop_after = 0
-        """How many transactions are run of a handler with an `each`; 0: all."""
+        """The number of transactions to run of a handler with an `each`; 0 runs all."""
         self._disable_waiting()
         self.tables = engine.tables
         self._logs = [table for table in self.tables if table.log]
         self._evicting = [table for table in self.tables if table.order is not None]
         self._lines = Table("#lines")
-        """For each of these, its keys in the order in which they are evicted."""
+        """The keys of each evicting table, in eviction order."""
         self.facts: list[TableRow] = []
         self._ids: list[tuple[str, bool]] = []
         self._numbers: dict[tuple[str, Key, str, int, int], int] = {}
         self._held: dict[tuple[Table, Key], int] = {}
         self.transaction: Transaction | None = None
         self.state: State = frozenset()
-        """What lies in the tables."""
+        """The state that is currently loaded into the tables."""
         self._drawn = 0
         self.clock = Table("#clock")
-        """The time, under `now`, and what has run when: part of the state like all else."""
+        """The time (key `now`) and when each timer last ran. Both are part of the state."""
 
     def _disable_waiting(self) -> None:
-        """There is no event loop here, and nobody to wait for."""
+        """Make the app's waiting operations synchronous, because there is no event loop here."""
 
         @asynccontextmanager
         async def at_once() -> AsyncIterator[None]:
@@ -153,7 +160,7 @@ class ModelWorld:
         app.waiting, app.aside, app.new_key = at_once, aside, self._new_job_key
 
     def _new_job_key(self) -> str:
-        """A name for a stored call that none has: the same one wherever the same calls wait."""
+        """Return an unused job key. States with the same queued jobs produce the same key."""
         waiting = (key for box in self.app.outboxes.values() for key, _ in box.items())
         used = {str(key).rpartition(".")[2] for key in waiting}
         while True:
@@ -168,10 +175,10 @@ class ModelWorld:
         transaction.write(self.names, "given", TableEntry(number))
         return f"{NEW}{number}"
 
-    # --- states ----------------------------------------------------------------------------------
+    # --- States -----------------------------------------------------------------------------------
 
     def number(self, table: Table, key: Key, entry: TableEntry) -> int:
-        """The number of a fact."""
+        """Return the number of a fact, assigning one if the fact is new."""
         name = (table.name, key, repr(entry.value), entry.written, entry.expires)
         found = self._numbers.get(name)
         if found is None:
@@ -183,7 +190,7 @@ class ModelWorld:
         return found
 
     def load_state(self, state: State) -> None:
-        """Puts a state into the tables."""
+        """Load `state` into the tables."""
         here = self.state
         if state is here:
             return
@@ -201,14 +208,13 @@ class ModelWorld:
         self._reset_record_numbers()
 
     def _reset_record_numbers(self) -> None:
-        """Records of logs are numbered in the order in which they came, also when a call is tried
-        again."""
+        """Reset each log's next record number, so that a repeated call numbers records alike."""
         for log in self._logs:
             keys = log.keys()
             log.next_key = keys[-1] + 1 if keys else 1
 
     def _state_after(self, changes: Iterable[Change]) -> State:
-        """The state that some writes lead to."""
+        """Return the state that results from applying `changes` to the current one."""
         gone, come, held = [], [], self._held
         for place, new in changes:
             old = held.get(place)
@@ -232,19 +238,20 @@ class ModelWorld:
 
     @property
     def written(self) -> Iterator[tuple[Place, TableEntry | None]]:
-        """What the last call has written."""
+        """The writes of the last successful call."""
         for table, pending in self.transaction.writes.items() if self.transaction else ():
             for key, entry in pending.data.items():
                 yield (table, key), entry
 
     def entry(self, place: Place) -> TableEntry | None:
-        """What lies at a place now."""
+        """Return the entry at `place` in the current state."""
         number = self._held.get(place)
         return None if number is None else self.facts[number].entry
 
     def shape(self, state: State) -> frozenset[tuple[Hashable, int]]:
-        """What a state looks like from afar: how many entities (none, one, several) have values of
-        which kinds in which tables."""
+        """Return an abstraction of `state`: how many entities (none, one or several) have each
+        combination of tables and abstract values.
+        """
         entities: dict[Key, list[Hashable]] = {}
         for number in state:
             fact = self.facts[number]
@@ -253,7 +260,7 @@ class ModelWorld:
         return frozenset((one, min(count, 2)) for one, count in counts.items())
 
     def _abstract_value(self, fact: TableRow) -> Hashable:
-        """The state of an entity, a time, the sign of a number, or else the kind of a value."""
+        """Abstract a value to a machine state, a time, the sign of a number, or else its type."""
         value = fact.entry.value
         if fact.table is self.clock:
             return repr(value)
@@ -264,13 +271,12 @@ class ModelWorld:
         return type(value).__name__
 
     def keys(self, state: State, machines: bool = True) -> list[str]:
-        """The keys of all slots and, with `machines`, of these: whatever may be the id of an
-        entity."""
+        """Return the slot keys that may be entity ids; with `machines`, state machine keys too."""
         found = {self._ids[number] for number in state}
         return sorted({key for key, of_machine in found - {_NO_ID} if machines or not of_machine})
 
     def at(self, time: int) -> State:
-        """The present state when it is later: what its slots keep for a time is gone by then."""
+        """Return the current state with the clock set to `time` and expired entries removed."""
         over = [
             number
             for number in self.state
@@ -279,7 +285,7 @@ class ModelWorld:
         ]
         return self.state.difference(over) | {self.number(self.clock, "now", TableEntry(time))}
 
-    # --- calls -----------------------------------------------------------------------------------
+    # --- Calls ------------------------------------------------------------------------------------
 
     def run(
         self,
@@ -289,12 +295,14 @@ class ModelWorld:
         look: Callable[[State], Any] | None = None,
         memory: Memory | None = None,
     ) -> ActionResult:
-        """Runs a body from the state that lies in the tables. `look` is told of the next state
-        while handlers can still read it. Nothing of it stays."""
+        """Run `body` from the current state without committing it.
+
+        `look` is called with the next state while the transaction's writes are still readable.
+        """
         self.luck.begin(bad)
         self._drawn = 0
         for table in self._evicting:
-            memory = None  # reading changes who is evicted
+            memory = None  # Reads change the eviction order, so do not memoize.
             line = self._lines.entry(table.name)
             set_eviction_order(table, () if line is None else line.value)
         transaction = Transaction(self.app, tracking=memory is not None)
@@ -339,7 +347,7 @@ class ModelWorld:
         drive(within_async(plan), "what is explored")
 
     def _memoize(self, memory: Memory, transaction: Transaction, changes: list[Change]) -> None:
-        """Unless it has looked at more than single keys, or asked somebody."""
+        """Memoize a call, unless it read more than single keys or was nondeterministic."""
         more = transaction.shape_reads or transaction.value_reads or transaction.part_reads
         if more or self.luck.asked:
             return
@@ -348,7 +356,7 @@ class ModelWorld:
         memory.setdefault(places, {})[tuple([held.get(place) for place in places])] = changes
 
     def recall(self, memory: Memory) -> State | None:
-        """The state that a call leads to from here, if that is known without running it."""
+        """Return the state that a memoized call leads to from the current one, or None."""
         held = self._held
         for places, outcomes in memory.items():
             changes = outcomes.get(tuple([held.get(place) for place in places]))
@@ -357,19 +365,19 @@ class ModelWorld:
         return None
 
     def close(self) -> None:
-        """Ends the program."""
+        """Shut down the program."""
         self.app.close()
 
 
 def _id_in(table: Table, key: Key) -> tuple[str, bool]:
-    """A key if it may be the id of an entity, and whether it is one of a machine."""
+    """Return the key if it may be an entity id, and whether it belongs to a state machine."""
     if table.log or key.__class__ is not str or is_reserved_key(key) or _is_internal(table.name):
         return _NO_ID
     return key, ".#machine." in table.name
 
 
 def _is_internal(table: str) -> bool:
-    """Whether a table holds no entities: counters, stored calls, times of stays."""
+    """Return whether a table holds bookkeeping (counters, jobs, timestamps), not entities."""
     return table.endswith(
         (".#next_id", ".#outbox", ".#since", "#clock", "#taken", "#names", "#lines")
     )

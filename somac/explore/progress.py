@@ -1,4 +1,4 @@
-"""How far a long exploration has come, and whether it may go on."""
+"""Progress reporting, cancellation and memory limits for long explorations."""
 
 from __future__ import annotations
 
@@ -9,32 +9,36 @@ from dataclasses import dataclass
 from pathlib import Path
 
 SOME = 256
-"""Memory is looked at once in so many states."""
+"""The number of states between checks of memory use."""
 SPARE = 1.25
-"""What random walks may take beside the states that are kept."""
+"""The factor by which random walks may exceed the memory limit, which stored states have used up.
+"""
 
 
 @dataclass(eq=False, repr=False)
 class ExplorationMonitor:
-    """Shared by an exploration and those who wait for it. `memory` is what the process may take, in
-    bytes (0: whatever it needs); `stopped` ends the exploration with what it has found."""
+    """Progress shared between an exploration and its observers.
+
+    `memory` is the process's limit in bytes (0 for none). Setting `stopped` ends the exploration,
+    which keeps its results so far.
+    """
 
     memory: int = 0
     states: int = 0
     depth: int = 0
     stopped: bool = False
     full: bool = False
-    """Whether the last walk had to end for want of memory."""
+    """Whether the last search ended because it ran out of memory."""
     _looked: int = 0
 
     def goes_on(self, states: int, depth: int) -> bool:
-        """Notes how far a walk is. False when it has to end."""
+        """Record the progress of a search, and return False if it must stop."""
         self.states, self.depth = states, depth
         self.full = self._exceeds_memory(1)
         return not (self.stopped or self.full)
 
     def may_continue_walk(self) -> bool:
-        """The same for walks that keep no states."""
+        """Count one step of a random walk, and return False if the walk must stop."""
         self.states += 1
         return not (self.stopped or self._exceeds_memory(SPARE))
 
@@ -45,17 +49,17 @@ class ExplorationMonitor:
 
 
 def resident_memory() -> int:
-    """The memory that this process takes; where that is not told, the most that it has taken."""
+    """Return the process's resident memory in bytes, or its peak if /proc is unavailable."""
     try:
         pages = int(Path("/proc/self/statm").read_text("ascii").split()[1])
         return pages * os.sysconf("SC_PAGE_SIZE")
     except OSError:
-        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss  # bytes where there is no /proc
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss  # In bytes on such systems.
 
 
 def half_of_memory() -> int:
-    """Half of what this machine, or this container, has."""
+    """Return half the memory of this machine or container, in bytes."""
     most = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    with suppress(OSError, ValueError):  # "max" where there is no limit
+    with suppress(OSError, ValueError):  # The file contains "max" if there is no limit.
         most = min(most, int(Path("/sys/fs/cgroup/memory.max").read_text("ascii")))
     return most // 2

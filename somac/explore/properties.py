@@ -1,7 +1,7 @@
-"""What is demanded of data and of several entities, as tests of a state.
+"""Properties of data and of multiple entities, expressed as predicates on a state.
 
-A rule of a cell, or of `[verify.rules]` in soma.toml, becomes a handler that only the explorer
-knows: so it is compiled like all others, and reads what they read.
+A rule in a cell or in `[verify.rules]` of soma.toml becomes a hidden handler. It is therefore
+compiled like any other handler and reads the same data.
 """
 
 from __future__ import annotations
@@ -37,9 +37,9 @@ if TYPE_CHECKING:
     from .program_state import ModelWorld
 
 HIDDEN = "_soma_rule_"
-"""Begins the names of the handlers that rules become."""
+"""The name prefix of the handlers generated from rules."""
 STATES = "#states"
-"""Stands for all lifecycles among the names of slots."""
+"""A pseudo slot name that stands for all state machines."""
 _OF_STATES = frozenset({"get_status", "valid_transitions"})
 _BY_KEY = _OF_STATES | {"get", "has"}
 _ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
@@ -47,10 +47,13 @@ Test = Callable[[Sequence[str]], str]
 
 
 class StateProperty(Frozen):
-    """One thing demanded. `broken` is called within a transaction, with the ids that there are, and
-    says why the demand does not hold; empty if it does. A `wish` is to come true at some time.
-    `reads` are the slots that it depends on, None if that is not known. `mistake` says why it is
-    about nothing."""
+    """A property to check in every state.
+
+    `broken` is called inside a transaction with the known ids. It returns why the property does not
+    hold, or "" if it does. `wish` marks a reachability property, which must hold in some state.
+    `reads` names the slots that it depends on, or is None if they are unknown. `mistake` explains
+    why the property is malformed or vacuous.
+    """
 
     kind: str
     name: str
@@ -61,16 +64,16 @@ class StateProperty(Frozen):
     mistake: str = ""
 
 
-# --- rules as handlers ---------------------------------------------------------------------------
+# --- Rules as handlers ----------------------------------------------------------------------------
 
 
 def with_rules(program: Program, manifest: Manifest) -> tuple[Program, list[Diagnostic]]:
-    """The program with the rules of soma.toml in their cells, and what is wrong with these."""
+    """Return the program with the rules from soma.toml added to their cells, and any errors."""
     wrong: list[Diagnostic] = []
     added: dict[int, list[n.DataRule]] = {}
     rules = manifest.verify.get("rules")
     if any(one.name == "rules" for cell in program.all_cells for one in sections(cell, n.Machine)):
-        rules = _string_entries(rules)  # the rest is the section of that machine
+        rules = _string_entries(rules)  # The other entries configure the machine named "rules".
     if not isinstance(rules, Mapping | None):
         wrong.append(_rule_error("rules", 'write it as a table: [verify.rules] name = "EXPR"'))
     for name, written in (rules if isinstance(rules, Mapping) else {}).items():
@@ -113,7 +116,7 @@ def _parse_rule(name: str, written: object, manifest: Source | None) -> n.DataRu
 
 
 def _line(section: str, name: str, manifest: Source | None) -> Span | None:
-    """Where a key stands in soma.toml."""
+    """Return the span from a key in soma.toml to the end of its line."""
     if manifest is None:
         return None
     key = span_of_key(manifest, section, name)
@@ -122,7 +125,10 @@ def _line(section: str, name: str, manifest: Source | None) -> Span | None:
 
 
 def _owner(program: Program, rule: n.DataRule) -> n.Cell | None:
-    """The cell whose slots a rule names, or else whose machine it asks for a state."""
+    """Return the cell that a rule belongs to: the one with the most slots that the rule names.
+
+    If the rule calls `get_status`, cells with a state machine take precedence.
+    """
     names = {node.name for node in walk(rule) if isinstance(node, n.Name)}
     asks = any(isinstance(node, n.Call) and node.name == "get_status" for node in walk(rule))
 
@@ -134,7 +140,7 @@ def _owner(program: Program, rule: n.DataRule) -> n.Cell | None:
 
 
 def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:
-    """The program with a handler for each rule, and the rules by the names of these."""
+    """Return the program with each rule turned into a handler, and the rules by handler name."""
     rules: dict[str, n.DataRule] = {}
 
     def handler(rule: n.DataRule) -> n.Handler:
@@ -158,11 +164,11 @@ def as_handlers(program: Program) -> tuple[Program, dict[str, n.DataRule]]:
     return Program(program.source, program.sources, cells, program.protocols), rules
 
 
-# --- demands as tests ----------------------------------------------------------------------------
+# --- Properties as predicates ---------------------------------------------------------------------
 
 
 class StateProperties:
-    """Everything that a program and its manifest demand, on a program that runs."""
+    """All properties of a program and its manifest, bound to the running program."""
 
     def __init__(
         self, world: ModelWorld, rules: Mapping[str, n.DataRule], manifest: Manifest
@@ -187,7 +193,7 @@ class StateProperties:
                     )
 
     def _unknown_status_error(self, rule: n.DataRule, cell: Cell) -> str:
-        """What to say when a rule asks `get_status` for a state that it cannot give."""
+        """Return an error message if a rule compares `get_status` with an impossible state."""
         asked = (cell.soma_bound or self._world.app.only_machine)[:1]
         for state in _statuses(rule) if asked else ():
             if state not in asked[0].decl.states:
@@ -242,7 +248,7 @@ class StateProperties:
         return [machine for machine in self._machines if state in machine.decl.states]
 
     def _unknown_state_error(self, *states: str) -> str:
-        """What to say of the first of some states that no machine has."""
+        """Return an error message for the first of `states` that no machine has, or ""."""
         for state in states:
             if not self._machines_with(state):
                 near = nearest(state, [s for m in self._machines for s in m.decl.states])
@@ -319,8 +325,11 @@ def _names_states(value: object) -> bool:
 
 
 def _count_transitions(machine: Machine, source: str, target: str, taken: Table) -> None:
-    """Has a machine note in `taken` who takes an arrow, and under the arrow alone who does so
-    again. Each transition counts, also one of several in a call; `try` takes it back with them."""
+    """Instrument `machine` to record in `taken` which entities take `source -> target`.
+
+    An entity that takes it again is recorded under the transition's own key. Every transition
+    counts, including several in one call, and `try` rolls the record back with the transition.
+    """
     at_once, waiting = machine.transition, machine.transition_async
     arrow = f"{source} -> {target}"
 
@@ -342,7 +351,7 @@ def _count_transitions(machine: Machine, source: str, target: str, taken: Table)
 
 
 def _statuses(rule: n.DataRule) -> Iterator[str]:
-    """The literals that a rule compares a state with."""
+    """Yield the string literals that a rule compares `get_status` with."""
     for node in walk(rule.value):
         match node:
             case n.Binary("==" | "!=", n.Call("get_status", _), n.Str() as state) | n.Binary(
@@ -352,8 +361,10 @@ def _statuses(rule: n.DataRule) -> Iterator[str]:
 
 
 def _extra_ids(rule: n.DataRule) -> tuple[str, ...] | None:
-    """What `_id` stands for besides keys; None when a rule does not name it. One that looks for it
-    among values is about the texts that clients send, too."""
+    """Return the values that `_id` ranges over besides keys, or None if the rule does not use it.
+
+    A rule that uses `_id` other than as a key also ranges over the strings that clients send.
+    """
     nodes = list(walk(rule.value))
     uses = [node for node in nodes if isinstance(node, n.Name) and node.name == "_id"]
     calls = (node for node in nodes if isinstance(node, n.Call | n.Method))

@@ -1,4 +1,4 @@
-"""What breaks a rule, as a pytest file that goes the same way again."""
+"""Generation of pytest files that replay counterexamples."""
 
 from __future__ import annotations
 
@@ -12,8 +12,7 @@ from .counterexample_report import TracedFinding
 
 
 def emitted_tests(findings: Iterable[Finding], source: str) -> dict[str, str]:
-    """The texts of the tests by file name. `source` is the program's path as seen from their
-    folder."""
+    """Return the test sources by file name. `source` is the program's path relative to them."""
     files: dict[str, str] = {}
     for found in findings:
         if isinstance(found, TracedFinding) and _is_replayable(found):
@@ -33,5 +32,5 @@ def emitted_tests(findings: Iterable[Finding], source: str) -> dict[str, str]:
 
 
 def _is_replayable(found: TracedFinding) -> bool:
-    """Whether there is a way that breaks a demand."""
+    """Return whether the finding has a trace that violates a property."""
     return found.status != "pass" and bool(found.demand and found.way)

@@ -1,4 +1,4 @@
-"""Goes a way again that has broken a demand: the tests of `verify --emit-tests` call this."""
+"""Counterexample replay, called by the tests that `verify --emit-tests` generates."""
 
 from __future__ import annotations
 
@@ -20,11 +20,12 @@ _ON_NODES = re.compile(rf" on ({'|'.join(NODES)})(, [^()]*)?$")
 
 
 def broken_after(source: Path, demand: str, steps: Sequence[str]) -> str:
-    """Why a demand of a program does not hold after some steps of its own handlers, on memory that
-    nobody else has; empty when it holds. A step that the program refuses changes nothing. Steps
-    that name their nodes are taken on two of them.
+    """Replay `steps` and return why the property `demand` is violated, or "" if it holds.
 
-    Raises ValueError when the program cannot be read, demands no such thing, or knows no such step.
+    The program's real handlers run on private memory. A step that the program rejects changes
+    nothing. If the steps name nodes, they run on two nodes.
+
+    Raises ValueError if the program cannot be loaded, or the property or a step is unknown.
     """
     program, (manifest, _) = load(source).program, load_manifest(source)
     if program is None:

@@ -1,8 +1,8 @@
-"""Two nodes that share the memory of cells with `consistency: eventual` or `causal`.
+"""Exploration of two nodes that replicate cells with `consistency: eventual` or `causal`.
 
-Each node runs handlers on what it knows. What they write reaches the other one later, and which of
-two writes remains is decided by the functions that nodes of a cluster decide it with. Memory of
-`strong` cells is the same on both at any time.
+Each node runs handlers on its local state. Its writes reach the other node later, and conflicts are
+resolved by the merge functions that real nodes use. The memory of `strong` cells is always
+identical on both nodes.
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ if TYPE_CHECKING:
 
 NODES = ("n1", "n2")
 RECORDS_MAX = 1_000_000
-"""Of one call. Records of a log are numbered by their stamp, then by their place in the call."""
+"""Maximum log records per call. Records are numbered by timestamp, then by position in the call."""
 _WEAK = ("eventual", "causal")
 
 
 class ReplicaWrite(NamedTuple):
-    """What a node has written at a place: the number of the fact, None where it has deleted one."""
+    """A versioned write to one location. `fact` is None for a deletion."""
 
     place: Place
     version: str
@@ -43,11 +43,11 @@ class ReplicaWrite(NamedTuple):
 
 
 Batch = tuple[ReplicaWrite, ...]
-"""What one transaction has written: it arrives as a whole."""
+"""The writes of one transaction, which are delivered atomically."""
 
 
 class ReplicaState(NamedTuple):
-    """What a node knows, with the versions of what it shares; its clock only counts."""
+    """A node's facts, the versions of its replicated entries, and its logical clock."""
 
     facts: State
     versions: frozenset[tuple[Place, str]]
@@ -55,7 +55,7 @@ class ReplicaState(NamedTuple):
 
 
 class ClusterState(NamedTuple):
-    """Both nodes, and what is on its way to each."""
+    """The state of both nodes and the batches in flight to each."""
 
     nodes: tuple[ReplicaState, ReplicaState]
     coming: tuple[tuple[Batch, ...], tuple[Batch, ...]]
@@ -65,7 +65,7 @@ Way = tuple[ClusterState, TraceEvent]
 
 
 def merged_tables(spec: ProgramSpec) -> frozenset[str]:
-    """The names of the tables that replicas merge."""
+    """Return the names of the tables that replicas merge."""
     found = set()
     for cell in spec.all_cells:
         if cell.soma_scale is not None and cell.soma_scale.consistency in _WEAK:
@@ -74,8 +74,7 @@ def merged_tables(spec: ProgramSpec) -> frozenset[str]:
 
 
 def nodes_differ(spec: ProgramSpec) -> bool:
-    """Whether two nodes may know different things: they merge what they share, or each has memory
-    of its own beside it."""
+    """Return whether two nodes can diverge, through merged tables or unreplicated memory."""
     cells = spec.all_cells
     if not any(cell.soma_scale is not None and cell.soma_scale.replicas > 1 for cell in cells):
         return bool(merged_tables(spec))
@@ -96,7 +95,7 @@ def _replicated_tables(cell: type[Cell]) -> Iterator[str]:
 
 
 class ReplicaSearch:
-    """A search through what calls on two nodes can lead to."""
+    """A search of the state space of two nodes."""
 
     def __init__(
         self, world: ModelWorld, actions: ActionGenerator, demands: Sequence[StateProperty]
@@ -112,7 +111,7 @@ class ReplicaSearch:
             c for c in spec.all_cells if c.soma_scale and c.soma_scale.consistency == "strong"
         )
         self._everywhere = {name for cell in strong for name in _replicated_tables(cell)}
-        # Counters of names stand for what nodes do to give no name twice.
+        # Sharing the id counters models the mechanism that keeps ids unique across nodes.
         self._everywhere |= {f"{c.soma_path}.#next_id" for c in spec.all_cells if c.soma_scale}
         self._everywhere |= {world.taken.name, world.names.name}
         self._versions: dict[str, Version] = {}
@@ -120,7 +119,7 @@ class ReplicaSearch:
         self.found = SearchResult(ids=actions.usual, sampled=actions.sampled)
 
     def run(self, budget: SearchBudget) -> SearchResult:
-        """Walks as far as the budget lets it, the nearest first."""
+        """Search breadth-first until the budget is exhausted or no property is undecided."""
         found, end = self.found, time.thread_time() + budget.seconds
         node = ReplicaState(frozenset(), frozenset(), 0)
         start = ClusterState((node, node), ((), ()))
@@ -147,13 +146,14 @@ class ReplicaSearch:
         return found
 
     def violation_after(self, steps: Sequence[str]) -> str:
-        """Why a demand does not hold after some steps, given by their titles; empty when it holds.
-        A step that the program refuses, or that there is nothing to hear by, changes nothing.
+        """Replay the steps with these titles and return why a property is violated, or "".
 
-        Raises ValueError for a step that no node can take.
+        A rejected step, or a delivery with nothing in flight, changes nothing. Raises ValueError
+        for a step that no node can take.
         """
         node = ReplicaState(frozenset(), frozenset(), 0)
-        reached = {ClusterState((node, node), ((), ())): ""}  # several writes may be heard of first
+        # A set of states, because a delivery step does not say which batch arrives.
+        reached = {ClusterState((node, node), ((), ())): ""}
         for step in steps:
             if not any(self._is_enabled(step, joint) for joint in reached):
                 raise ValueError(f"this cannot happen here: {step}")
@@ -188,7 +188,7 @@ class ReplicaSearch:
             steps.append(happening)
         return tuple(reversed(steps))
 
-    # --- what can happen -------------------------------------------------------------------------
+    # --- Successor states -------------------------------------------------------------------------
 
     def _successors(
         self, joint: ClusterState
@@ -200,7 +200,7 @@ class ReplicaSearch:
                 if action.happening.wait:
                     reached = self._advance_time(joint, action.happening.wait)
                     yield reached, action.happening, self._seen(reached.nodes[at].facts, at)
-                    break  # the shortest one passes over no timer
+                    break  # Only the shortest wait skips no timer.
                 for bad in (False, True):
                     self.found.calls += 1
                     called, asked = self._call(joint, at, action, bad), self._world.luck.asked
@@ -214,14 +214,17 @@ class ReplicaSearch:
                 yield reached, _delivery_event(at), why
 
     def _actions_of(self, at: int, node: ReplicaState) -> list[Action]:
-        """What can happen on the node whose facts lie in the tables. The first one runs the timers,
-        as the leader of a cluster does; each carries out the calls that it has stored."""
+        """Return the actions enabled on a node, whose state must be loaded.
+
+        The first node runs the timers, as a cluster's leader does. Each node runs the jobs that it
+        enqueued.
+        """
         if at == 0:
             return list(self.actions.all(node.facts))
         return [*self.actions.calls(node.facts), *self.actions.times.stored()]
 
     def _seen(self, facts: State, at: int) -> list[tuple[StateProperty, str]]:
-        """The demands that do not hold by what a node knows."""
+        """Return the properties that a node's local state violates, with the reasons."""
         self._world.load_state(facts)
         return self._world.run(_noop, look=self._property_checker(NODES[at])).found or []
 
@@ -236,7 +239,7 @@ class ReplicaSearch:
     def _call(
         self, joint: ClusterState, at: int, action: Action, bad: bool
     ) -> tuple[ClusterState, list[tuple[StateProperty, str]]] | None:
-        """Runs a handler on a node; None when it changes nothing there."""
+        """Run an action on a node. Return None if it does not change that node's state."""
         world, node = self._world, joint.nodes[at]
         outcome = action.do(bad, self._property_checker(NODES[at]))
         if outcome.state == node.facts:
@@ -269,7 +272,7 @@ class ReplicaSearch:
         return self._cluster_state(at, mine, other, coming), outcome.found or []
 
     def _advance_time(self, joint: ClusterState, span: int) -> ClusterState:
-        """The same time passes on both nodes. What they write then is later than all before."""
+        """Advance time equally on both nodes, so that new writes are ordered after all others."""
         world, nodes = self._world, []
         clock = max(node.clock for node in joint.nodes)
         for node in joint.nodes:
@@ -285,7 +288,7 @@ class ReplicaSearch:
         stamp: HlcTimestamp,
         node: str,
     ) -> ReplicaWrite:
-        """A write with its version, as a node of a cluster makes it."""
+        """Return a write with the version that a cluster node would assign to it."""
         world = self._world
         if isinstance(entry, IncrementEntry):
             held = versions.get(place)
@@ -302,7 +305,7 @@ class ReplicaSearch:
     def _deliver_write(
         self, joint: ClusterState, at: int, number: int
     ) -> tuple[ClusterState, list[tuple[StateProperty, str]]]:
-        """Merges what the other node has written into what a node knows."""
+        """Deliver batch `number` to node `at` and merge it into that node's state."""
         world, node = self._world, joint.nodes[at]
         batch = joint.coming[at][number]
         world.load_state(node.facts)

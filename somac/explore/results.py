@@ -1,4 +1,4 @@
-"""What the searches of an exploration have found, taken together."""
+"""The combined results of all searches in an exploration."""
 
 from __future__ import annotations
 
@@ -15,9 +15,12 @@ if TYPE_CHECKING:
 
 
 class CombinedResults(Frozen):
-    """`alone` and `nodes` say how far was looked on one node and on two. `broken` has the gravest
-    way for the name of a demand; `missed` are the parts of handlers that no call has run.
-    `closed`: there is no other state with these calls, be it that they do not run all parts."""
+    """The merged results of all rounds.
+
+    `alone` and `nodes` give the coverage on one node and on two. `broken` maps a property's name to
+    its most serious counterexample. `missed` lists the coverage blocks that no call ran. `closed`
+    means that the calls tried reach no other state, even if they miss some blocks.
+    """
 
     alone: SearchResult
     nodes: SearchResult | None
@@ -29,7 +32,7 @@ class CombinedResults(Frozen):
 def combine_results(
     done: Sequence[tuple[SearchRound, SearchResult]], parts: Sequence[CoverageBlock]
 ) -> CombinedResults:
-    """All that some rounds have found, each failure once."""
+    """Merge the results of the rounds in `done`, removing duplicate failures."""
     every = [found for _, found in done]
     alone = _widest_search([(one.edges, found) for one, found in done if one.kind == NEAR])
     apart = [(one.entities > 1, found) for one, found in done if one.kind == NODES and found.calls]
@@ -54,8 +57,11 @@ def combine_results(
 
 
 def _widest_search(every: list[tuple[bool, SearchResult]]) -> SearchResult:
-    """The search with most entities that has seen all, or else the one that has seen most. With
-    each comes whether all of it is enough: ordinary values alone are not, nor is one entity."""
+    """Return the exhaustive search with the most entities, or else the one with the most states.
+
+    Each search is paired with whether exhausting it counts as a proof. It does not if the search
+    omitted edge values or had only one entity.
+    """
     whole = [found for enough, found in every if enough and found.whole]
     if whole:
         return max(whole, key=lambda found: len(found.ids))

@@ -1,8 +1,7 @@
-"""Walks through everything that can happen, the nearest first.
+"""Breadth-first search of a program's state space.
 
-Calls are transactions, so sequences of calls are all that concurrent clients can bring about on one
-node. States are visited in the order of the number of steps that lead there: what breaks a demand
-is found by the shortest way.
+Calls are transactions, so sequences of calls cover everything that concurrent clients can do on one
+node. Breadth-first order makes each counterexample a shortest one.
 """
 
 from __future__ import annotations
@@ -27,21 +26,23 @@ from .symmetry import id_swaps
 from .trace_step import TraceEvent
 
 STATES_MAX = 1_000_000
-"""Each takes about 2 KB."""
+"""Each state takes about 2 KB."""
 WALK = 20
-"""Steps of a random walk."""
+"""The number of steps in a random walk."""
 ASKED_MAX = 200
-"""In so many states of a search, the first ones, clients ask what changes nothing."""
+"""Read-only handlers are tried in only this many states, the first ones of a search."""
 _KINDS = re.compile(r"\"[^\"]*\"|'[^']*'|-?[0-9.]+")
-"""What differs in messages about the same."""
+"""The literals that vary between messages about the same error."""
 _REFUSED = "memory invariant violated"
 
 
 @dataclass(eq=False, repr=False)
 class SearchBudget:
-    """How long to look: seconds of CPU, and the most states and steps. What nobody has demanded is
-    looked for `aside`: for so many seconds at most, and until so many calls have run (`quiet`) that
-    showed nothing new. Who is `thorough` looks for it as long as for all else."""
+    """The limits of a search: CPU seconds, states and depth.
+
+    With no undecided property, the search looks for failing calls for at most `aside` seconds, and
+    stops after `quiet` calls that find nothing new. `thorough` gives it the full time instead.
+    """
 
     seconds: float = 2.0
     aside: float = 0.1
@@ -53,7 +54,7 @@ class SearchBudget:
 
 
 class ParentLink(NamedTuple):
-    """How a state was reached: from which one, and by what."""
+    """The predecessor of a state and the action that led from it."""
 
     start: State
     action: Action
@@ -61,7 +62,7 @@ class ParentLink(NamedTuple):
 
 
 class Violation(Frozen):
-    """A demand that does not hold, or a wish that came true, with the steps that lead there."""
+    """A counterexample, or a witness of a reachability property, with its trace."""
 
     demand: StateProperty
     why: str
@@ -69,30 +70,33 @@ class Violation(Frozen):
 
     @property
     def needs_fault(self) -> bool:
-        """Whether it takes a restart, or a handler that has not come to its end."""
+        """Whether the trace includes a restart or an interrupted handler."""
         return any(step.is_fault for step in self.steps)
 
 
 class FailedCall(Frozen):
-    """A call that an invariant refuses, or that fails with an error of the program."""
+    """A call that violates an invariant (`refused`) or fails with a program error."""
 
     refused: bool
     error: SomaError
     steps: tuple[TraceEvent, ...]
     unknown: bool = False
-    """Whether it is about an id that nothing is known of."""
+    """Whether an argument is an id for which no slot has an entry."""
 
     @property
     def key(self) -> tuple[str, str, str, bool]:
-        """The same for what is the same failure, with whatever arguments."""
+        """A key that identifies the failure regardless of the call's arguments."""
         last, message = self.steps[-1], "" if self.refused else _KINDS.sub("…", self.error.message)
         return last.cell, last.handler or last.told, message, self.unknown
 
 
 @dataclass(eq=False, repr=False)
 class SearchResult:
-    """What a search has come to. `depth` is how many steps were tried everywhere, and `states` how
-    many states these reach; `whole` if there are no others."""
+    """The result of a search.
+
+    `depth` is the number of steps explored exhaustively, and `states` the number of states that
+    they reach. `whole` means that this is the entire state space.
+    """
 
     broken: list[Violation] = field(default_factory=list)
     failing: list[FailedCall] = field(default_factory=list)
@@ -101,20 +105,20 @@ class SearchResult:
     whole: bool = False
     calls: int = 0
     late: bool = False
-    """Whether it had to stop before it had seen what it wanted to."""
+    """Whether the search had to stop while a property was still undecided."""
     dry: bool = False
-    """Whether no state was left to go on from, be it that some were passed over."""
+    """Whether the frontier became empty, even if some states were skipped."""
     ids: tuple[str, ...] = ()
     sampled: bool = False
-    """Whether clients could send other values than those that were tried."""
+    """Whether clients could send values other than those tried."""
     guessed: bool = False
-    """Whether handlers took values from servers or by chance."""
+    """Whether handlers used server responses or random numbers."""
     passed: set[int] = field(default_factory=set)
-    """The parts of handlers that have run."""
+    """The coverage blocks that ran."""
 
 
 class StateSearch:
-    """One walk through a program."""
+    """One search of a program's state space."""
 
     def __init__(
         self,
@@ -125,8 +129,11 @@ class StateSearch:
         alike: frozenset[str] | None,
         far: bool = False,
     ) -> None:
-        """With `far` it goes on from states that look new only: many steps, and not all states.
-        `alike` are the words of a program that treats all ids alike (`symmetry`)."""
+        """Set up a search. With `far`, it expands only novel states: deep, but not exhaustive.
+
+        `alike` holds the words of a program that is symmetric in its ids (see `symmetry`). None
+        disables symmetry reduction.
+        """
         self._world = world
         self._actions = actions
         self._open = list(demands)
@@ -136,18 +143,20 @@ class StateSearch:
         quick = far or not (demands or budget.thorough)
         self._looks = NoveltyFilter(world, in_order=not far) if quick else None
         self._unseen = False
-        """Whether a call was stopped before it could show what it does."""
+        """Whether a call was aborted before its effect was known."""
         self._endless: set[str] = set()
-        """Handlers that are not called again: each call would take so long."""
+        """Handlers that timed out. They are not called again, as each call would be as slow."""
         self._failed: set[tuple[str, str, str, bool]] = set()
         self._told = 0
-        """How many calls had run when the last failure was found."""
+        """The call count when the last new failure was found."""
         self.found = SearchResult(ids=actions.usual, sampled=actions.sampled)
         self._asked = 0
 
     def run(self) -> SearchResult:
-        """Walks until all is seen, or the budget is used up. Where nothing is open any more it goes
-        on for a moment, for calls that fail."""
+        """Search until the state space or the budget is exhausted.
+
+        Once all properties are decided, continue briefly to look for failing calls.
+        """
         found, looks, begin = self.found, self._looks, time.thread_time()
         self._told = self._world.patience.begun
         start: State = frozenset()
@@ -171,11 +180,11 @@ class StateSearch:
         found.whole = (
             not (level or (looks and looks.any) or self._unseen) and self._actions.complete
         )
-        found.depth -= not level  # the last round has found nothing new
+        found.depth -= not level  # The last level found no new state.
         return found
 
     def _should_stop(self, begin: float) -> bool:
-        """Whether it has to stop, or need not go on."""
+        """Return whether the budget is exhausted or there is no reason to continue."""
         budget, spent = self._budget, time.thread_time() - begin
         goes_on = budget.pace.goes_on(len(self._ways), self.found.depth)
         if not goes_on or len(self._ways) > budget.states:
@@ -185,7 +194,7 @@ class StateSearch:
         return spent > budget.aside or self._world.patience.begun - self._told > budget.quiet
 
     def _successors(self, state: State) -> Iterator[State]:
-        """The new states that one step leads to."""
+        """Yield the unvisited successors of `state`."""
         world = self._world
         world.load_state(state)
         for action in list(self._actions.all(state)):
@@ -201,7 +210,7 @@ class StateSearch:
         self._ask(state)
 
     def _ask(self, state: State) -> None:
-        """Tries the handlers that only read. They do not use up the patience for other calls."""
+        """Try the read-only handlers. These calls do not count towards `SearchBudget.quiet`."""
         self._asked += 1
         before = self._world.patience.begun
         for action in self._actions.read_actions(state) if self._asked <= ASKED_MAX else ():
@@ -233,8 +242,10 @@ class StateSearch:
         return reached
 
     def _random_walk(self, states: list[State], end: float) -> None:
-        """Goes on at random from some states, and keeps none: there is no memory for more. What it
-        finds does happen, but there may be a shorter way."""
+        """Take random walks from `states` without storing any, because memory is exhausted.
+
+        A counterexample found this way is real, but may not be the shortest.
+        """
         rng, world = random.Random(0), self._world
         while self._open and time.thread_time() < end:
             state = rng.choice(states)
@@ -260,8 +271,10 @@ class StateSearch:
                     break
 
     def repeat(self, times: int, end: float) -> None:
-        """Makes one call so many times, from each state that was reached, until a time of this
-        thread. A limit of ten seats is further away than any search of all states gets."""
+        """Repeat each call `times` times from every visited state, until thread time `end`.
+
+        This reaches limits, such as ten seats, that are too deep for an exhaustive search.
+        """
         for state in list(self._ways):
             self._world.load_state(state)
             for action in list(self._actions.calls(state)):
@@ -272,7 +285,7 @@ class StateSearch:
                         self._follow(state, itertools.islice(series, times))
 
     def _follow(self, state: State, series: Iterable[Action]) -> None:
-        """Goes on from a state for as long as each step changes something."""
+        """Run `series` from `state` for as long as each step changes the state."""
         steps = list(self.steps_to(state))
         for action in series:
             self._world.load_state(state)
@@ -286,14 +299,14 @@ class StateSearch:
             steps.append(action.happening)
             self._judge(outcome.found, tuple(steps))
 
-    # --- demands ---------------------------------------------------------------------------------
+    # --- Properties -------------------------------------------------------------------------------
 
     def _check_state(self, state: State) -> list[tuple[StateProperty, str]] | None:
-        """Which demands do not hold in a new state; None for one that is known."""
+        """Return the properties that a new state decides, or None if it was already visited."""
         return None if self._is_known(state) else self._check_initial_state(state)
 
     def _is_known(self, state: State) -> bool:
-        """Whether it was reached before, or the same with other ids."""
+        """Return whether `state` or a symmetric state has been visited."""
         ways = self._ways
         return state in ways or any(twin.of(state) in ways for twin in self._twins)
 
@@ -313,7 +326,7 @@ class StateSearch:
             self._open.remove(demand)
             self.found.broken.append(Violation(demand, why, steps))
 
-    # --- calls that fail -------------------------------------------------------------------------
+    # --- Failing calls ----------------------------------------------------------------------------
 
     def _record_error(self, state: State, action: Action, bad: bool, error: SomaError) -> None:
         refused = _REFUSED in error.message
@@ -335,10 +348,10 @@ class StateSearch:
             self._told = self._world.patience.begun
             self.found.failing.append(failing)
 
-    # --- ways ------------------------------------------------------------------------------------
+    # --- Traces -----------------------------------------------------------------------------------
 
     def steps_to(self, state: State) -> tuple[TraceEvent, ...]:
-        """The shortest way to a state that was reached."""
+        """Return the shortest trace to a visited state."""
         steps = []
         while (way := self._ways[state]) is not None:
             steps.append(_trace_event(way.action, way.bad))
@@ -351,7 +364,7 @@ def _trace_event(action: Action, bad: bool) -> TraceEvent:
 
 
 def _is_rejection(error: SomaError) -> bool:
-    """Whether the program, or the door, has said no: that is no defect."""
+    """Return whether the program or input validation rejected the call, which is not a bug."""
     if error.kind in (REQUIRE_FAILED, FINAL, CONFLICT) or error.status is not None:
         return True
     return "require failed: " in error.message
