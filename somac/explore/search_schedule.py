@@ -1,7 +1,7 @@
-"""The searches of an exploration, in their order, and how they share its time.
+"""The order of an exploration's search rounds and their shares of its time.
 
-What is easiest to understand comes first: two entities and ordinary values. Then many steps, values
-that are seldom sent, two nodes, and mishaps. More entities get the time that is left.
+Rounds with the simplest counterexamples come first: two entities and ordinary values. Long traces,
+unusual values, two nodes and faults follow. Rounds with more entities get the remaining time.
 """
 
 from __future__ import annotations
@@ -10,20 +10,19 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 NEAR = "near"
-"""All states, the nearest first. Only this kind says how far a demand holds on one node."""
+"""Exhaustive breadth-first search. Only this kind determines the coverage reported for one node."""
 FAR = "far"
-"""On from states alone that look new."""
+"""A search that expands only novel states."""
 WIDE = "wide"
-"""The same with all values that the program speaks of."""
+"""Like `FAR`, but with every value that the program mentions."""
 AGAIN = "again"
-"""One call again and again, up to the limits that the program has."""
+"""Repetition of one call until it reaches the program's limits."""
 NODES = "nodes"
 MISHAPS = "mishaps"
 
 
 class SearchRound(NamedTuple):
-    """One search: its kind, its share of the time, with how many entities, and whether with values
-    at the edges."""
+    """One search: its kind, share of the time, number of entities, and use of edge values."""
 
     kind: str
     share: float
@@ -45,13 +44,13 @@ FOR_DEMANDS = (
     SearchRound(NEAR, 0, 4, edges=True),
 )
 FOR_FAILURES = (SearchRound(NEAR, 0.5, 1), SearchRound(NEAR, 0.5, 2, edges=True))
-"""Where nothing is demanded: most calls that fail need one entity alone."""
+"""The rounds for a program without properties. Most failing calls need only one entity."""
 FOR_INVARIANTS = (*FOR_FAILURES, SearchRound(AGAIN, 0.05, 1))
-"""Where an invariant names a limit that some calls in a row can reach."""
+"""The rounds for a program whose invariants have a limit that repeated calls can reach."""
 
 
 def plan_rounds(without: Collection[str]) -> list[SearchRound]:
-    """The rounds but those of some kinds; their shares make up the whole time."""
+    """Return the rounds whose kind is not in `without`, with shares rescaled to sum to 1."""
     kept = [one for one in FOR_DEMANDS if one.kind not in without]
     whole = sum(one.share for one in kept)
     return [one._replace(share=one.share / whole) for one in kept]

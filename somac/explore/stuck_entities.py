@@ -1,8 +1,8 @@
-"""Entities that data keep where they are, though a handler is there to lead them on.
+"""Detection of entities that data blocks in a state, although a handler could advance them.
 
-A lifecycle is judged by the steps that handlers may take. Whether they ever can depends on data: a
-`require` that is never met, an `after` that has run already. Where a program has few states, all of
-them are looked at for that.
+State machine verification considers the transitions that handlers may take. Whether they ever do
+depends on data: a `require` may never hold, or an `after` may have run already. If the state space
+is small, it is searched in full for such cases.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from .program_state import ENDLESS, ModelWorld, State
 from .trace_step import TraceEvent
 
 STATES_MAX = 200
-"""A program that has more is left alone: a way on may lie behind them."""
+"""Larger state spaces are not checked, because a way out may lie beyond the limit."""
 
 
 class StateGraph:
-    """All states of a program with the steps between them, the nearest first; or too many."""
+    """A program's state graph in breadth-first order. `whole` is False if it is incomplete."""
 
     def __init__(self, world: ModelWorld, actions: ActionGenerator) -> None:
         self._world = world
@@ -35,7 +35,7 @@ class StateGraph:
         self.whole &= actions.complete
 
     def _expand(self, at: int, actions: ActionGenerator) -> bool:
-        """Takes all steps from a state. False when there is no telling where they may lead."""
+        """Add the successors of a state. Return False if the graph cannot be completed."""
         world, targets = self._world, []
         world.load_state(self.states[at])
         for action in list(actions.all(world.state)):
@@ -56,8 +56,7 @@ class StateGraph:
     def stuck(
         self, machine: Machine, entity: str, rests: Collection[str]
     ) -> Iterator[tuple[str, tuple[TraceEvent, ...]]]:
-        """The states of a machine that an entity may stay in for good and is not meant to, each
-        with the shortest way."""
+        """Yield each state outside `rests` that `entity` can be stuck in, with a shortest trace."""
         graph = Kripke([""] * len(self.states), self._successors)
         shown = [self._status(state, machine, entity) for state in self.states]
         for name in dict.fromkeys(shown):

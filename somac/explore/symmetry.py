@@ -1,7 +1,7 @@
-"""Ids are interchangeable: what can happen to `a` can happen to `b`.
+"""Symmetry reduction over entity ids: whatever can happen to `a` can happen to `b`.
 
-So of two states that differ only in who is called `a`, one is enough. That holds as long as the
-program neither names an id nor puts ids in an order; where it may, nothing is left out.
+Of two states that differ only by a swap of ids, one is enough. This is sound only if the program
+neither names an id nor orders ids. If it might, no reduction is applied.
 """
 
 from __future__ import annotations
@@ -39,17 +39,17 @@ _PLACE = frozenset(
 _RANK = frozenset({"min", "max", "min_by", "max_by", "random"})
 _LETTERS = frozenset({"len", "substring", "char_at", "join", "to_json", "hmac", "md5", "sha1"})
 _ORDERING = _ORDER | _PLACE | _RANK | _LETTERS | {"sha256", "sha512", "uuid"}
-"""What tells ids apart by their order or their letters, or may do so."""
+"""Functions that may distinguish ids by their order or their characters."""
 _WORD = re.compile(r"[^\W_]+")
 _OF_THE_RUNTIME = frozenset(
     {"machine", "ran", "state", "args", "call", "handler", "answer", "stage", "pause", "cancelled"}
 )
-"""Words in the rows of timers and stored calls."""
+"""Words that the runtime writes in timer and job rows."""
 NO_FACT = -1
 
 
 def interchangeable(program: Program, ids: Collection[str]) -> bool:
-    """Whether a program treats all ids alike. `ids` are the names that they go under."""
+    """Return whether the program is symmetric in its ids. `ids` are the names that hold ids."""
     for cell in program.all_cells:
         if cell.kind == "test":
             continue
@@ -74,21 +74,21 @@ def interchangeable(program: Program, ids: Collection[str]) -> bool:
 
 
 def words_of(program: Program) -> frozenset[str]:
-    """All words that stand in a program: none of them is made of an id."""
+    """Return all words in the program's source, which are known not to be derived from an id."""
     return frozenset(word for source in program.sources for word in _WORD.findall(source.text))
 
 
 def id_swaps(world: ModelWorld, ids: Sequence[str], words: frozenset[str]) -> tuple[IdSwap, ...]:
-    """One for each pair of ids."""
+    """Return a swap for each pair of ids."""
     return tuple(IdSwap(world, one, other, words) for one, other in combinations(ids, 2))
 
 
 class _NotSymmetric(Exception):
-    """A value may have an id in it that cannot be taken out: `"user" + id`."""
+    """A value may contain an id that cannot be isolated, as in `"user" + id`."""
 
 
 class IdSwap:
-    """Finds the state in which two ids have changed places."""
+    """A permutation of states that exchanges two ids."""
 
     def __init__(self, world: ModelWorld, one: str, other: str, words: frozenset[str]) -> None:
         self._world = world
@@ -98,7 +98,7 @@ class IdSwap:
         self._known: dict[int, int] = {}
 
     def of(self, state: State) -> State:
-        """The same state with the ids exchanged; where that cannot be done, one that is none."""
+        """Return `state` with the ids exchanged, or an unreachable state if that is impossible."""
         known = self._known
         return frozenset([known[one] if one in known else self._swap_fact(one) for one in state])
 

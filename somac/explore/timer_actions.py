@@ -1,4 +1,4 @@
-"""What happens to a program by itself: timers, stored calls, and time that passes."""
+"""Actions that need no client: timers, jobs and the passage of time."""
 
 from __future__ import annotations
 
@@ -26,20 +26,20 @@ if TYPE_CHECKING:
 
 WAITS_MAX = 3
 LONG = 400 * 86_400_000 - 1000
-"""What passes for a program that reckons with the clock in plain numbers."""
+"""The time step for a program that compares the clock with plain numbers instead of durations."""
 _CLOCKS = ("now", "now_ms", "today")
 _TIMED = {n.Call, n.Property, n.Option, n.Duration}
 
 
 class _TimerBlock(Frozen):
-    """An `every` or an `after`."""
+    """An `every` or `after` block."""
 
     cell: Cell
     info: TimerInfo
     key: str
 
     def due(self, now: int) -> int:
-        """When it was due for the last time; 0: not yet."""
+        """Return the latest due time up to `now`, or 0 if the timer has not been due yet."""
         if self.info.kind == "every":
             latest = self.info.latest_due(now)
             return latest if latest > BEGINNING else 0
@@ -47,7 +47,7 @@ class _TimerBlock(Frozen):
         return time if time <= now else 0
 
     def next_due(self, now: int) -> int | None:
-        """When it is due after now."""
+        """Return the first due time after `now`, if any."""
         if self.info.kind == "every":
             return self.info.due_after(now)
         time = BEGINNING + self.info.milliseconds
@@ -55,7 +55,7 @@ class _TimerBlock(Frozen):
 
 
 class TimeActions:
-    """Timers, stored calls, and the passing of time."""
+    """Generator of the actions for timers, jobs and the passage of time."""
 
     def __init__(self, world: ModelWorld, program: Program) -> None:
         self._world = world
@@ -71,14 +71,14 @@ class TimeActions:
             node for cell in program.all_cells for node in written(cell) if type(node) in _TIMED
         ]
         self._spans = sorted({node.milliseconds for node in nodes if isinstance(node, n.Duration)})
-        """The spans of time that the program speaks of, in ms."""
+        """The durations that the program mentions, in milliseconds."""
         if not self._spans and _depends_on_time(nodes) and _uses_time_arithmetic(program):
             self._spans = [LONG]
         self.counts = _depends_on_time(nodes) or bool(self._stays)
-        """Whether it matters to the program what time it is."""
+        """Whether the program's behavior depends on the time."""
 
     def all(self) -> Iterator[Action]:
-        """What happens by itself."""
+        """Yield the due jobs and timers or, if there are none, the actions that advance time."""
         stored = list(self.stored())
         yield from stored
         if not self.counts:
@@ -96,7 +96,7 @@ class TimeActions:
         if not due and not stored:
             yield from map(self._advance_time_action, self._next_times(now))
 
-    # --- timers ----------------------------------------------------------------------------------
+    # --- Timers -----------------------------------------------------------------------------------
 
     def _last_run(self, block: _TimerBlock) -> int:
         entry = self._world.clock.entry(block.key)
@@ -147,11 +147,14 @@ class TimeActions:
         told = f"`after {format_duration(info.milliseconds)} in {info.state}` runs for {instance}"
         return Action(TraceEvent(told), do)
 
-    # --- time ------------------------------------------------------------------------------------
+    # --- Time -------------------------------------------------------------------------------------
 
     def _next_times(self, now: int) -> list[int]:
-        """To when time may pass: what comes next of each kind, and the spans that the program
-        speaks of, but never over something that waits for its time."""
+        """Return the times that the clock may advance to, earliest first.
+
+        The candidates are the next timer ticks and the durations that the program mentions. The
+        clock never skips a pending timeout, `after`, job or expiry.
+        """
         world = self._world
         waits = [one.at for stay, _, _ in self._stays for one in stay.waiting()]
         once = [block.next_due(now) for block in self._blocks if block.info.kind != "every"]
@@ -180,7 +183,7 @@ class TimeActions:
         return Action(TraceEvent(f"{format_duration(span)} pass", wait=span), do)
 
     def _catch_up(self, until: int, bad: bool) -> None:
-        """Every `every` that is due before `until` has run by then, once."""
+        """Run each `every` timer that is due before `until`, once."""
         world = self._world
         for block in self._blocks:
             due = block.due(until - 1)
@@ -188,7 +191,7 @@ class TimeActions:
                 world.load_state(world.at(due))
                 world.load_state(self._tick(block, due).do(bad, _noop).state)
 
-    # --- stored calls ----------------------------------------------------------------------------
+    # --- Jobs -------------------------------------------------------------------------------------
 
     def _calls(self) -> Iterator[tuple[Table, Key, TableEntry, Job]]:
         for table in self._world.app.outboxes.values():
@@ -198,7 +201,7 @@ class TimeActions:
                     yield table, key, entry, call
 
     def stored(self) -> Iterator[Action]:
-        """The stored calls that are due."""
+        """Yield an action for each job that is due."""
         now = self._world.now
         for table, key, _, call in self._calls():
             if call.due <= now or not self.counts:
@@ -239,7 +242,7 @@ class TimeActions:
                     answered = replace(call, stage=ANSWER, tried=0, error="", told=answers[0])
                     after = partial(put, answered)
                 outcome = world.run(after, (), bad, look)
-                world.luck.asked = True  # it could as well have gone the other way
+                world.luck.asked = True  # The other outcome is equally possible.
                 return outcome
             outcome = world.run(run, (), bad, look)
             if outcome.error is None or not call.policy.tries:
@@ -251,7 +254,7 @@ class TimeActions:
 
 
 def _record_result(result: Any, answers: list[Any]) -> Any:
-    """Keeps what an outside handler yields."""
+    """Append the result of an `[outside]` handler to `answers`, awaiting it if necessary."""
     from inspect import isawaitable
 
     async def wait() -> None:
@@ -268,7 +271,7 @@ def _noop(*_: object) -> None:
 
 
 def _depends_on_time(nodes: Iterable[n.Node]) -> bool:
-    """Whether what a program does may depend on the time."""
+    """Return whether the program's behavior may depend on the time."""
     for node in nodes:
         match node:
             case n.Call(name, _) if name in _CLOCKS:
@@ -281,7 +284,7 @@ def _depends_on_time(nodes: Iterable[n.Node]) -> bool:
 
 
 def _uses_time_arithmetic(program: Program) -> bool:
-    """Whether a program compares the time with something, or takes something from it."""
+    """Return whether the program compares the time or computes with it, other than by `+`."""
     nodes = [node for cell in program.live for node in resolve(program).written(cell)]
 
     def is_clock(node: n.Node) -> bool:
@@ -294,7 +297,7 @@ def _uses_time_arithmetic(program: Program) -> bool:
 
 
 def format_duration(milliseconds: int) -> str:
-    """A span of time in a few words."""
+    """Format a duration in the largest unit that divides it, as in `90 min`."""
     for size, unit in ((86_400_000, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")):
         if milliseconds >= size and milliseconds % size == 0:
             return f"{milliseconds // size} {unit}"

@@ -1,4 +1,4 @@
-"""Goes a known way again, step by step."""
+"""Step-by-step replay and minimization of traces."""
 
 from __future__ import annotations
 
@@ -14,8 +14,11 @@ from .search import Violation
 def replay_violation(
     demand: StateProperty, steps: Sequence[str], world: ModelWorld, actions: ActionGenerator
 ) -> str:
-    """Why a demand does not hold after steps with these titles; empty when it holds. A step that
-    the program refuses changes nothing. Raises ValueError for one that cannot happen there."""
+    """Replay the steps with these titles and return why `demand` is violated, or "".
+
+    A step that the program rejects changes nothing. Raises ValueError for a step that is not
+    enabled.
+    """
     why = ""
 
     def look(state: State) -> None:
@@ -43,7 +46,7 @@ def _find_action(actions: ActionGenerator, state: State, step: str) -> tuple[Act
 
 
 def minimize_trace(broken: Violation, world: ModelWorld, actions: ActionGenerator) -> Violation:
-    """The same without the steps that it does not take."""
+    """Return the counterexample without the steps that it does not need."""
     steps = list(broken.steps)
     for at in reversed(range(len(steps))):
         fewer = steps[:at] + steps[at + 1 :]

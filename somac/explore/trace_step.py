@@ -1,4 +1,4 @@
-"""One step of a way through a program, as it is told."""
+"""One step of a trace, and its textual form."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ _CALL = re.compile(r"(?P<name>[^(]+)\((?P<args>.*)\)(?: as (?P<user>\w+))?[^()]*
 
 
 class TraceEvent(Frozen):
-    """A call of a handler, with its arguments as values of Python, or what the program does by
-    itself: then `handler` is empty, and `told` says what it is.
+    """A handler call, with Python values as arguments, or an internal event of the program.
 
-    `wait` is the time that passes, in ms. `node` is the replica that it happens on, if there are
-    several, `user` who is signed in. `bad`: what the program asks outside of itself fails.
-    `stopped` is the number of transactions that were run of a handler with an `each`; 0: all.
+    For an internal event `handler` is empty and `told` describes it. `wait` is the time that
+    passes, in milliseconds. `node` is the replica, if there are several, and `user` the
+    authenticated caller. `bad` means that external requests fail. `stopped` is the number of
+    transactions after which a handler with an `each` is interrupted, or 0 if it completes.
     """
 
     told: str = ""
@@ -32,19 +32,19 @@ class TraceEvent(Frozen):
 
     @property
     def is_fault(self) -> bool:
-        """Whether it is none of what a program does in its ordinary course."""
+        """Whether the step is an injected fault: a restart or an interrupted handler."""
         return bool(self.stopped) or self.told == RESTART
 
     @property
     def short(self) -> str:
-        """`charge("a", 1)`"""
+        """The short form of the step, such as `charge("a", 1)`."""
         if not self.handler:
             return self.told
         return f"{self.handler}({', '.join(json.dumps(arg, default=str) for arg in self.args)})"
 
     @property
     def title(self) -> str:
-        """What tells it from all others that can happen at the same time."""
+        """A string that identifies the step among all steps enabled in the same state."""
         cell = f"{self.cell}." if self.cell else ""
         user = f" as {self.user}" if self.user else ""
         node = f" on {self.node}" if self.node and not self.told.startswith(self.node) else ""
@@ -53,7 +53,7 @@ class TraceEvent(Frozen):
 
 
 def parse_call(title: str) -> TraceEvent | None:
-    """The call of a handler that a title speaks of, if it does."""
+    """Parse a step's title as a handler call. Return None if it is not one."""
     found = _CALL.fullmatch(title)
     if found is None:
         return None

@@ -1,7 +1,7 @@
-"""The parts of handlers that change memory, and a program that tells which of them have run.
+"""Coverage instrumentation for the blocks of handlers that affect memory.
 
-Small data do not get everywhere: no value that is tried may pass `if total > 40`. A demand that
-was not broken says nothing of what stands behind such a test, so the explorer has to know of it.
+Small inputs do not reach all code: possibly no tried value passes `if total > 40`. The absence of a
+counterexample says nothing about the code behind such a test, so the explorer must know about it.
 """
 
 from __future__ import annotations
@@ -22,20 +22,20 @@ from .external_stubs import PASSED
 from .properties import STATES
 
 Written = frozenset[str]
-"""Names of slots, and STATES for lifecycles."""
+"""A set of slot names, with `STATES` standing for the state machines."""
 _LEAVES = n.Return | n.Break | n.Continue | n.Propagate
 _STATEMENTS = ("handler", "every", "after", "effect")
 
 
 class CoverageBlock(Frozen):
-    """Statements that run together, or not at all. They have a say in what is `written`."""
+    """Statements that run together or not at all, and can influence the slots in `written`."""
 
     place: Span
     written: Written
 
 
 def instrument_coverage(program: Program) -> tuple[Program, list[CoverageBlock]]:
-    """The program with `print(PASSED, number)` at the beginning of each part, and the parts."""
+    """Return the program with `print(PASSED, number)` before each block, and the blocks."""
     marker = _Instrumenter(program)
     cells = tuple(marker.within(cell) for cell in program.cells)
     return Program(program.source, program.sources, cells, program.protocols), marker.parts
@@ -51,7 +51,7 @@ class _Instrumenter:
         self.parts: list[CoverageBlock] = []
 
     def _running(self, program: Program, bodies: list[Body]) -> Iterator[Body]:
-        """Those that clients, timers and stored calls can bring about."""
+        """Return the bodies that are reachable from clients, timers and jobs."""
         nodes = (node for body in bodies for node in walk(body.root))
         stored = tuple({node.name for node in nodes if isinstance(node, n.Later)})
         top = {id(cell) for cell in program.live}
@@ -76,14 +76,14 @@ class _Instrumenter:
         return list(found.values())
 
     def _written(self, body: Body, part: n.Node) -> Written:
-        """What a part of a body may write, itself or by what it runs."""
+        """Return the slots that `part` may write, directly or through its callees."""
         steps = (step for node in walk(part) for step in self._graph.edges_at(body, node))
         others = self._with_callees([step.callee for step in steps])
         roots = (part, *(other.root for other in others))
         return frozenset(name for root in roots for name in _writes(root))
 
     def _dependent_writes(self, body: Body) -> Written:
-        """What may be written with a value that a body has computed."""
+        """Return the slots that may be written with a value that `body` computes."""
         own = self._writes[id(body.root)]
         callers = (
             writes
@@ -92,17 +92,17 @@ class _Instrumenter:
         )
         return own or own.union(*callers)
 
-    # --- the new tree ----------------------------------------------------------------------------
+    # --- Tree rewriting ---------------------------------------------------------------------------
 
     def within(self, node: Any, body: Body | None = None, fed: bool = False) -> Any:
-        """A node with the marks below it. `fed`: its value is used."""
+        """Return `node` with coverage markers inserted. `fed` means that its value is used."""
         if type(node) is tuple:
             return tuple(self.within(item, body, fed) for item in node)
         if not isinstance(node, n.Node) or isinstance(node, n.Lambda | n.Str):
             return node
         if body is None and id(node) in self._bodies:
             body = self._bodies[id(node)]
-            fed = not self._writes[id(node)]  # it is called for its value
+            fed = not self._writes[id(node)]  # A body that writes nothing is called for its value.
         if body is not None:
             match node:
                 case n.Block():
@@ -117,7 +117,7 @@ class _Instrumenter:
         return replace(node, **changed) if changed else node
 
     def _block(self, block: n.Block, body: Body, fed: bool) -> n.Block:
-        """A part begins with the block, and behind each statement that may leave it."""
+        """Insert a marker at the start, and after each statement that may exit the block."""
         statements: list[n.Stmt] = []
         begins = True
         for at, statement in enumerate(block.statements):

@@ -1,8 +1,8 @@
-"""The one style of Soma programs (`soma fmt`, decision 033).
+"""The formatter for Soma programs (`soma fmt`, decision 033).
 
-The parser says what a text means; its tokens and comments are laid out anew. `pieces` cuts the
-text, `marks` notes what the syntax tree knows about the pieces, `spacing` says how they stand in a
-line, and `layout` breaks lines that are too long or hold more than one thing.
+The source is parsed, and its tokens and comments are laid out again. `tokens` splits the source,
+`token_roles` annotates the tokens from the syntax tree, `spacing` decides the spacing within a
+line, and `line_breaking` breaks lines that are too long or hold several statements.
 """
 
 from __future__ import annotations
@@ -20,27 +20,27 @@ from .tokens import split_tokens
 
 __all__ = ["FormatResult", "format_source", "format_text"]
 
-_ROUNDS = 5  # comments in odd places settle in the second round
+_ROUNDS = 5  # Comments in unusual positions stabilize in the second round.
 
 
 class FormatResult(Frozen):
-    """`text` is None exactly when the program has an error; then `diagnostics` tell which."""
+    """The formatted source. `text` is None exactly if there is an error; see `diagnostics`."""
 
     text: str | None
     diagnostics: tuple[Diagnostic, ...] = ()
 
 
 def format_text(text: str, path: str = "program.cell") -> FormatResult:
-    """The program in the one style: the same program, with the same comments.
+    """Format a program, preserving its meaning and its comments. Formatting is idempotent.
 
-    `path` is only named in diagnostics. Formatting again changes nothing. A program with
-    a block that never counts, as the first of two `effect` blocks, stays as it is.
+    `path` is used only in diagnostics. A program with a block that the parser discards, such as the
+    first of two `effect` blocks, is returned unchanged.
     """
     return format_source(Source(path, text))
 
 
 def format_source(source: Source) -> FormatResult:
-    """As `format_text`, for a source that is read already."""
+    """Format a `Source`; see `format_text`."""
     with gc_paused():
         return _format(source)
 

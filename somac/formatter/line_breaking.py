@@ -1,9 +1,9 @@
-"""Breaks what does not fit into a line, or holds more than a line should.
+"""Line breaking for code that is too long for a line or holds several statements.
 
-Whatever fits stays on one line. What does not is broken at its loosest place: a chain of operators
-before each of them, a list behind each item; a last argument that has brackets of its own opens
-those instead. The author decides in three places: a `{` with a line end behind it stays open, so
-does a list with a comma behind its last item, and a pipeline with a line for each step.
+Code that fits stays on one line. Otherwise it is broken where it binds most loosely: before each
+operator of a chain, or after each item of a list. If the last argument has brackets of its own,
+those are expanded instead. The author can keep three things expanded: a `{` followed by a newline,
+a list with a trailing comma, and a pipeline with one step per line.
 """
 
 from __future__ import annotations
@@ -20,25 +20,28 @@ from .tokens import FormatTokens
 from .writer import LineWriter
 
 WIDTH = 100
-_LEVELS = {"else": -1, **PRECEDENCE}  # the `else` of a `require`
-_TIGHTER = 3  # from here on the brackets of the last value are opened first, if it has any
+_LEVELS = {"else": -1, **PRECEDENCE}  # `else` is that of a `require`.
+_TIGHTER = 3  # From this precedence on, prefer to expand the last operand's brackets.
 _LEADING = frozenset(["return", "ensure", "require", "assert", "invariant", "promise"])
 _ASSIGNING = frozenset(["=", "+=", "-=", "*=", "/="])
 _HEADS = frozenset(["if", "while", "match"])
-_OPEN = OPENERS.keys() | {"|>"}  # that may have to stay open
-_FEW = 2  # items before a last one that may open its brackets in their line
+_OPEN = OPENERS.keys() | {"|>"}  # Tokens that may have to stay expanded.
+_FEW = 2  # Maximum number of items before a last item that expands on their line.
 
 
 def lay_out(pieces: FormatTokens, marks: TokenRoles) -> tuple[str, bool]:
-    """The formatted text, and whether it is final: formatting it again changes nothing."""
+    """Return the formatted source, and whether formatting it again would change nothing."""
     layout = _LineBreaker(pieces, marks, Spacing(pieces, marks))
     layout.program()
     return pieces.newline.join(layout.out.lines), layout.out.settled
 
 
 class _LineBreaker:
-    """A range [first, end) is written where the last one ended; `tail` is how many characters must
-    have room behind it. New lines are indented from `depth` on."""
+    """Writer of token ranges, which it breaks into lines.
+
+    A range [first, end) is written where the previous one ended. `tail` is the number of characters
+    to reserve after it, and `depth` is the base indentation of new lines.
+    """
 
     def __init__(self, pieces: FormatTokens, marks: TokenRoles, spacing: Spacing) -> None:
         self.pieces, self.marks, self.spacing = pieces, marks, spacing
@@ -53,12 +56,12 @@ class _LineBreaker:
             i for i, words in enumerate(zip(pieces.lead, pieces.rear, strict=True)) if any(words)
         ]
         if any(index and pieces.rear[index - 1] and pieces.lead[index] for index in self.remarked):
-            self.out.settled = False  # side by side, two comments are seen as one
+            self.out.settled = False  # Adjacent comments are read back as one.
         for index in self.remarked:
             lead, rear, comma = pieces.lead[index], pieces.rear[index], "," * self.comma[index]
             self.texts[index] = f"{' ' * self.blank[index]}{lead}{self.words[index]}{rear}{comma}"
         self.width = [0, *accumulate(map(len, self.texts))]
-        # How often, up to a piece, a line has to begin, and a bracket to stay open.
+        # Prefix sums, by token, of forced line breaks and of brackets that stay expanded.
         ended = ["", *pieces.trails]
         begins = [
             trail != "" or above != () for trail, above in zip(ended, pieces.above, strict=False)
@@ -76,26 +79,26 @@ class _LineBreaker:
         several = word == "{" and index not in self.marks.lists and index not in self.marks.rows
         return several and len(self.entries(index + 1, self.partner[index])) > 1
 
-    # --- ranges ------------------------------------------------------------------------------
+    # --- Ranges -----------------------------------------------------------------------------------
 
     def outside(self, first: int, end: int) -> Iterator[int]:
-        """The pieces of a range that are not inside its brackets."""
+        """Yield the tokens of a range that are not nested in its brackets."""
         partner, index = self.partner, first
         while index < end:
             yield index
             index = max(index, partner[index]) + 1
 
     def entries(self, first: int, end: int) -> list[int]:
-        """The declarations, statements or arms of a range that begin outside of its brackets."""
+        """Return the first tokens of a range's top-level declarations, statements or arms."""
         known = self.marks.entries
         return [i for i in self.outside(first, end) if i == first or i in known]
 
     def joined(self, first: int, end: int) -> bool:
-        """Whether no line has to end inside a range because of a comment."""
+        """Return whether no comment forces a line break inside the range."""
         return first >= end or self.breaks[end] == self.breaks[first + 1]
 
     def fits(self, first: int, end: int, tail: int) -> bool:
-        """Whether a range can stand here in one line."""
+        """Return whether the range fits on the current line."""
         return (
             self.out.column + self.width[end] - self.width[first] + tail <= WIDTH
             and self.open[end] == self.open[first]
@@ -103,16 +106,16 @@ class _LineBreaker:
         )
 
     def items(self, opener: int) -> list[tuple[int, int]]:
-        """The ranges between the commas of a list."""
+        """Return the token ranges of a list's comma-separated items."""
         first, end = opener + 1, self.partner[opener]
         ends = [max(i, self.partner[i]) + 1 for i in self.outside(first, end)]
         commas = [i for i in ends if self.comma[i - 1]]
         return list(pairwise([first, *commas, end]))
 
-    # --- one line ----------------------------------------------------------------------------
+    # --- Single lines -----------------------------------------------------------------------------
 
     def plain(self, first: int, end: int) -> None:
-        """Writes a range without breaking it. Comments inside wait for the end of the line."""
+        """Write a range without breaking it, deferring its comments to the end of the line."""
         if first >= end:
             return
         for comment in self.pieces.above[first]:
@@ -130,21 +133,21 @@ class _LineBreaker:
                 self.out.remark(trail)
 
     def in_order(self, first: int, end: int) -> bool:
-        """Whether no comment inside a range would overtake one that waits for the line's end."""
+        """Return whether no comment in the range would overtake a deferred comment."""
         if not (self.out.waiting and self.remarked):
             return True
         place = bisect_left(self.remarked, first)
         return place == len(self.remarked) or self.remarked[place] >= end
 
     def _postpone(self, index: int) -> None:
-        """Block comments of a piece wait, too."""
+        """Defer a token's block comments to the end of the line."""
         lead, rear = self.pieces.lead[index].rstrip(), self.pieces.rear[index].lstrip()
         for comment in filter(None, (lead, rear)):
             self.out.remark(comment)
         self.texts[index] = f"{' ' * self.blank[index]}{self.words[index]}{',' * self.comma[index]}"
 
     def lead(self, index: int, depth: int, *, first: bool) -> None:
-        """Begins the line of a piece, with the comments and blank lines above it."""
+        """Start a line for a token, after writing the comments and blank lines above it."""
         above = self.pieces.above[index]
         self.pieces.above[index] = ()
         self.out.start_line(depth)
@@ -155,10 +158,10 @@ class _LineBreaker:
         if self.pieces.apart[index] and (above or not first):
             self.out.blank_line()
 
-    # --- declarations and statements ---------------------------------------------------------
+    # --- Declarations and statements --------------------------------------------------------------
 
     def program(self) -> None:
-        """A cell that takes several lines stands apart; what has one line may have neighbours."""
+        """Write the program, with blank lines around each multi-line top-level item."""
         end = len(self.words) - 1
         items = list(pairwise([*self.entries(0, end), end]))
         before = True
@@ -173,7 +176,7 @@ class _LineBreaker:
         self.out.finish()
 
     def entry(self, start: int, end: int, depth: int, *, first: bool) -> None:
-        """A declaration, a statement or an arm, beginning a line."""
+        """Write a declaration, statement or match arm on a new line."""
         self.lead(start, depth, first=first)
         if self.fits(start, end, 0):
             self.plain(start, end)
@@ -189,17 +192,17 @@ class _LineBreaker:
         self.value(value, end, depth, 0)
 
     def _value_of(self, start: int, end: int) -> int:
-        """Where the value of a statement begins that assigns, returns or demands it."""
+        """Return where the value starts in an assignment, `return`, `require` or the like."""
         word = self.words[start]
         if word in _LEADING and not self.spacing.opens_arguments(start + 1):
             return start + 1
         place = start + (2 if word == "let" else 1)
         return place + 1 if place < end and self.words[place] in _ASSIGNING else start
 
-    # --- values ------------------------------------------------------------------------------
+    # --- Expressions ------------------------------------------------------------------------------
 
     def value(self, first: int, end: int, depth: int, tail: int) -> None:
-        """An expression, or what is left of a declaration."""
+        """Write an expression or the remainder of a declaration."""
         if first >= end or self.fits(first, end, tail):
             self.plain(first, end)
             return
@@ -223,18 +226,18 @@ class _LineBreaker:
             self.value(start + 1, stop, depth + 1, tail if stop == end else 0)
 
     def _is_lambda(self, first: int, end: int) -> bool:
-        """Whether a range is a lambda and nothing else: one with a block ends behind it."""
+        """Return whether the range is exactly one lambda. A block lambda ends at its `}`."""
         if self.words[first + 1] != "=>":
             return False
         return first + 2 not in self.marks.bodies or self.partner[first + 2] == end - 1
 
     def operators(self, first: int, end: int) -> list[int]:
-        """The loosest operators of an expression, outside of all brackets and constructs."""
+        """Return the lowest-precedence operators outside all brackets and constructs."""
         found: dict[int, list[int]] = {}
         index = first
         while index < end:
             if self.words[index] == "=>" and index + 1 not in self.marks.bodies:
-                break  # what follows belongs to the lambda
+                break  # The rest belongs to the lambda.
             if index in self.marks.constructs:
                 index = self.marks.constructs[index]
                 continue
@@ -248,12 +251,14 @@ class _LineBreaker:
         return loosest[1:] if self._is_new_line_minus(first, loosest[0]) else loosest
 
     def _is_new_line_minus(self, first: int, operator: int) -> bool:
-        """A `-` that begins a line behind a call begins a statement, too: it stays in its line."""
+        """Return whether this `-` follows a call, so that on a new line it would start a
+        statement.
+        """
         called = first in self.marks.statements and self.spacing.opens_arguments(first + 1)
         return called and self.words[operator] == "-" and self.partner[first + 1] == operator - 1
 
     def _opens_last(self, first: int, operators: list[int], end: int, tail: int) -> bool:
-        """Whether the brackets of the last value are opened, not the chain it stands in."""
+        """Return whether to expand the last operand's brackets instead of breaking the chain."""
         last = operators[-1]
         if self.pieces.fresh[last] and self.words[last] == "|>":
             return False
@@ -263,19 +268,19 @@ class _LineBreaker:
         opener = self._last_opener(last + 1, end)
         if opener is None or not self.fits(first, opener, 1):
             return False
-        if level == 0:  # a single pipe: only for blocks, which need lines of their own anyway
+        if level == 0:  # A single pipe: only for blocks, which need their own lines anyway.
             return self.open[end] != self.open[opener]
         return True
 
     def _last_opener(self, first: int, end: int) -> int | None:
-        """The bracket that closes at the end of a range, if it is the only one and holds much."""
+        """Return the range's only bracket, if it ends the range and holds over two tokens."""
         openers = [i for i in self.outside(first, end) if self.words[i] in OPENERS]
         if len(openers) != 1 or self.partner[openers[0]] != end - 1 or end - openers[0] <= 3:
             return None
         return openers[0]
 
     def operand(self, first: int, end: int, depth: int, tail: int) -> None:
-        """Pieces in a row; brackets are opened from the left until the rest fits."""
+        """Write a run of tokens, expanding brackets from the left until the rest fits."""
         while not self.fits(first, end, tail):
             stop = next((i for i in self.outside(first, end) if self._may_break(i)), end)
             if stop == end:
@@ -301,7 +306,7 @@ class _LineBreaker:
         return filled or index in self.marks.constructs
 
     def construct(self, first: int, end: int, depth: int, tail: int) -> None:
-        """`if`, `for`, `match` and their like: when it is too much for a line, all blocks open."""
+        """Write an `if`, `for`, `match` or the like. If it does not fit, expand all its blocks."""
         if self.fits(first, end, tail):
             self.plain(first, end)
             return
@@ -312,7 +317,7 @@ class _LineBreaker:
         self.plain(first, end)
 
     def _bodies(self, first: int, end: int) -> list[int]:
-        """The blocks of a construct, not those of others in its heads."""
+        """Return the construct's own blocks, excluding those of constructs in its headers."""
         found, index = [], first + 1
         while index < end:
             if index in self.marks.constructs and self.words[index - 1] != "else":
@@ -324,7 +329,7 @@ class _LineBreaker:
         return found
 
     def _head(self, first: int, brace: int, depth: int) -> None:
-        """What stands before the block; a block whose head is broken begins its own line."""
+        """Write a block's header. If the header is broken, the block starts on its own line."""
         value = first + (self.words[first] == "else")
         value += self.words[value] in _HEADS
         if self.words[value] in ("for", "each"):
@@ -335,10 +340,10 @@ class _LineBreaker:
         if len(self.out.lines) > lines and not self.out.closes:
             self.out.start_line(depth)
 
-    # --- brackets ----------------------------------------------------------------------------
+    # --- Brackets ---------------------------------------------------------------------------------
 
     def bracket(self, opener: int, depth: int, tail: int) -> None:
-        """A bracket on several lines."""
+        """Write a bracket and its contents on several lines."""
         closer = self.partner[opener]
         if closer == opener + 1 and self.joined(opener, closer + 1):
             self.plain(opener, closer + 1)
@@ -355,7 +360,7 @@ class _LineBreaker:
         self.close(closer, depth)
 
     def close(self, closer: int, depth: int) -> None:
-        """The closing bracket on its own line; comments above it belong to what it closes."""
+        """Write a closing bracket on its own line, indenting comments above it as contents."""
         if self.pieces.above[closer]:
             self.pieces.apart[closer] = False
             self.lead(closer, depth + 1, first=closer == self.partner[closer] + 1)
@@ -363,7 +368,7 @@ class _LineBreaker:
         self.plain(closer, closer + 1)
 
     def block(self, opener: int, depth: int) -> None:
-        """The entries of a `{ }`, each on a line; commas between them are for single lines."""
+        """Write each entry of a `{ }` on its own line, without the commas of the one-line form."""
         end = self.partner[opener]
         if opener + 1 == end:
             return
@@ -373,7 +378,7 @@ class _LineBreaker:
             self.entry(first, stop, depth, first=first == opener + 1)
 
     def item_lines(self, opener: int, depth: int, tail: int) -> None:
-        """Items between brackets: the last one opens its own, or each has its line."""
+        """Write bracketed items one per line, or expand only the last item."""
         closer = self.partner[opener]
         items = self.items(opener)
         if self._hugs(opener, items):
@@ -391,7 +396,7 @@ class _LineBreaker:
         self.close(closer, depth)
 
     def _hugs(self, opener: int, items: list[tuple[int, int]]) -> bool:
-        """Whether the last item opens its brackets in the line of the others."""
+        """Return whether the last item expands its brackets on the same line as the others."""
         first, end = items[-1]
         if opener in self.spacing.opened or not self.joined(opener, first + 1) or first == end:
             return False
@@ -409,7 +414,7 @@ class _LineBreaker:
         return few and inner is not None and not self.operators(first, end)
 
     def _rows(self, opener: int, items: list[tuple[int, int]]) -> list[tuple[int, int]]:
-        """The items by lines: `map` and `with` take keys and values in pairs."""
+        """Group items into lines. `map` and `with` get one key and value per line."""
         name = self.words[opener - 1] if opener else ""
         piped = opener > 1 and self.words[opener - 2] == "|>"
         alone = name == "with" and not piped

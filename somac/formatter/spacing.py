@@ -1,4 +1,4 @@
-"""How pieces stand in one line: the blanks between them, and the commas that were left out."""
+"""Spacing within a line: the spaces between tokens, and the commas that the source omitted."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _CLOSE_AFTER = frozenset(["(", "[", ".", ".."])
 
 
 class Spacing:
-    """The pieces of a program as they stand in one line."""
+    """The spaces and commas between a program's tokens when they share a line."""
 
     def __init__(self, pieces: FormatTokens, marks: TokenRoles) -> None:
         self.words, self.marks = pieces.words, marks
@@ -27,31 +27,31 @@ class Spacing:
         self.blank = [self._space_before(i) for i in range(len(self.words))]
 
     def ends_value(self, index: int) -> bool:
-        """Whether a value may end with a piece, so that a `-` behind it takes away."""
+        """Return whether a value can end with this token, making a following `-` a subtraction."""
         if index in self.marks.types:
             return self.words[index] == ">"
         return self.words[index] not in _NO_VALUES and index not in self.marks.words
 
     def is_infix(self, index: int) -> bool:
-        """Whether it is an operator between two values."""
+        """Return whether the token is a binary operator."""
         word = self.words[index]
         apart = index in self.marks.types or index in self.marks.entries
         return word in _INFIX and not apart and self.ends_value(index - 1)
 
     def opens_arguments(self, index: int) -> bool:
-        """Whether a `(` belongs to the name before it: a call, parameters, a variant."""
+        """Return whether a `(` belongs to the preceding name: a call, parameters or a variant."""
         if index == 0 or self.words[index] != "(":
             return False
         return self.words[index - 1][0] not in _NOT_IN_NAMES and self.ends_value(index - 1)
 
     def holds_items(self, index: int) -> bool:
-        """Whether a bracket has items with commas between them."""
+        """Return whether a bracket contains comma-separated items."""
         if self.words[index] == "{":
             return index in self.marks.lists
         return self.words[index] == "[" or self.opens_arguments(index)
 
     def _put_commas(self) -> None:
-        """Commas stand between all items, and behind none."""
+        """Put a comma between all items, and remove trailing commas."""
         comma, parent, words, marks = self.comma, self.parent, self.words, self.marks
         for index in range(1, len(words)):
             around, word = parent[index], words[index]
@@ -75,10 +75,10 @@ class Spacing:
         return word != "(" or not self.opens_arguments(index)
 
     def _space_before(self, index: int) -> bool:
-        """Whether a blank stands before a piece."""
+        """Return whether a space precedes the token."""
         if index == 0:
             return False
-        if index in self.marks.tight:  # `/` and `/*` would be something else
+        if index in self.marks.tight:  # `/` directly before `/*` would change the meaning.
             return bool(self.rear[index - 1] or self.lead[index])
         if self.comma[index - 1]:
             return True
@@ -93,7 +93,7 @@ class Spacing:
             return False
         if before == "!" or (before == "-" and not self.is_infix(index - 1)):
             return False
-        if word == "}" and before == "{":  # a comment may stand between them
+        if word == "}" and before == "{":  # There may be a comment between them.
             return bool(self.rear[index - 1] or self.lead[index])
         return not self.opens_arguments(index)
 
@@ -102,7 +102,7 @@ _NOT_IN_NAMES = frozenset('"0123456789)]}?>')
 
 
 def _expanded_brackets(pieces: FormatTokens) -> set[int]:
-    """The brackets that the author wants open: a line ends behind a `{`, a comma before a `)`."""
+    """Return the brackets that the author expanded with a newline after `{` or a trailing comma."""
     found = set()
     for index, word in enumerate(pieces.words):
         size = pieces.partner[index] - index - 1

@@ -1,7 +1,7 @@
-"""What the syntax tree knows about the pieces of a program, as sets of their positions.
+"""The syntactic roles of tokens, derived from the syntax tree and stored as sets of indexes.
 
-Brackets and operators speak for themselves. Where a statement begins, which `<` opens the arguments
-of a type and which `{ }` holds a list can only be told from the tree.
+Brackets and operators are unambiguous. Only the tree shows where a statement begins, which `<`
+opens type arguments, and which `{ }` holds a list.
 """
 
 from __future__ import annotations
@@ -15,26 +15,26 @@ from .tokens import FormatTokens
 
 @dataclass
 class TokenRoles:
-    """Positions of pieces."""
+    """Token indexes, grouped by role."""
 
-    entries: set[int] = field(default_factory=set)  # begin a declaration, a statement or an arm
-    arms: set[int] = field(default_factory=set)  # begin an arm of a `match`
-    statements: set[int] = field(default_factory=set)  # begin a statement that is an expression
-    lists: set[int] = field(default_factory=set)  # a `{` whose items have commas between them
-    rows: set[int] = field(default_factory=set)  # a `{` with commas only while it is on one line
-    bodies: set[int] = field(default_factory=set)  # a `{` behind the head of a construct
-    constructs: dict[int, int] = field(default_factory=dict)  # `if`, `match` …, and their ends
-    types: set[int] = field(default_factory=set)  # `<` and `>` around types
-    words: set[int] = field(default_factory=set)  # names that are words of the language here
-    tight: set[int] = field(default_factory=set)  # as close to the piece before as in the source
+    entries: set[int] = field(default_factory=set)  # starts a declaration, statement or arm
+    arms: set[int] = field(default_factory=set)  # starts a `match` arm
+    statements: set[int] = field(default_factory=set)  # starts an expression statement
+    lists: set[int] = field(default_factory=set)  # a `{` with comma-separated items
+    rows: set[int] = field(default_factory=set)  # a `{` that has commas only on one line
+    bodies: set[int] = field(default_factory=set)  # a `{` after a construct's header
+    constructs: dict[int, int] = field(default_factory=dict)  # start to end of `if`, `match`, etc.
+    types: set[int] = field(default_factory=set)  # `<` and `>` around type arguments
+    words: set[int] = field(default_factory=set)  # contextual keywords
+    tight: set[int] = field(default_factory=set)  # stays attached to the previous token
 
 
 class UncoveredToken(Exception):
-    """The tree says nothing about a part of the text."""
+    """Part of the source is not represented in the syntax tree."""
 
 
 def assign_roles(module: n.Module, pieces: FormatTokens) -> TokenRoles:
-    """The marks of a module that was parsed from the text of the pieces. Raises Unseen."""
+    """Return the roles of the tokens that `module` was parsed from. Raises UncoveredToken."""
     marker = _RoleAssigner(pieces)
     marker.module(module)
     return marker.marks
@@ -94,31 +94,31 @@ class _RoleAssigner:
             visitor = visitors.get(type(node))
             if visitor is not None:
                 visitor(node)  # type: ignore[operator]
-            if type(node) is not n.Str:  # what stands in holes is no piece
+            if type(node) is not n.Str:  # Interpolations have no tokens of their own.
                 stack.extend(children(node))
 
-    # --- what several nodes have in common ---------------------------------------------------
+    # --- Shared helpers ---------------------------------------------------------------------------
 
     def begin(self, nodes: tuple[n.Node, ...]) -> None:
         for node in nodes:
             self.marks.entries.add(self.at[node.span.start])
 
     def brace(self, node: n.Node) -> int:
-        """The first `{` of a node."""
+        """Return the index of the node's first `{`."""
         index = self.at[node.span.start]
         while self.words[index] != "{":
             index += 1
         return index
 
     def word_before(self, expr: n.Node) -> int:
-        """The word before an expression, which may stand in parentheses."""
+        """Return the index of the token before an expression, skipping opening parentheses."""
         index = self.at[expr.span.start] - 1
         while self.words[index] == "(":
             index -= 1
         return index
 
     def inside(self, opener: int) -> list[int]:
-        """The pieces directly inside a bracket."""
+        """Return the tokens directly inside a bracket."""
         found, index, end = [], opener + 1, self.pieces.partner[opener]
         while index < end:
             found.append(index)
@@ -128,13 +128,13 @@ class _RoleAssigner:
     def section(self, node: n.Face | n.Interior | n.Runtime) -> None:
         self.begin(tuple(children(node)))
 
-    # --- statements and expressions ----------------------------------------------------------
+    # --- Statements and expressions ---------------------------------------------------------------
 
     def block(self, block: n.Block) -> None:
         start = self.at[block.span.start]
         if self.words[start] == "{":
             self.marks.bodies.add(start)
-        elif self.words[start] == "[":  # a handler in Python
+        elif self.words[start] == "[":  # A handler implemented in Python.
             return
         self.begin(block.statements)
 
@@ -144,7 +144,7 @@ class _RoleAssigner:
     def match(self, node: n.Match) -> None:
         self.construct(node)
         brace = self.after[node.subject.span.end]
-        while self.words[brace] != "{":  # parentheses around the subject
+        while self.words[brace] != "{":  # Skip parentheses around the subject.
             brace += 1
         self.marks.bodies.add(brace)
         self.begin(node.arms)
@@ -159,7 +159,7 @@ class _RoleAssigner:
         self.marks.statements.add(self.at[node.span.start])
 
     def head(self, node: n.Node) -> None:
-        """Its first word could be a name: `assert (a)` is no call."""
+        """Mark the first token as a keyword, so that `assert (a)` is not formatted as a call."""
         self.marks.words.add(self.at[node.span.start])
 
     def option(self, node: n.Option) -> None:
@@ -173,7 +173,7 @@ class _RoleAssigner:
                 if self.words[index] in "<>":
                     self.marks.types.add(index)
 
-    # --- declarations ------------------------------------------------------------------------
+    # --- Declarations -----------------------------------------------------------------------------
 
     def cell(self, node: n.Cell) -> None:
         self.begin(node.sections)
@@ -213,7 +213,7 @@ class _RoleAssigner:
             heads = [i for i in inside if self.words[i] != "{"]
             self.marks.entries.update(heads)
             if len(heads) != (node.guard is not None) + (node.effect is not None):
-                raise UncoveredToken  # of two effects the last one counts
+                raise UncoveredToken  # Of two effects, the tree keeps only the last.
 
     def rules(self, node: n.Rules) -> None:
         self.begin(node.rules)
@@ -242,7 +242,7 @@ class _RoleAssigner:
             self.marks.tight.update(i for i in head if self.words[i] == ":" or self.glued(i))
 
     def glued(self, index: int) -> bool:
-        """Whether it is the rest of what is one token for the grammar: `8Gi`, `02:30`."""
+        """Return whether the token continues a single grammar token, such as `8Gi` or `02:30`."""
         before = self.words[index - 1][-1:]
         touches = self.pieces.ends[index - 1] == self.pieces.starts[index]
         return touches and (before.isdigit() or before == ":") and self.words[index][0].isalnum()

@@ -1,8 +1,8 @@
-"""A program cut into pieces: its tokens without commas, each with the comments that go with it.
+"""The formatter's token stream: a program's tokens, without commas, and their comments.
 
-A comment belongs to the line it stands on. One at the end of a token's line `trails` the token, one
-on a line of its own stands `above` the next token, and a block comment inside a line is part of the
-text of its neighbour. Commas are noise in most lists of the language, and are put in anew.
+A comment belongs to its line. One at the end of a line `trails` the preceding token, one on its own
+line is `above` the next token, and an inline block comment becomes part of a neighboring token.
+Commas are optional in most lists, so they are dropped here and inserted again later.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from ..frontend.lexer import CLOSERS, COMMENT_EDGE, OPENERS, ScanResult, Token
 
 
 class Comment(NamedTuple):
-    """A comment on lines of its own; `apart` when a blank line stands before it."""
+    """A comment on its own lines. `apart` is set if a blank line precedes it."""
 
     text: str
     apart: bool
@@ -26,31 +26,31 @@ class Comment(NamedTuple):
 
 @dataclass
 class FormatTokens:
-    """Parallel lists with one entry for each piece, and a last one for the end of the file."""
+    """Parallel lists with one entry per token and a final entry for the end of the file."""
 
     text: str
-    words: list[str] = field(default_factory=list)  # the token alone
-    lead: list[str] = field(default_factory=list)  # block comments before it in its line, or ""
-    rear: list[str] = field(default_factory=list)  # block comments behind it in its line, or ""
-    starts: list[int] = field(default_factory=list)  # where the token begins in the text
+    words: list[str] = field(default_factory=list)  # the token's text
+    lead: list[str] = field(default_factory=list)  # inline block comments before it, or ""
+    rear: list[str] = field(default_factory=list)  # inline block comments after it, or ""
+    starts: list[int] = field(default_factory=list)  # its offset in the source
     ends: list[int] = field(default_factory=list)
     comma: list[bool] = field(default_factory=list)  # a comma follows
-    fresh: list[bool] = field(default_factory=list)  # it begins a line in the source
-    apart: list[bool] = field(default_factory=list)  # a blank line stands before it
+    fresh: list[bool] = field(default_factory=list)  # it starts a line in the source
+    apart: list[bool] = field(default_factory=list)  # a blank line precedes it
     above: list[tuple[Comment, ...]] = field(default_factory=list)
-    trails: list[str] = field(default_factory=list)  # the comment at the end of its line, or ""
-    partner: list[int] = field(default_factory=list)  # of a bracket; otherwise -1
-    parent: list[int] = field(default_factory=list)  # the bracket around it, or -1
+    trails: list[str] = field(default_factory=list)  # its end-of-line comment, or ""
+    partner: list[int] = field(default_factory=list)  # the matching bracket, or -1
+    parent: list[int] = field(default_factory=list)  # the enclosing bracket, or -1
 
     @property
     def newline(self) -> str:
-        """The line end of the file: that of its first line."""
+        """The file's line ending, taken from its first line."""
         end = self.text.find("\n")
         return "\r\n" if end > 0 and self.text[end - 1] == "\r" else "\n"
 
 
 def split_tokens(module: n.Module, scanned: ScanResult) -> FormatTokens:
-    """The pieces of a text, which is that of the module."""
+    """Return the formatter's tokens for the scanned source of `module`."""
     pieces = FormatTokens(scanned.text)
     _TokenSplitter(pieces).run(_with_options(module, scanned))
     _pair_brackets(pieces)
@@ -63,7 +63,7 @@ _OPTION = re.compile(
 
 
 def _with_options(module: n.Module, scanned: ScanResult) -> list[Token]:
-    """The tokens, with one for each value of an agent's options, where every character counts."""
+    """Return the tokens, merging each agent option value into one so that it stays verbatim."""
     ends: dict[int, int] = {}
     for cell in walk(module, lambda node: isinstance(node, n.Module | n.Cell | n.Interior)):
         if isinstance(cell, n.Cell) and cell.agent_options:
@@ -84,7 +84,7 @@ def _with_options(module: n.Module, scanned: ScanResult) -> list[Token]:
 class _TokenSplitter:
     def __init__(self, pieces: FormatTokens) -> None:
         self.pieces = pieces
-        self.lead = ""  # block comments before the next token, on its line
+        self.lead = ""  # inline block comments before the next token
         self.above: tuple[Comment, ...] = ()
 
     def run(self, tokens: list[Token]) -> None:
@@ -119,19 +119,19 @@ class _TokenSplitter:
         ends.append(len(text))
         pieces.fresh.append(True)
         pieces.apart.append(False)
-        kept = len(words)  # commas are no pieces
+        kept = len(words)  # Commas have no entries.
         pieces.lead, pieces.rear = pieces.lead[:kept], pieces.rear[:kept]
         pieces.trails, pieces.above = pieces.trails[:kept], pieces.above[:kept]
         pieces.comma = pieces.comma[:kept]
 
     def attach_comments(self) -> None:
-        """The comments that were kept belong to the next piece."""
+        """Attach the pending comments to the next token."""
         place = len(self.pieces.words)
         self.pieces.lead[place], self.pieces.above[place] = self.lead, self.above
         self.lead, self.above = "", ()
 
     def comments(self, start: int, stop: int) -> bool:
-        """Gives the comments between two tokens their places; whether a blank line follows."""
+        """Assign the comments between two tokens, and return whether a blank line follows."""
         text, pieces = self.pieces.text, self.pieces
         place = len(pieces.words) - 1
         following = text[stop : stop + 1]
@@ -162,11 +162,11 @@ _NO_LEAD = frozenset([",", "", *CLOSERS])
 
 
 class _CommentRun(NamedTuple):
-    """Comments on one line, or a block comment of several."""
+    """The comments on one line, or one multi-line block comment."""
 
     text: str
-    to_end: bool  # the last one goes to the end of its line
-    lines: int  # line ends before it
+    to_end: bool  # the last comment runs to the end of the line
+    lines: int  # newlines before the run
     lines_after: int
 
 
@@ -190,7 +190,7 @@ def _comment_runs(text: str, start: int, stop: int) -> Iterator[_CommentRun]:
 
 
 def _comment_end(text: str, start: int) -> int:
-    """Where the comment ends that begins here; block comments nest."""
+    """Return the end of the comment at `start`. Block comments nest."""
     if text.startswith("//", start):
         end = text.find("\n", start)
         return len(text) if end < 0 else end
@@ -204,7 +204,7 @@ def _comment_end(text: str, start: int) -> int:
 
 
 def _pair_brackets(pieces: FormatTokens) -> None:
-    """Notes the partners of brackets and the innermost bracket around each piece."""
+    """Record each bracket's partner and each token's innermost enclosing bracket."""
     around = -1
     stack: list[int] = []
     partner, parent = [-1] * len(pieces.words), pieces.parent

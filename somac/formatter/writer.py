@@ -1,4 +1,4 @@
-"""Lines being written, with the comments that wait for the end of theirs."""
+"""The formatter's output buffer, which defers comments to the end of their line."""
 
 from __future__ import annotations
 
@@ -6,23 +6,23 @@ INDENT = "    "
 
 
 class LineWriter:
-    """Text goes to the current line; a comment is held back until that line ends.
+    """A line buffer that holds comments back until the line ends, so they cannot swallow code.
 
-    So a comment can never swallow what follows it. `settled` is False when one had to move to
-    another line, where the next round of formatting may see it differently.
+    `settled` is False if a comment had to move, because the next formatting round may then treat it
+    differently.
     """
 
     def __init__(self) -> None:
         self.lines: list[str] = []
         self.settled = True
-        self.column = 0  # behind what was written last
+        self.column = 0  # the column after the last text written
         self._parts: list[str] = []
         self._depth = 0
-        self.waiting: list[str] = []  # comments for the end of the line
+        self.waiting: list[str] = []  # comments deferred to the end of the line
 
     @property
     def at_start(self) -> bool:
-        """Whether nothing stands in the current line."""
+        """Whether the current line is empty."""
         return not self._parts
 
     @property
@@ -38,11 +38,11 @@ class LineWriter:
         self.column = self.column + len(text) if end < 0 else len(text) - end - 1
 
     def remark(self, comment: str) -> None:
-        """A comment for the end of the line."""
+        """Defer a comment to the end of the line."""
         self.waiting.append(comment)
 
     def above(self, comment: str) -> None:
-        """A comment for a line of its own, or for the end of this line if it has begun."""
+        """Write a comment on its own line, or defer it if the current line is not empty."""
         if self.at_start:
             self.add(comment)
             self.start_line(self._depth)
@@ -51,7 +51,7 @@ class LineWriter:
             self.remark(comment)
 
     def start_line(self, depth: int) -> None:
-        """Goes to the start of a line with this indentation."""
+        """Start a line indented to `depth`, ending the current line if it is not empty."""
         if self._parts:
             self._end_line(depth)
         self._depth = depth
@@ -61,19 +61,19 @@ class LineWriter:
         waiting, self.waiting = self.waiting, []
         ending = f"  {waiting.pop(0)}" if waiting else ""
         self.lines.append(INDENT * self._depth + "".join(self._parts) + ending)
-        if waiting:  # only one comment can end a line
+        if waiting:  # Only one comment can end a line.
             self.settled = False
             inner = INDENT * max(depth, self._depth)
             self.lines.extend(inner + comment for comment in waiting)
         self._parts.clear()
 
     def blank_line(self) -> None:
-        """Leaves a line free, but never two, and none at the beginning of the text."""
+        """Add a blank line, unless it would follow another or start the file."""
         if self.lines and self.lines[-1]:
             self.lines.append("")
 
     def finish(self) -> None:
-        """Ends the last line, without blank ones behind it."""
+        """End the last line and remove trailing blank lines."""
         self.start_line(0)
         while self.lines and not self.lines[-1]:
             self.lines.pop()

@@ -1,4 +1,4 @@
-"""Remarks on style and on likely slips (`soma lint`, spec 3 §10)."""
+"""Checks for style problems and likely mistakes (`soma lint`)."""
 
 from .findings import Lint
 from .report import json_report, text_report

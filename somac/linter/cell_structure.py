@@ -1,4 +1,4 @@
-"""Rules on the shape of cells: chains of ifs, helpers that anyone can call, empty handlers."""
+"""Lint rules for cell structure: `if` chains, public helpers and empty handlers."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from ..frontend.ast_walk import walk
 from ..frontend.program import handlers_of, sections
 from .findings import INFO, WARNING, Lint, LintContext
 
-CHAIN = 3  # tests of one variable from which `match` reads better (spec 3 §10)
+CHAIN = 3  # The number of tests of one variable at which `match` reads better.
 LITERALS = n.Int | n.Float | n.Str | n.Bool | n.Unit | n.Duration | n.Percent
 
 
 def if_chain(place: LintContext) -> Iterator[Lint]:
-    """`if x == 1 … else if x == 2 … else if x == 3`, or as many such ifs that all return."""
+    """Report `if x == 1 … else if x == 2 … else if x == 3`, or a run of such ifs that return."""
     inner: set[int] = set()
     for node in place.nodes:
         if isinstance(node, n.If | n.IfExpr) and id(node) not in inner:
@@ -35,7 +35,7 @@ def _else_ifs(node: n.If | n.IfExpr) -> Iterator[n.If | n.IfExpr]:
 
 
 def _runs(block: n.Block) -> Iterator[list[n.If | n.IfExpr]]:
-    """Neighbouring ifs without else that leave the handler."""
+    """Yield runs of consecutive `if` statements that return and have no `else`."""
     run: list[n.If | n.IfExpr] = []
     for statement in block.statements:
         if isinstance(statement, n.If) and statement.otherwise is None and _returns(statement.then):
@@ -53,7 +53,7 @@ def _returns(block: n.Block) -> bool:
 
 
 def _chain(tests: list[n.If | n.IfExpr]) -> Iterator[Lint]:
-    """Reports the first stretch of enough tests of one variable against literals."""
+    """Report the first run of at least `CHAIN` comparisons of one variable with literals."""
     names = [_tested(test.condition) for test in tests]
     for index, name in enumerate(names):
         stretch = 0
@@ -71,7 +71,7 @@ def _chain(tests: list[n.If | n.IfExpr]) -> Iterator[Lint]:
 
 
 def _tested(condition: n.Expr) -> str | None:
-    """The variable of `x == literal`."""
+    """Return the variable in `x == literal`, or None for any other condition."""
     if not isinstance(condition, n.Binary) or condition.op != "==":
         return None
     for side, other in (
@@ -84,7 +84,7 @@ def _tested(condition: n.Expr) -> str | None:
 
 
 def empty_handler(place: LintContext) -> Iterator[Lint]:
-    """A handler without a statement: a call of it yields `()`."""
+    """Report a handler without statements, which returns `()`."""
     handler = place.body.handler
     if handler is not None and not handler.body.statements:
         name = handler.name
@@ -98,10 +98,10 @@ def empty_handler(place: LintContext) -> Iterator[Lint]:
 
 
 def private_helper(cell: n.Cell) -> Iterator[Lint]:
-    """In a cell that routes by `request`: a public handler that `request` does not mention.
+    """In a cell that routes with `request`, report public handlers that `request` never mentions.
 
-    Every public handler answers under its own path as well. What the face declares is public on
-    purpose, and so is `run`, which the command line calls.
+    Every public handler is also served under its own path. Handlers declared in the face are public
+    on purpose, as is `run`, which the command line calls.
     """
     handlers = handlers_of(cell)
     entry = handlers.get("request")

@@ -1,4 +1,4 @@
-"""What the rules find, and what they know of the place in which they look."""
+"""The result type of lint rules and the context that they inspect."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ WARNING, INFO = "warning", "info"
 
 
 class Lint(Frozen):
-    """One remark; `severity` is "warning" or "info"."""
+    """One lint finding. `severity` is "warning" or "info"."""
 
     rule: str
     severity: str
@@ -25,7 +25,7 @@ class Lint(Frozen):
 
 
 class LintContext:
-    """One handler or timer of a cell, with what its names and calls mean."""
+    """One handler or timer of a cell, with its names and calls resolved."""
 
     def __init__(self, program: Program, body: Body) -> None:
         self.body = body
@@ -36,18 +36,18 @@ class LintContext:
         return self._resolution.nodes(self.body)
 
     def slot_call(self, node: n.Node, *methods: str) -> str | None:
-        """The slot's name when the node is `slot.method(…)` with one of these methods."""
+        """Return the slot's name if `node` is `slot.method(…)` with one of `methods`."""
         if not isinstance(node, n.Method) or node.name not in methods:
             return None
         found = self._resolution.slot(self.body, node.target)
         return found[1].name if found is not None else None
 
     def converted(self, node: n.Node, builtin: str) -> n.Node | None:
-        """What `builtin(value)`, `value |> builtin()` or `value |> builtin` is given, if the node
-        is such a call and means the builtin.
+        """Return `value` if `node` is `builtin(value)`, `value |> builtin()` or `value |> builtin`.
 
-        None, too, where the cell has a handler of that name: who wrote the call may have meant it,
-        and advice A304 tells what it reaches.
+        Return None if the call does not resolve to the builtin, or if the cell has a handler of
+        that name. The author may have meant the handler, and advice A304 reports which one is
+        called.
         """
         found = next(calls((node,)), None)
         if found is None or found[0] != builtin or len(found[1]) != 1:

@@ -1,4 +1,4 @@
-"""Rules on `to_json` and `from_json` around storage, which keeps values as they are."""
+"""Lint rules for needless `to_json` and `from_json` around slots, which store any value."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ KEEPS = [name for name, one in OPERATIONS.items() if one.name in ("set", "append
 
 
 def redundant_to_json(place: LintContext) -> Iterator[Lint]:
-    """`slot.set(k, to_json(v))`, also by a pipe: slots keep lists, maps and records."""
+    """Report `slot.set(k, to_json(v))`, also piped. Slots store lists, maps and records as is."""
     for node in place.nodes:
         slot = place.slot_call(node, *KEEPS)
         if slot is None or not isinstance(node, n.Method) or not node.args:
@@ -28,7 +28,7 @@ def redundant_to_json(place: LintContext) -> Iterator[Lint]:
 
 
 def redundant_from_json(place: LintContext) -> Iterator[Lint]:
-    """`from_json(slot.get(k))`, also by a pipe or with a default."""
+    """Report `from_json(slot.get(k))`, also piped or with a default."""
     for node in place.nodes:
         value = place.converted(node, "from_json")
         if isinstance(value, n.Binary) and value.op == "??":

@@ -1,4 +1,4 @@
-"""What `lint` prints (spec 3 §10). Pure functions of the findings."""
+"""The output formats of `soma lint`, as pure functions of the findings."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .findings import Lint
 
 
 def json_report(lints: Sequence[Lint]) -> str:
-    """`{"lints": […]}`, pretty, two blanks, keys ascending."""
+    """Return `{"lints": […]}` with two-space indentation and sorted keys."""
     rows = [
         {
             "line": lint.line,
@@ -24,7 +24,7 @@ def json_report(lints: Sequence[Lint]) -> str:
 
 
 def text_report(lints: Sequence[Lint], path: str) -> str:
-    """One remark with its suggestion after the other, then a tally."""
+    """Return each finding with its suggestion, followed by the total."""
     lines = []
     for lint in lints:
         lines.append(f"{lint.severity}: {lint.message} [{lint.rule}]")

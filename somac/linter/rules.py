@@ -1,4 +1,4 @@
-"""All rules, and the walk that applies them to the main file of a program."""
+"""The list of lint rules and the pass that applies them to a program's main file."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ CELL_RULES: tuple[Callable[[n.Cell], Iterator[Lint]], ...] = (private_helper,)
 
 
 def lint(program: Program) -> tuple[Lint, ...]:
-    """All remarks on the main file, by line."""
+    """Return all findings for the main file, sorted by line."""
     found: list[Lint] = []
     for cell in program.all_cells:
         if cell.kind not in LIVE_KINDS or cell.span.source is not program.source:

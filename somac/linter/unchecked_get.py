@@ -1,6 +1,6 @@
-"""The rule `unchecked_get`: `slot.get(k)` yields `()` for a key that is not there.
+"""The `unchecked_get` rule: `slot.get(k)` returns `()` for a missing key.
 
-A value counts as checked when anything in the handler looks whether it is there: `??`, `?`, a
+A value counts as checked if anything in the handler tests for its presence: `??`, `?`, a
 comparison, a condition, `match`, `require`, `ensure`, or `has` on the same slot.
 """
 
@@ -13,11 +13,12 @@ from ..frontend.ast_walk import walk
 from .findings import WARNING, Lint, LintContext
 
 NEEDS_A_VALUE = frozenset(["+", "-", "*", "/", "%", "<", ">", "<=", ">="])
-ANY_VALUE = frozenset(["to_string", "to_json", "type_of", "is_null", "is_unit"])  # methods
+# Methods that also accept `()`.
+ANY_VALUE = frozenset(["to_string", "to_json", "type_of", "is_null", "is_unit"])
 
 
 def unchecked_get(place: LintContext) -> Iterator[Lint]:
-    """`slot.get(k).name` or `slot.get(k) + 1`, directly or through a `let`."""
+    """Report `slot.get(k).name` or `slot.get(k) + 1`, directly or through a `let`."""
     checked = _checked_names(place)
     asked = {s for node in place.nodes if (s := place.slot_call(node, "has"))}
     needed = list(_required_values(place))
@@ -44,7 +45,7 @@ def _lint(slot: str, node: n.Node) -> Lint:
 
 
 def _required_values(place: LintContext) -> Iterator[n.Expr]:
-    """The expressions that must have a value where they stand."""
+    """Yield the expressions in positions where `()` is not acceptable."""
     for node in place.nodes:
         if isinstance(node, n.Field | n.Method):
             if node.name not in ANY_VALUE or isinstance(node, n.Field):
@@ -58,7 +59,7 @@ def _required_values(place: LintContext) -> Iterator[n.Expr]:
 
 
 def _checked_names(place: LintContext) -> set[str]:
-    """Names of which something in the handler asks whether they have a value."""
+    """Return the names that the handler tests for presence anywhere."""
     found: set[str] = set()
     for node in place.nodes:
         for question in _null_checks(node):

@@ -1,6 +1,6 @@
-"""The language server: what an editor shows and does while one writes a program.
+"""The language server (decision 035).
 
-`atlas` knows where each name of a program is declared and used; `hovering`, `completing`,
-`outline`, `actions` and `lenses` answer questions without I/O; `documents` keeps the texts that are
-open; `server` speaks the protocol (decision 035).
+`symbol_index` records where each name is declared and used. `hover`, `completion`, `outline` and
+`code_actions` compute responses without I/O. `documents` holds the open documents, and `server`
+implements the protocol.
 """

@@ -1,4 +1,4 @@
-"""Changes that an editor offers: repairs and new names."""
+"""Quick fixes and renaming."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ _MEANT = re.compile(r"did you mean '([^']+)'")
 
 @dataclass(frozen=True)
 class QuickFix:
-    """An offer: what it does, and the edits of the text."""
+    """A quick fix: its title and its edits."""
 
     title: str
     edits: tuple[Edit, ...]
 
 
 def quick_fixes(found: DocumentAnalysis) -> Iterator[tuple[QuickFix, int]]:
-    """All repairs of a text, each with the line that it is about."""
+    """Yield every quick fix for a document, with the line that it applies to."""
     for diagnostic in found.diagnostics:
         repair = _spelling_fix(diagnostic)
         if repair is not None and diagnostic.span is not None:
@@ -38,7 +38,7 @@ def quick_fixes(found: DocumentAnalysis) -> Iterator[tuple[QuickFix, int]]:
 
 
 def _spelling_fix(diagnostic: Diagnostic) -> QuickFix | None:
-    """The word that was meant, in the place of the one that stands there."""
+    """Return a fix that applies the diagnostic's "did you mean" suggestion, if it has one."""
     text = " ".join(filter(None, (diagnostic.message, diagnostic.hint, diagnostic.fix)))
     meant = _MEANT.search(text)
     if meant is None or diagnostic.span is None:
@@ -54,18 +54,18 @@ def _spelling_fix(diagnostic: Diagnostic) -> QuickFix | None:
 
 
 class CannotRename(Exception):
-    """Why a name stays; for whoever asked."""
+    """A rename is not possible. The message is shown to the user."""
 
 
 def rename(symbol_index: SymbolIndex, symbol: Symbol, new: str) -> list[tuple[Occurrence, str]]:
-    """The places that change, with their new texts. Raises CannotRename."""
+    """Return each occurrence to change, with its new text. Raises CannotRename."""
     if not NAME.match(new):
         raise CannotRename(f"'{new}' is no name: letters, digits and _")
     taken = [s for s in symbol_index.named(new, [symbol.kind]) if s.owner == symbol.owner]
     if taken:
         raise CannotRename(f"{symbol.owner} has a {symbol.kind.value} '{new}' already")
     changes = [(mention, new) for mention in symbol_index.mentions[symbol]]
-    if symbol.kind is SymbolKind.HANDLER:  # results of a stored call go by its name
+    if symbol.kind is SymbolKind.HANDLER:  # Job callbacks are named after the handler.
         for old_end, new_end in zip(
             job_callback_names(symbol.name), job_callback_names(new), strict=True
         ):

@@ -1,5 +1,8 @@
-"""What can stand where the cursor is. Nothing here needs a text that can be parsed: what is around
-the cursor is read from the text, and the names come from the last program that was understood."""
+"""Code completion.
+
+The document need not parse. The context is read from the text around the cursor, and the names come
+from the last version that parsed.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ from .documents import Document
 from .symbol_index import Symbol, SymbolIndex, SymbolKind
 
 LOOK_BACK = 4000
-"""How many characters before the cursor can matter to the kind of what is written."""
+"""The number of characters before the cursor that are examined to determine the context."""
 TYPES = ("Int", "Float", "String", "Bool", "Map", "List", "Any", "Bytes", "Request")
 SECTIONS = {
     "on": "a handler: one transaction",
@@ -46,7 +49,7 @@ _BOUND = re.compile(
 
 @dataclass(frozen=True)
 class CompletionCandidate:
-    """A word to insert. `kind` is that of a symbol, or keyword, builtin, operation, property."""
+    """A word to insert. `kind` is a symbol kind, keyword, builtin, operation or property."""
 
     word: str
     kind: str
@@ -55,7 +58,7 @@ class CompletionCandidate:
 
 
 def complete_at(document: Document, offset: int) -> list[CompletionCandidate]:
-    """What may stand at a place of a document, the nearest first."""
+    """Return the completions at `offset`, innermost scope first."""
     before = document.text[max(0, offset - LOOK_BACK) : offset]
     line = before.rpartition("\n")[2]
     found = document.understood
@@ -112,7 +115,9 @@ def _symbols(symbol_index: SymbolIndex, *kinds: SymbolKind) -> list[CompletionCa
 def _members(
     program: Program | None, symbol_index: SymbolIndex, cell: str, name: str
 ) -> list[CompletionCandidate]:
-    """Operations of a slot; else the fields that records of this type, or any, have."""
+    """Return a slot's operations, else the fields of the variable's record type or of all
+    records.
+    """
     if name not in _variables(cell) and symbol_index.named(name, [SymbolKind.SLOT]):
         operations = {operation.name: operation for operation in OPERATIONS.values()}
         return [
@@ -128,17 +133,17 @@ def _members(
     return [CompletionCandidate(word, "field", kind) for word, kind in fields.items()]
 
 
-# --- surroundings --------------------------------------------------------------------------------
+# --- Cursor context -------------------------------------------------------------------------------
 
 
 def _start_of_cell(text: str, offset: int) -> int:
-    """Where the top-level cell around a place begins: they stand at the beginning of a line."""
+    """Return the start of the enclosing top-level cell, assuming that it begins in column 0."""
     start = text.rfind("\ncell ", 0, offset) + 1
     return start if start or text.startswith("cell ") else 0
 
 
 def _variables(cell: str) -> list[str]:
-    """The names that the handler around the end of a text binds before it, the last first."""
+    """Return the names bound so far by the handler in which `cell` ends, latest first."""
     handlers = list(_HANDLER.finditer(cell))
     if not handlers:
         return []
@@ -150,13 +155,13 @@ def _variables(cell: str) -> list[str]:
 
 
 def _depth(text: str) -> int:
-    """How many braces are open, without those in strings and comments."""
+    """Return the number of open braces, ignoring strings and comments."""
     bare = re.sub(r'"(?:[^"\\\n]|\\.)*"|//[^\n]*', "", text)
     return bare.count("{") - bare.count("}")
 
 
 def _inside(before: str, word: str) -> bool:
-    """Whether the nearest block that is open begins with this word."""
+    """Return whether the innermost open block is introduced by `word`."""
     depth = 0
     for found in reversed(list(re.finditer(r"(\w+)\s*\{|\}", before))):
         depth += 1 if found[0] == "}" else -1
@@ -166,20 +171,20 @@ def _inside(before: str, word: str) -> bool:
 
 
 def _within_call(line: str) -> bool:
-    """Whether a colon belongs to an option or a text, and not to a declaration."""
+    """Return whether the line ends inside a call, where a colon does not introduce a type."""
     return "on " not in line and line.count("(") > line.count(")")
 
 
 def filter_candidates(
     proposals: Iterable[CompletionCandidate], word: str
 ) -> list[CompletionCandidate]:
-    """Those that go on with what is typed, by its beginning or its letters in order."""
+    """Return the candidates that contain the letters of `word` in order, ignoring case."""
     lower = word.lower()
     pattern = re.compile(".*".join(map(re.escape, lower)))
     return [found for found in proposals if pattern.search(found.word.lower())]
 
 
 def typed_word(text: str, offset: int) -> str:
-    """The letters before the cursor."""
+    """Return the partial word before the cursor."""
     found = _WORD.search(text[max(0, offset - 100) : offset])
     return found[0] if found else ""

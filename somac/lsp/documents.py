@@ -1,4 +1,4 @@
-"""The programs that are open in an editor, as far as they are understood."""
+"""The documents that are open in the editor, and their analyses."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .symbol_index import SymbolIndex
 
 @dataclass(frozen=True)
 class DocumentAnalysis:
-    """What a text gave: diagnostics, and a program with its atlas unless the text is broken."""
+    """The diagnostics of a document version and, if it parses, its program and symbol index."""
 
     text: str
     diagnostics: tuple[Diagnostic, ...]
@@ -27,7 +27,7 @@ class DocumentAnalysis:
 
 
 def analyze_document(path: str, text: str, unsaved: Mapping[Path, str]) -> DocumentAnalysis:
-    """Reads and checks a text; `unsaved` are texts of other files that are open, too."""
+    """Parse and check a document. `unsaved` holds the contents of the other open files."""
     loaded = load_text(text, path, unsaved)
     if loaded.program is None:
         return DocumentAnalysis(text, explain(loaded))
@@ -39,8 +39,11 @@ def analyze_document(path: str, text: str, unsaved: Mapping[Path, str]) -> Docum
 
 @dataclass
 class Document:
-    """A text that is open. `newest` is what its last study gave, `understood` the last one with a
-    program: while somebody types, the text is broken most of the time."""
+    """An open document.
+
+    `newest` is its latest analysis and `understood` the latest one that parsed. Both are kept
+    because a document rarely parses while the user is typing.
+    """
 
     path: str
     text: str
@@ -48,13 +51,13 @@ class Document:
     understood: DocumentAnalysis | None = None
 
     def take(self, found: DocumentAnalysis) -> None:
-        """Keeps a study."""
+        """Record a finished analysis."""
         self.newest = found
         if found.program is not None:
             self.understood = found
 
     @property
     def exact(self) -> DocumentAnalysis | None:
-        """The study of just this text, if there is one with a program: places in it are right."""
+        """The analysis of the current text, if it parsed. Only its offsets are reliable."""
         found = self.understood
         return found if found is not None and found.text == self.text else None

@@ -1,4 +1,4 @@
-"""What is known of the word under the cursor, as Markdown."""
+"""Hover information, in Markdown, for the word under the cursor."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _WORD = re.compile(r"\w+")
 
 
 def hover(document: Document, offset: int, proofs: VerifyReport | None = None) -> str:
-    """The text to show, empty when nothing is known."""
+    """Return the hover text at `offset`, or "" if there is none."""
     found = document.exact or document.understood
     symbol_index = SymbolIndex() if found is None else found.symbol_index
     mention = symbol_index.at(document.path, offset) if document.exact else None
@@ -35,7 +35,7 @@ def hover(document: Document, offset: int, proofs: VerifyReport | None = None) -
 
 
 def word_at(text: str, offset: int) -> str:
-    """The word that a place is in, or at the end of."""
+    """Return the word that contains `offset` or ends there."""
     start = offset
     while start and (text[start - 1].isalnum() or text[start - 1] == "_"):
         start -= 1
@@ -69,7 +69,7 @@ def _effects(program: Program, symbol: Symbol) -> list[str]:
 
 
 def _promises(program: Program, symbol: Symbol) -> list[str]:
-    """What the properties of a slot mean."""
+    """Describe the guarantees of a slot's properties."""
     infos = {info.name: info.promise for info in (*BUILT_IN, *ADDED)}
     slots = [slot for _, slot in program.slots.get(symbol.name, ())]
     return [
@@ -81,7 +81,7 @@ def _promises(program: Program, symbol: Symbol) -> list[str]:
 
 
 def _state_transitions(program: Program, symbol: Symbol) -> list[str]:
-    """Where an entity in a state comes from, and where it may go."""
+    """Describe the transitions into and out of a state."""
     for cell in program.all_cells:
         for machine in sections(cell, n.Machine):
             if machine.name == symbol.owner:
@@ -102,7 +102,7 @@ def _format_states(names: list[str]) -> str:
 
 
 def _verification_results(symbol: Symbol, proofs: VerifyReport | None) -> list[str]:
-    """What `verify` has found about a state."""
+    """Return the `verify` results for the properties that mention a state."""
     return [
         f"- {'✓' if verdict.passed else '✗'} {verdict.property}"
         for temporal in (proofs.temporal if proofs else ())

@@ -1,7 +1,7 @@
-"""When the language server looks for cyclic garbage: while nobody types.
+"""Scheduling of the language server's cyclic garbage collection for idle periods.
 
-The collector holds all threads up while it goes through the trees of a large program, for a tenth
-of a second or more. Left to itself it does so after each study, just when the next key comes.
+Collecting the syntax trees of a large program blocks all threads for 0.1 s or more. By default that
+would happen after each analysis, just as the next keystroke arrives.
 """
 
 from __future__ import annotations
@@ -10,31 +10,31 @@ import asyncio
 import gc
 
 IDLE_SECONDS = 2.0
-"""How long nobody has typed before garbage is collected."""
+"""The time without typing after which garbage is collected."""
 MOST_STUDIES = 30
-"""After so many studies it is collected anyway, which bounds the memory of who never pauses."""
+"""Garbage is also collected after this many analyses, to bound memory if typing never pauses."""
 
 
 class IdleGcScheduler:
-    """Takes the place of Python's own schedule, once `begin` has been called."""
+    """A replacement for Python's automatic garbage collection, active after `begin`."""
 
     def __init__(self) -> None:
         self._studies = 0
         self._timer: asyncio.TimerHandle | None = None
 
     def begin(self) -> None:
-        """What is loaded by now stays to the end, and need not be looked at again."""
+        """Disable automatic collection, and exempt the long-lived objects loaded so far."""
         gc.freeze()
         gc.disable()
 
     def typed(self) -> None:
-        """Somebody is at work: the pause begins anew."""
+        """Restart the idle timer after an edit."""
         if self._timer is not None:
             self._timer.cancel()
         self._timer = asyncio.get_running_loop().call_later(IDLE_SECONDS, self._collect)
 
     def analyzed(self) -> None:
-        """A study has left its garbage."""
+        """Count a finished analysis, and collect garbage if the limit is reached."""
         self._studies += 1
         if self._studies >= MOST_STUDIES:
             self._collect()

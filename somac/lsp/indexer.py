@@ -1,4 +1,4 @@
-"""Makes the atlas of a program: looks at each declaration and each body once."""
+"""Construction of a program's symbol index from its declarations and bodies."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from ..resolve.scopes import Var
 from .symbol_index import Occurrence, Symbol, SymbolIndex, SymbolKind
 
 STORED = ("_done", "_failed")
-"""What the results of a stored call `f` are called by."""
+"""The suffixes that form the names of a job's callbacks."""
 _STATE = re.compile(
     r"(?<![\w.])([A-Za-z_]\w*)(?=\s*->)|(?<=->)\s*([A-Za-z_]\w*)|initial\s*:\s*(\w+)"
 )
@@ -26,7 +26,7 @@ _NESTED = re.compile(r"\{[^{}]*\}")
 
 
 def build_symbol_index(program: Program) -> SymbolIndex:
-    """The atlas of a program."""
+    """Return the symbol index of a program."""
     return _SymbolIndexer(program).run()
 
 
@@ -43,9 +43,10 @@ class _SymbolIndexer:
         self.states: dict[tuple[int, str], Symbol] = {}
         self.variables: dict[int, Symbol] = {}
         self.originals: dict[int, Var] = {}
-        """Lambdas that assign to a variable work on a copy: to whoever reads, it is the same."""
+        """Maps a lambda's copy of a variable that it assigns to the original; both are one symbol.
+        """
         self.statuses: set[int] = set()
-        """The variables of a body that hold the state of an entity."""
+        """The variables of the current body that hold the result of `get_status`."""
 
     def run(self) -> SymbolIndex:
         for cell in self.program.all_cells:
@@ -57,7 +58,7 @@ class _SymbolIndexer:
             self._index_body(body)
         return self.symbol_index
 
-    # --- declarations ----------------------------------------------------------------------------
+    # --- Declarations -----------------------------------------------------------------------------
 
     def _declare(self, cell: n.Cell) -> None:
         kind = SymbolKind.TYPE if cell.kind == "type" else SymbolKind.CELL
@@ -88,12 +89,12 @@ class _SymbolIndexer:
         self._record_word(symbol, node.span, node.name, declares=True)
 
     def _declare_states(self, cell: n.Cell, machine: n.Machine) -> None:
-        """States stand in the drawing: beside an arrow, or behind `initial`."""
+        """Index a machine's states, which appear next to `->` or after `initial`."""
         span = machine.span
         text = span.source.text[span.start : span.end]
         head, brace, drawing = text.partition("{")
         while (flat := _NESTED.sub(lambda m: " " * len(m[0]), drawing)) != drawing:
-            drawing = flat  # guards and effects are bodies of their own
+            drawing = flat  # Guards and effects are indexed as separate bodies.
         for found in _STATE.finditer(drawing):
             group = next(number for number in (1, 2, 3) if found[number])
             name, start = found[group], found.start(group) + len(head) + len(brace) + span.start
@@ -104,7 +105,7 @@ class _SymbolIndexer:
             first = not self.symbol_index.mentions.get(symbol)
             self.symbol_index.note(Occurrence(span.source, start, start + len(name), symbol, first))
 
-    # --- what declarations name ------------------------------------------------------------------
+    # --- References in declarations ---------------------------------------------------------------
 
     def _use_types(self, cell: n.Cell) -> None:
         for node in walk(cell):
@@ -122,7 +123,7 @@ class _SymbolIndexer:
             if timer.state:
                 self._record_state(cell, timer.state, timer.span)
 
-    # --- bodies ----------------------------------------------------------------------------------
+    # --- Bodies -----------------------------------------------------------------------------------
 
     def _index_body(self, body: Body) -> None:
         scopes = self.resolution.scopes(body)
@@ -171,7 +172,7 @@ class _SymbolIndexer:
                         self._record_state(body.cell, state, pattern.span)
 
     def _is_status(self, body: Body, node: n.Node) -> bool:
-        """Whether a value is the state of an entity: asked for here, or by a `let` before."""
+        """Return whether `node` is a `get_status` call or a variable assigned from one."""
         return _is_get_status(node) or id(self.resolution.scopes(body).var(node)) in self.statuses
 
     def _record_callee(self, body: Body, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> None:
@@ -205,10 +206,10 @@ class _SymbolIndexer:
             declares = True
         self._record_word(symbol, span, var.name, declares)
 
-    # --- places ----------------------------------------------------------------------------------
+    # --- Occurrences ------------------------------------------------------------------------------
 
     def _record_word(self, symbol: Symbol, span: Span, word: str, declares: bool = False) -> None:
-        """Notes the first place in a span where the word stands alone."""
+        """Record the first whole-word match of `word` in `span` as an occurrence."""
         text = span.source.text
         pattern = re.compile(rf"(?<![\w]){re.escape(word)}(?!\w)")
         found = pattern.search(text, span.start, max(span.end, span.start + len(word)))
@@ -227,5 +228,5 @@ def _is_get_status(node: n.Node) -> bool:
 
 
 def job_callback_names(name: str) -> Iterator[str]:
-    """The handlers that get the results of a stored call."""
+    """Yield the names of the handlers that receive the results of the job `name`."""
     yield from (name + end for end in STORED)

@@ -1,4 +1,4 @@
-"""The outline of a program: its cells with what they hold."""
+"""The document outline and code lenses."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from ..resolve.handler_effects import effects
 
 @dataclass(frozen=True)
 class OutlineEntry:
-    """A line of the outline, with the lines below it."""
+    """An outline entry with its children."""
 
     name: str
     kind: str
@@ -24,7 +24,7 @@ class OutlineEntry:
 
 
 def outline(program: Program) -> list[OutlineEntry]:
-    """The cells of the main file, in order."""
+    """Return the cells of the main file, in source order."""
     return [_cell(cell) for cell in program.cells if cell.span.source is program.source]
 
 
@@ -49,7 +49,7 @@ def _child_entries(cell: n.Cell) -> tuple[OutlineEntry, ...]:
 
 
 def code_lenses(program: Program) -> list[tuple[Span, str]]:
-    """What lenses say: what each handler does, and the plan of each line that reads rows."""
+    """Return the code lenses: each handler's effects, and the query plan of each row read."""
     done = [
         (handler.span, " · ".join(effects(program, cell, handler)))
         for cell in program.live

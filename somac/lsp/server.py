@@ -1,7 +1,7 @@
-"""`soma lsp`: the Language Server Protocol on stdin and stdout, by pygls.
+"""`soma lsp`: a Language Server Protocol server on stdin and stdout, built on pygls.
 
-Texts are studied in a thread, a moment after the last key. Requests are answered meanwhile from the
-last study that could be made of a document.
+Documents are analyzed in a worker thread shortly after the last keystroke. Meanwhile, requests are
+served from the document's last successful analysis.
 """
 
 from __future__ import annotations
@@ -36,10 +36,10 @@ from .symbol_index import Occurrence
 from .verify_results import VerificationCache
 
 PAUSE_SECONDS = 0.15
-"""How long nobody has typed before a text is studied."""
+"""The time without typing after which a document is analyzed."""
 SWITCH_SECONDS = 0.0002
-"""How long the thread that studies may hold the interpreter while a request waits."""
-STACK_BYTES = 512 * 1024 * 1024  # address space: deep texts need deep recursion
+"""The longest time that the analysis thread may hold the GIL while a request waits."""
+STACK_BYTES = 512 * 1024 * 1024  # Address space only. Deep nesting needs deep recursion.
 MOST_PROPOSALS = 100
 SEVERITIES = {
     Severity.ERROR: lsp.DiagnosticSeverity.Error,
@@ -69,7 +69,7 @@ OUTLINE = {
 
 
 class SomaServer(LanguageServer):
-    """One editor's session."""
+    """The language server for one editor session."""
 
     def __init__(self) -> None:
         super().__init__("soma", __version__)
@@ -79,13 +79,13 @@ class SomaServer(LanguageServer):
         self.tidying = IdleGcScheduler()
         before = threading.stack_size(STACK_BYTES)
         self.scholar = ThreadPoolExecutor(1, "soma-study", _start_thread)
-        self.scholar.submit(int).result()  # the thread begins now, while the size holds
+        self.scholar.submit(int).result()  # Start the thread while the stack size applies.
         threading.stack_size(before)
 
-    # --- texts -----------------------------------------------------------------------------------
+    # --- Documents --------------------------------------------------------------------------------
 
     def changed(self, uri: str) -> None:
-        """Takes over the newest text of a document, and has it studied soon."""
+        """Store a document's latest text and schedule its analysis."""
         text = self.workspace.get_text_document(uri).source
         document = self.documents.get(uri)
         if document is None:
@@ -101,7 +101,7 @@ class SomaServer(LanguageServer):
         work = partial(analyze_document, document.path, document.text, self._unsaved())
         try:
             found = await asyncio.get_running_loop().run_in_executor(self.scholar, work)
-        finally:  # also one that a key has made useless
+        finally:  # A cancelled analysis leaves garbage too.
             self.tidying.analyzed()
         document.take(found)
         self.text_document_publish_diagnostics(
@@ -109,31 +109,31 @@ class SomaServer(LanguageServer):
         )
 
     def _unsaved(self) -> dict[Path, str]:
-        """What the files that are open will hold when they are saved."""
+        """Return the editor's contents of all open files, by path."""
         return {Path(other.path).resolve(): other.text for other in self.documents.values()}
 
     async def analyzed(self, uri: str) -> Document:
-        """The document once its newest text has been studied, for what needs exact places."""
+        """Return the document after its latest text is analyzed, so that offsets are exact."""
         task = self.pending.get(uri)
         if task is not None:
             await asyncio.wait([task])
         return self.documents[uri]
 
     def closed(self, uri: str) -> None:
-        """Forgets a document."""
+        """Discard a closed document and clear its diagnostics."""
         if (task := self.pending.pop(uri, None)) is not None:
             task.cancel()
         self.documents.pop(uri, None)
         self.text_document_publish_diagnostics(lsp.PublishDiagnosticsParams(uri, []))
 
-    # --- places ----------------------------------------------------------------------------------
+    # --- Positions --------------------------------------------------------------------------------
 
     def offset(self, uri: str, position: lsp.Position) -> int:
-        """The character of a position."""
+        """Convert an LSP position to a character offset."""
         return self.workspace.get_text_document(uri).offset_at_position(position)
 
     def range(self, source: Source, start: int, end: int) -> lsp.Range:
-        """A range of characters as the client counts: in UTF-16, unless it asked for others."""
+        """Convert offsets to an LSP range, in UTF-16 units unless the client chose otherwise."""
         return lsp.Range(self._position(source, start), self._position(source, end))
 
     def _position(self, source: Source, offset: int) -> lsp.Position:
@@ -143,14 +143,14 @@ class SomaServer(LanguageServer):
         return lsp.Position(line - 1, self.workspace.position_codec.client_num_units(before))
 
     def location(self, mention: Occurrence) -> lsp.Location:
-        """Where a name stands, in this file or in one that it imports."""
+        """Return the LSP location of an occurrence, which may be in an imported file."""
         return lsp.Location(
             from_fs_path(str(Path(mention.source.path).resolve())) or "",
             self.range(mention.source, mention.start, mention.end),
         )
 
     def edits(self, source: Source, edits: tuple[Edit, ...]) -> list[lsp.TextEdit]:
-        """Edits of a text in the client's form."""
+        """Convert source edits to LSP text edits."""
         return [lsp.TextEdit(self.range(source, e.start, e.end), e.text) for e in edits]
 
     def _diagnostics(self, document: Document, found: DocumentAnalysis) -> Iterator[lsp.Diagnostic]:
@@ -193,7 +193,7 @@ def typed(ls: SomaServer, params: lsp.DidChangeTextDocumentParams) -> None:
 
 @server.feature(lsp.TEXT_DOCUMENT_DID_SAVE)
 async def did_save(ls: SomaServer, params: lsp.DidSaveTextDocumentParams) -> None:
-    """Other files may import this one; and now is the time to prove."""
+    """Reanalyze the other documents, which may import this one, and verify the saved program."""
     for uri in list(ls.documents):
         if uri != params.text_document.uri:
             ls.changed(uri)
@@ -342,7 +342,7 @@ async def on_code_lens(ls: SomaServer, params: lsp.CodeLensParams) -> list[lsp.C
 
 @server.feature(lsp.TEXT_DOCUMENT_FORMATTING)
 def on_formatting(ls: SomaServer, params: lsp.DocumentFormattingParams) -> list[lsp.TextEdit]:
-    """The style of `soma fmt`; a text that is broken stays as it is."""
+    """Format the document as `soma fmt` does. A document with syntax errors is left unchanged."""
     document = ls.documents[params.text_document.uri]
     text = format_text(document.text, document.path).text
     if text is None or text == document.text:
@@ -352,8 +352,8 @@ def on_formatting(ls: SomaServer, params: lsp.DocumentFormattingParams) -> list[
 
 
 def serve() -> int:
-    """Speaks with the editor until it ends the session."""
+    """Serve the editor until it ends the session, and return the exit status."""
     server.tidying.begin()
-    # pygls closes what it writes to, and the command line flushes standard output at its end.
+    # Duplicate stdout, because pygls closes its output and the CLI flushes stdout on exit.
     server.start_io(sys.stdin.buffer, open(os.dup(sys.stdout.fileno()), "wb"))  # noqa: SIM115
     return 0

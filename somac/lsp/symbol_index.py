@@ -1,4 +1,4 @@
-"""Where each name of a program is declared, and where it is used."""
+"""The index of the declarations and uses of each name in a program."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ..frontend.source import Source
 
 
 class SymbolKind(Enum):
-    """What a name can stand for."""
+    """The kinds of thing that a name can refer to."""
 
     CELL = "cell"
     HANDLER = "handler"
@@ -27,8 +27,11 @@ class SymbolKind(Enum):
 
 @dataclass(frozen=True, eq=False)
 class Symbol:
-    """One thing that has a name. `owner` is the cell, handler or machine that it belongs to;
-    `declaration` is how it is written, on a line."""
+    """A named entity in the source.
+
+    `owner` is the cell, handler or machine that it belongs to. `declaration` is its declaration on
+    one line.
+    """
 
     kind: SymbolKind
     name: str
@@ -38,7 +41,7 @@ class Symbol:
 
 @dataclass(frozen=True)
 class Occurrence:
-    """A place where a symbol's name stands, from `start` to `end` (characters of its source)."""
+    """One occurrence of a symbol's name, between the character offsets `start` and `end`."""
 
     source: Source
     start: int
@@ -49,20 +52,20 @@ class Occurrence:
 
 @dataclass
 class SymbolIndex:
-    """All mentions of a program's names."""
+    """All occurrences of a program's symbols."""
 
     mentions: dict[Symbol, list[Occurrence]] = field(default_factory=lambda: defaultdict(list))
     _places: dict[str, list[Occurrence]] = field(default_factory=lambda: defaultdict(list))
     _sorted: bool = False
 
     def note(self, mention: Occurrence) -> None:
-        """Adds a mention; a place that is known already keeps what it was."""
+        """Add an occurrence."""
         self.mentions[mention.symbol].append(mention)
         self._places[mention.source.path].append(mention)
         self._sorted = False
 
     def at(self, path: str, offset: int) -> Occurrence | None:
-        """What stands at a place, or ends there."""
+        """Return the occurrence that contains `offset` or ends there."""
         if not self._sorted:
             for found in self._places.values():
                 found.sort(key=lambda mention: mention.start)
@@ -74,10 +77,10 @@ class SymbolIndex:
         return places[index]
 
     def named(self, name: str, kinds: Iterable[SymbolKind] = tuple(SymbolKind)) -> list[Symbol]:
-        """All that has this name, in the order in which it was found."""
+        """Return the symbols with this name and one of `kinds`, in the order of indexing."""
         wanted = set(kinds)
         return [symbol for symbol in self.mentions if symbol.name == name and symbol.kind in wanted]
 
     def declaration(self, symbol: Symbol) -> Occurrence | None:
-        """Where it is declared; None for what is only used."""
+        """Return the symbol's declaration, or None if it only has uses."""
         return next((mention for mention in self.mentions[symbol] if mention.declares), None)

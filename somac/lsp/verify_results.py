@@ -1,4 +1,4 @@
-"""What `verify` has found about the programs that were saved."""
+"""Cached `verify` results for saved documents."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from .documents import DocumentAnalysis
 
 
 class VerificationCache:
-    """The newest report of each file."""
+    """The latest verification report of each file."""
 
     def __init__(self) -> None:
         self._reports: dict[str, VerifyReport] = {}
         self._memory = ModelCache(more=precomputed_results)
 
     def of(self, path: str) -> VerifyReport | None:
-        """What is known about a program: it may be that of its last version."""
+        """Return the file's latest report, which may describe an earlier version."""
         return self._reports.get(path)
 
     def renew(self, path: str, found: DocumentAnalysis) -> None:
-        """Verifies a program that was understood, unless its manifest is wrong."""
+        """Verify the program and cache the report, unless it or its manifest failed to load."""
         manifest, diagnostics = load_manifest(path)
         if found.program is None or any(d.severity is Severity.ERROR for d in diagnostics):
             return

@@ -1,7 +1,7 @@
-"""What the names and calls of a program mean, decided once for all who read programs.
+"""Name and call resolution, computed once and shared by all passes (decision 015).
 
-`resolve(program)` answers about names, calls and slots, `CallGraph(program)` about who runs whom
-(decision 015).
+`resolve(program)` resolves names, calls and slots. `CallGraph(program)` shows which bodies run
+which.
 """
 
 from .callgraph import CallEdge, CallGraph

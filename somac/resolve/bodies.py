@@ -1,4 +1,4 @@
-"""The bodies of a cell: whatever runs as one, from a handler to the guard of an arrow."""
+"""The bodies of a cell: its units of executable code, from handlers to transition guards."""
 
 from __future__ import annotations
 
@@ -16,9 +16,11 @@ INVARIANT_NAMES = ("_slot_len", "_slot_name", "_key")
 
 
 class Body(Frozen):
-    """One body. `kind` is "handler", "every", "after", "guard", "effect", "invariant", "rule",
-    "assert" or "property"; `name` is what reports call it; `params` are the variables that it
-    begins with."""
+    """One unit of executable code.
+
+    `kind` is "handler", "every", "after", "guard", "effect", "invariant", "rule", "assert" or
+    "property". `name` is used in reports. `params` are the variables bound on entry.
+    """
 
     cell: n.Cell
     kind: str
@@ -29,44 +31,44 @@ class Body(Frozen):
 
     @property
     def block(self) -> n.Block:
-        """The statements of a body that has some: a handler's, a timer's or an effect's."""
+        """The statements of a handler, timer or effect."""
         assert isinstance(self.root, n.Block)
         return self.root
 
     @property
     def least(self) -> int:
-        """How many arguments a call has at least."""
+        """The minimum number of arguments."""
         return len(self.params) if self.handler is None else self.handler.least
 
     def takes(self, count: int) -> bool:
-        """Whether a call may have so many arguments."""
+        """Return whether a call may pass `count` arguments."""
         return self.least <= count <= len(self.params)
 
     @property
     def native(self) -> bool:
-        """Whether it is a `[native]` handler's, with rules of its own (core §6)."""
+        """Whether this is a `[native]` handler, which has its own scoping rules and builtins."""
         return self.handler is not None and "native" in self.handler.annotations
 
 
 def handler_bodies(cell: n.Cell) -> list[Body]:
-    """The handlers of a cell, in order of first declaration; of two with one name the last runs."""
+    """Return the handlers in order of first declaration. The last of a duplicate name wins."""
     return [handler_body(cell, handler) for handler in handlers_of(cell).values()]
 
 
 def handler_body(cell: n.Cell, handler: n.Handler) -> Body:
-    """The body of one handler."""
+    """Return the body of a handler."""
     params = tuple(p.name for p in handler.params)
     return Body(cell, "handler", handler.name, handler.body, params, handler)
 
 
 def statement_bodies(cell: n.Cell) -> list[Body]:
-    """What a cell does: handlers, then timers, then effects, each in source order."""
+    """Return the cell's handlers, then its timers, then its effects, each in source order."""
     effects = (body for body in _transition_bodies(cell) if body.kind == "effect")
     return [*handler_bodies(cell), *_timers(cell), *effects]
 
 
 def all_bodies(cell: n.Cell) -> Iterator[Body]:
-    """Everything of a cell that runs, each in source order; interior cells have their own."""
+    """Yield all bodies of a cell, each kind in source order, excluding its interior cells."""
     yield from handler_bodies(cell)
     yield from _timers(cell)
     yield from _transition_bodies(cell)
@@ -106,12 +108,12 @@ def _transition_bodies(cell: n.Cell) -> Iterator[Body]:
 
 
 def describe_schedule(timer: n.Every | n.After) -> str:
-    """When a timer runs, in a few words."""
+    """Return a short description of a timer's schedule."""
     if isinstance(timer, n.Every) and timer.calendar is not None:
         return calendar_text(timer.calendar)
     place = f" in {timer.state}" if isinstance(timer, n.After) and timer.state else ""
     milliseconds = timer.milliseconds
-    days = 86_400_000 if place else 0  # reports have always called a day of the others 24h
+    days = 86_400_000 if place else 0  # For compatibility, only state timeouts use "d".
     for size, unit in ((days, "d"), (3_600_000, "h"), (60_000, "min"), (1000, "s")):
         if milliseconds and size and milliseconds % size == 0:
             return f"{milliseconds // size}{unit}{place}"

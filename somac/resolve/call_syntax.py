@@ -1,4 +1,4 @@
-"""How calls are written: plain and piped, with what is literal among their arguments."""
+"""Helpers for the syntax of plain and piped calls and their literal arguments."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from ..frontend import nodes as n
 from ..frontend.builtins import IRREVOCABLE
 
 READING = frozenset({"GET", "HEAD", "OPTIONS"})
-"""Methods of HTTP that ask and change nothing."""
+"""The safe (read-only) HTTP methods."""
 
 
 def calls(nodes: Iterable[n.Node]) -> Iterator[tuple[str, tuple[n.Expr, ...], n.Node]]:
-    """Plain and piped calls: name, arguments (the piped value first), and where."""
+    """Yield (name, arguments, callee node) for each call. A piped value is the first argument."""
     piped: set[int] = set()
     for node in nodes:
         if isinstance(node, n.Pipe):
@@ -26,7 +26,7 @@ def calls(nodes: Iterable[n.Node]) -> Iterator[tuple[str, tuple[n.Expr, ...], n.
 
 
 def pipe_parts(node: n.Pipe) -> tuple[n.Node, str, tuple[n.Expr, ...]] | None:
-    """Callee node, its name and all arguments of a pipe; None when the right side is no call."""
+    """Return a pipe's callee node, name and arguments, or None if its right side is not a call."""
     if isinstance(node.right, n.Call):
         return node.right, node.right.name, (node.left, *node.right.args)
     if isinstance(node.right, n.Name):
@@ -35,29 +35,29 @@ def pipe_parts(node: n.Pipe) -> tuple[n.Node, str, tuple[n.Expr, ...]] | None:
 
 
 def is_piped(node: n.Node, args: Sequence[n.Node]) -> bool:
-    """Whether a call with these arguments got its first one by a pipe. `node` carries its name."""
+    """Return whether the first of `args` was piped in. `node` is the callee node."""
     return not isinstance(node, n.Call) or len(node.args) < len(args)
 
 
 def is_irrevocable(name: str, args: Sequence[n.Node]) -> bool:
-    """Whether a call of a builtin may do something outside of the program that stays done."""
+    """Return whether a builtin call may have an external effect that cannot be rolled back."""
     if name == "http_request" and args:
         return (literal_string(args[0]) or "").upper() not in READING
     return name in IRREVOCABLE
 
 
 def literal_string(node: n.Node) -> str | None:
-    """The text of a string literal without holes."""
+    """Return the value of a string literal without interpolations, or else None."""
     return node.value if isinstance(node, n.Str) and is_plain(node) else None
 
 
 def is_plain(text: n.Str) -> bool:
-    """Whether a string has no holes."""
+    """Return whether a string literal has no interpolations."""
     return not any(isinstance(part, n.Hole) for part in text.parts)
 
 
 def options(args: tuple[n.Node, ...]) -> dict[str, n.Node]:
-    """The literal keys of a last argument `map("key", value, …)`."""
+    """Return the entries with literal keys of a final `map("key", value, …)` argument."""
     last = args[-1] if args else None
     if not isinstance(last, n.Call) or last.name != "map":
         return {}

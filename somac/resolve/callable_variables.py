@@ -1,4 +1,4 @@
-"""Which variables may hold a function. Those that cannot leave the name of a late builtin to it."""
+"""Detection of variables that may hold a function. Only these shadow a late builtin."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _TYPES = frozenset({"Int", "Float", "String", "Bool", "Bytes", "List", "Map"})
 
 
 def may_hold_function(body: Body, nodes: Sequence[n.Node], name: str) -> bool:
-    """Whether a variable of that name may hold one, somewhere in a body with these nodes."""
+    """Return whether a variable called `name` may hold a function anywhere in the body."""
     params = () if body.handler is None else body.handler.params
     return any(param.name == name and param.type.name not in _TYPES for param in params) or any(
         _binds_function(node, name) for node in nodes
@@ -29,8 +29,11 @@ def _binds_function(node: n.Node, name: str) -> bool:
 
 
 def _is_value(value: n.Expr, name: str) -> bool:
-    """Whether an expression never gives a function. No program of before the builtin `name` could
-    call it: what `let name = name(…)` keeps is its result."""
+    """Return whether an expression never evaluates to a function.
+
+    A program that predates the builtin `name` could not call it, so `let name = name(…)` stores the
+    builtin's result.
+    """
     if isinstance(value, n.Pipe):
         value = value.right
     if isinstance(value, n.Call):

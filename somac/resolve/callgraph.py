@@ -1,8 +1,8 @@
-"""Who runs whom: the steps from one body of a program to others, without running anything.
+"""The static call graph between the bodies of a program.
 
-Handlers call each other by name, by `delegate` and by `emit`. They also run what nobody writes down
-as a call: a transition runs the guards and effects of the arrows that it may take, and a write to a
-slot runs the invariants of its block.
+Handlers call each other by name, by `delegate` and by `emit`. There are also implicit calls:
+`transition` runs the guards and effects of the transitions that it may take, and a write to a slot
+runs the invariants of its memory block.
 """
 
 from __future__ import annotations
@@ -20,8 +20,10 @@ from .name_resolution import BuiltinCall, HandlerCall, resolve
 
 
 class CallEdge(Frozen):
-    """`caller` runs `callee` at a node, with these arguments. `way` is "call", "delegate", "emit",
-    "transition" or "invariant"; the last two have no arguments of the program's."""
+    """A call from `caller` to `callee` at `node`.
+
+    `way` is "call", "delegate", "emit", "transition" or "invariant". The last two have no `args`.
+    """
 
     caller: Body
     callee: Body
@@ -31,7 +33,7 @@ class CallEdge(Frozen):
 
 
 class CallGraph:
-    """The steps between the bodies of one program."""
+    """The call graph of one program."""
 
     def __init__(self, program: Program) -> None:
         self.program = program
@@ -40,7 +42,7 @@ class CallGraph:
         for cell in program.all_cells:
             for body in all_bodies(cell):
                 self._by_root[id(body.root)] = body
-        self._callees: dict[int, tuple[Body, ...]] = {}  # by id of the root, once asked for
+        self._callees: dict[int, tuple[Body, ...]] = {}  # Lazy cache, by id of the body's root.
 
     @property
     def bodies(self) -> tuple[Body, ...]:
@@ -48,12 +50,12 @@ class CallGraph:
         return tuple(self._by_root.values())
 
     def steps(self, body: Body) -> Iterator[CallEdge]:
-        """All that a body may run by itself."""
+        """Yield the edges to everything that `body` may call directly."""
         for node in self.resolution.nodes(body):
             yield from self.edges_at(body, node)
 
     def edges_at(self, body: Body, node: n.Node) -> Iterator[CallEdge]:
-        """What one node of a body may run by itself, apart from the nodes below it."""
+        """Yield the edges that start at `node`, excluding those of its descendants."""
         if isinstance(node, n.Call):
             if id(node) not in self.resolution.scopes(body).piped:
                 yield from self._called(body, node, node.name, node.args)
@@ -68,7 +70,7 @@ class CallGraph:
                 yield CallEdge(body, self._by_root[id(rule)], node, "invariant")
 
     def returns(self, body: Body, part: n.Node) -> bool:
-        """Whether a part of a body may run the body again, be it by others."""
+        """Return whether `part` may call `body` again, directly or indirectly."""
         pending = [step.callee for node in walk(part) for step in self.edges_at(body, node)]
         seen = {id(callee.root) for callee in pending}
         while pending:
@@ -99,14 +101,14 @@ class CallGraph:
                 yield CallEdge(body, callee, node, name, given)
 
     def run_by_builtin(self, body: Body, name: str, args: Sequence[n.Node]) -> Iterator[Body]:
-        """The bodies that a builtin may run: `delegate` and `transition` run some."""
+        """Yield the bodies that a builtin may run. Only `delegate` and `transition` run any."""
         if name == "delegate":
             yield from self.resolution.delegates(body.cell, args)
         elif name == "transition" and len(args) >= 2:
             yield from (self._by_root[id(part)] for part in self._transition_nodes(body, args[1]))
 
     def _transition_nodes(self, body: Body, target: n.Node) -> Iterator[n.Node]:
-        """Guards and effects of the arrows that a transition can take, whatever the state is."""
+        """Yield the guards and effects of the transitions to `target`, from any state."""
         owner = self.resolution.machine_cell(body.cell)
         machines = sections(owner, n.Machine) if owner is not None else ()
         state = self.resolution.state(body, target)
@@ -118,7 +120,7 @@ class CallGraph:
                     yield from (part for part in (arrow.guard, arrow.effect) if part is not None)
 
     def _invariants(self, body: Body, target: n.Node) -> Sequence[n.Node]:
-        """The invariants that a write to a slot is held against."""
+        """Return the invariants that are checked on a write to the slot `target`."""
         found = self.resolution.slot(body, target)
         for memory in sections(found[0], n.Memory) if found is not None else ():
             if found is not None and any(slot is found[1] for slot in memory.slots):
@@ -127,7 +129,10 @@ class CallGraph:
 
 
 def machines_with(machines: Sequence[n.Machine], state: str) -> tuple[n.Machine, ...]:
-    """The machine of a cell on which a transition to a state acts: the first that has it (§2.3)."""
+    """Return the machine that a transition to `state` acts on, as a tuple.
+
+    This is the first machine that has the state, or else the first machine.
+    """
     having = (m for m in machines if state == m.initial or _names(m, state))
     return tuple(machines[:1]) if (found := next(having, None)) is None else (found,)
 

@@ -1,4 +1,4 @@
-"""Where an `each` stands: a handler that has one is several transactions (decision 020)."""
+"""Detection of `each` loops, which split a handler into several transactions (decision 020)."""
 
 from __future__ import annotations
 
@@ -9,18 +9,20 @@ from ..frontend.ast_walk import walk
 
 
 def in_steps(root: n.Node) -> bool:
-    """Whether a body has an `each`."""
+    """Return whether the tree at `root` contains an `each`."""
     return has_each(walk(root))
 
 
 def has_each(nodes: Iterable[n.Node]) -> bool:
-    """Whether there is an `each` among the nodes of a body."""
+    """Return whether one of `nodes` is an `each`."""
     return n.Each in map(type, nodes)
 
 
 def tail_each_nodes(root: n.Node) -> Iterator[n.Each]:
-    """The `each` of a body after which nothing of the handler is left but their own rest: those can
-    end its transaction."""
+    """Yield the `each` nodes in tail position, which can end the handler's transaction.
+
+    Nothing follows such a node except its own continuation.
+    """
     if isinstance(root, n.Block) and root.statements:
         yield from tail_each_nodes(root.statements[-1])
     elif isinstance(root, n.Each):

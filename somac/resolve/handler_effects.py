@@ -1,4 +1,4 @@
-"""What a call of a handler does, in a few words: what it reads and writes, whom it moves."""
+"""A summary of a handler's effects: its reads, writes, transitions and jobs."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .name_resolution import HandlerCall, resolve
 
 
 def effects(program: Program, cell: n.Cell, handler: n.Handler) -> list[str]:
-    """Those of a handler and of all that it calls; empty for one that only computes."""
+    """Describe the effects of a handler and its callees. A pure handler has none."""
     reads: dict[str, None] = {}
     writes: dict[str, None] = {}
     moves: dict[str, None] = {}
@@ -33,10 +33,10 @@ def effects(program: Program, cell: n.Cell, handler: n.Handler) -> list[str]:
 
 
 def _reachable_bodies(program: Program, first: Body) -> list[Body]:
-    """A body and the handlers that it calls, each once."""
+    """Return `first` and the handlers that it calls transitively, each once."""
     resolution = resolve(program)
     found, seen = [first], {id(first.root)}
-    for body in found:  # it grows meanwhile
+    for body in found:  # The list grows during iteration.
         for name, args, node in calls(resolution.nodes(body)):
             target = resolution.call(body, node, name, args)
             if isinstance(target, HandlerCall) and id(target.body.root) not in seen:

@@ -1,7 +1,7 @@
-"""Where the holes of `markup("<p>{name}</p>")` stand in HTML, and so how their values go in.
+"""The HTML context of each interpolation in `markup("<p>{name}</p>")`, which selects its escaping.
 
-The text is read as browsers read it (WHATWG HTML, 13.2.5). Markup begins and ends between tags:
-then it can stand wherever text can, and a hole means the same wherever its markup goes.
+The template is tokenized as browsers do (WHATWG HTML, 13.2.5). It must begin and end between tags.
+It can then be embedded wherever text can, and the contexts of its interpolations do not change.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import NamedTuple
 from ..frontend import nodes as n
 
 SPACE = " \t\n\r\f"
-PLAIN_ELEMENTS = frozenset({"title", "textarea"})  # their content is text without tags
+PLAIN_ELEMENTS = frozenset({"title", "textarea"})  # Their content is text without tags.
 CLOSED_ELEMENTS = frozenset(
     {"script", "style", "xmp", "iframe", "noembed", "noframes", "plaintext"}
 )
@@ -22,11 +22,11 @@ _ADDRESSES = """
     xlink:href"""
 ADDRESSES = frozenset(_ADDRESSES.split())
 LOADING_ELEMENTS = frozenset({"base", "embed", "link", "object", "script"})
-SETTING_ELEMENTS = frozenset({"animate", "set"})  # of SVG: they write other attributes
-CODE_ATTRIBUTES = re.compile(r"on|(?:data-)?hx-on|x-|v-|@|:|_$")  # of browsers, htmx, Alpine, Vue
+SETTING_ELEMENTS = frozenset({"animate", "set"})  # SVG elements that set other attributes.
+CODE_ATTRIBUTES = re.compile(r"on|(?:data-)?hx-on|x-|v-|@|:|_$")  # DOM, htmx, Alpine, Vue
 HTMX_DATA = re.compile(
     r"(?:data-)?hx-(?:headers|request|trigger|vals|vars)$"
-)  # or code, after `js:`
+)  # These hold data, or code after `js:`.
 REQUESTS = re.compile(r"(?:(?:data-)?hx-(?:get|post|put|patch|delete)|(?:sse|ws)-connect)$")
 _CODE_SCHEME = re.compile(
     r"(?:javascript|vbscript|data(?!:image/(?:avif|gif|jpeg|png|webp)[;,])):", re.IGNORECASE
@@ -40,7 +40,7 @@ UNWRITTEN = "markup takes a text in quotes: only there can it tell what is writt
 
 
 class MarkupProblem(NamedTuple):
-    """Why a value cannot go where its hole stands, or why a text is no markup of its own."""
+    """An interpolation in an unsafe context, or a template that is not self-contained markup."""
 
     code: str
     message: str
@@ -49,14 +49,14 @@ class MarkupProblem(NamedTuple):
 
 
 class MarkupTemplate(NamedTuple):
-    """The places of the holes, by the names of their functions in `somart.std`."""
+    """The context of each interpolation, as the name of its escaping function in `somart.std`."""
 
     places: tuple[str, ...]
     problems: tuple[MarkupProblem, ...]
 
 
 def read_template(parts: Sequence[str | n.Hole]) -> MarkupTemplate:
-    """What is to be done with each hole of a text, in order."""
+    """Determine the context of each interpolation in a template, in order."""
     reader = _HtmlTokenizer()
     places: list[str] = []
     problems: list[MarkupProblem] = []
@@ -69,14 +69,14 @@ def read_template(parts: Sequence[str | n.Hole]) -> MarkupTemplate:
             places.append(found)
         else:
             problems.append(found._replace(hole=part))
-            reader.read("x")  # for what the value would have been, so that the rest reads right
+            reader.read("x")  # A stand-in for the value, so that the rest tokenizes correctly.
     if not problems and (last := reader.end()) is not None:
         problems.append(last)
     return MarkupTemplate(tuple(places), tuple(problems))
 
 
 class _HtmlTokenizer:
-    """Reads markup character by character. `state` names the method for the next one."""
+    """An incremental HTML tokenizer. `state` names the method for the next character."""
 
     def __init__(self) -> None:
         self.state = "text"
@@ -84,21 +84,21 @@ class _HtmlTokenizer:
         self.closing = False
         self.attribute = ""
         self.quote = ""
-        self.before = ""  # of a value, a comment or the content of an element: what was read
-        self.holes = 0  # in the value of an attribute
+        self.before = ""  # text read so far of the current value, comment or element content
+        self.holes = 0  # interpolations so far in the current attribute value
 
     def read(self, part: str) -> None:
         for char in part:
             getattr(self, f"_{self.state}")(char)
 
-    # --- text and tags ---
+    # --- Text and tags ----------------------------------------------------------------------------
 
     def _text(self, char: str) -> None:
         if char == "<":
             self.state = "open"
 
     def _open(self, char: str) -> None:
-        """Behind `<`."""
+        """Handle the character after `<`."""
         self.closing = char == "/"
         if char == "/":
             self.state = "close"
@@ -108,7 +108,7 @@ class _HtmlTokenizer:
             self._name_or(char, "text")
 
     def _close(self, char: str) -> None:
-        """Behind `</`."""
+        """Handle the character after `</`."""
         self._name_or(char, "declaration")
 
     def _name_or(self, char: str, other: str) -> None:
@@ -119,7 +119,7 @@ class _HtmlTokenizer:
             getattr(self, f"_{other}")(char)
 
     def _declaration(self, char: str) -> None:
-        """A doctype, or what is read as a comment up to the next `>`."""
+        """Handle a character of a doctype or bogus comment, which ends at the next `>`."""
         self.before += char
         if self.before == "--":
             self.state = "comment"
@@ -132,7 +132,7 @@ class _HtmlTokenizer:
             self.state = "text"
 
     def _tag(self, char: str) -> None:
-        """The name of a tag."""
+        """Handle a character of a tag name."""
         if char in SPACE or char in "/>":
             self.state = "between"
             self._between(char)
@@ -140,7 +140,7 @@ class _HtmlTokenizer:
             self.tag += char.lower()
 
     def _content(self, char: str) -> None:
-        """An element whose content has no tags, up to its end tag."""
+        """Handle a character of an element whose content has no tags, up to its end tag."""
         end = f"</{self.tag}"
         if self.before == end and (char in SPACE or char in "/>"):
             self.state, self.closing = "between", True
@@ -148,10 +148,10 @@ class _HtmlTokenizer:
         else:
             self.before = (self.before + char.lower())[-len(end) :]
 
-    # --- attributes ---
+    # --- Attributes -------------------------------------------------------------------------------
 
     def _between(self, char: str) -> None:
-        """Before an attribute, or behind one."""
+        """Handle a character before or after an attribute."""
         if char == ">":
             inside = not self.closing and self.tag in PLAIN_ELEMENTS | CLOSED_ELEMENTS
             self.state, self.before = "content" if inside else "text", ""
@@ -159,7 +159,7 @@ class _HtmlTokenizer:
             self.state, self.attribute = "attribute", char.lower()
 
     def _attribute(self, char: str) -> None:
-        """The name of an attribute."""
+        """Handle a character of an attribute name."""
         if char == "=":
             self.state = "value"
         elif char in SPACE:
@@ -170,14 +170,14 @@ class _HtmlTokenizer:
             self.attribute += char.lower()
 
     def _named(self, char: str) -> None:
-        """Behind the name of an attribute and a blank."""
+        """Handle a character after an attribute name and whitespace."""
         if char == "=":
             self.state = "value"
         elif char not in SPACE:
             self._ended(char)
 
     def _value(self, char: str) -> None:
-        """Behind `=`."""
+        """Handle a character after `=`."""
         self.before, self.holes = "", 0
         if char in "\"'":
             self.state, self.quote = "quoted", char
@@ -193,7 +193,7 @@ class _HtmlTokenizer:
             self.before += char
 
     def _bare(self, char: str) -> None:
-        """A value without quotes."""
+        """Handle a character of an unquoted value."""
         if char in SPACE or char == ">":
             self._ended(char)
 
@@ -201,10 +201,10 @@ class _HtmlTokenizer:
         self.state = "between"
         self._between(char)
 
-    # --- holes ---
+    # --- Interpolations ---------------------------------------------------------------------------
 
     def hole(self) -> str | MarkupProblem:
-        """The place of a hole that comes now."""
+        """Return the context of an interpolation at the current position, or why it is unsafe."""
         if self.state == "text":
             return "in_text"
         if self.state == "content":
@@ -243,8 +243,8 @@ class _HtmlTokenizer:
         return "in_attribute"
 
     def _in_address(self) -> str | MarkupProblem:
-        """How far the address has come that is being read."""
-        from html import unescape  # its table of entities is large
+        """Return the context within a URL, based on how much of it has been read."""
+        from html import unescape  # Imported lazily, as its entity table is large.
 
         before = re.sub(r"[\t\n\r]", "", unescape(self.before)).lstrip()
         if _CODE_SCHEME.match(before):
@@ -259,7 +259,7 @@ class _HtmlTokenizer:
         return "in_address"
 
     def end(self) -> MarkupProblem | None:
-        """What is wrong with a text that ends here."""
+        """Return the problem with ending the template at the current position, if any."""
         if self.state == "text":
             return None
         inside = {

@@ -1,9 +1,10 @@
-"""What pipelines over the values of a slot ask of each row, so that an index can answer them.
+"""Extraction of indexable queries from pipelines over a slot's values.
 
-`orders.values |> filter(o => o.customer == c && o.total > 5)` asks two things of fields. What can
-be asked in advance is decided here, for the generated code, for `soma explain` and for `soma
-check`: conditions at the beginning of the lambda whose other side is the same for all rows, and
-cannot be noticed to have been worked out once. The rest of a lambda is asked of the rows found.
+`orders.values |> filter(o => o.customer == c && o.total > 5)` has two column predicates. This
+module decides which predicates an index can evaluate, for the generated code, `soma explain` and
+`soma check`. They are the leading conditions of the lambda whose other operand is the same for all
+rows and can be evaluated once with no observable difference. The rest of the lambda is applied to
+the rows found.
 """
 
 from __future__ import annotations
@@ -25,24 +26,25 @@ if TYPE_CHECKING:
     from somart.model.query import Columns
 
 INDEXED = "indexed"
-"""The property of a slot that declares an index."""
+"""The slot property that declares an index."""
 
 EQUAL = "=="
 RANGES = ("<", "<=", ">", ">=")
 STATE_OF = "state of "
-"""As in `somart/model/query.py`, whose import takes longer than to check a program; a test
-holds them together."""
+"""Duplicated from `somart/model/query.py`, because importing that takes longer than checking a
+program. A test keeps the two in sync.
+"""
 
 _FILTERS = frozenset({"filter", "find", "any", "count"})
 _FEW = frozenset({"find", "any"})
-"""They stop at the first row that fits."""
+"""The filters that stop at the first matching row."""
 _FIRST = frozenset({"top", "take", "first"})
 _TURNED = {"==": "==", "<": ">", ">": "<", "<=": ">=", ">=": "<="}
 _QUIET = frozenset({"pure", "clock"})
 
 
 class ColumnPredicate(Frozen):
-    """`column op value`, with the expression of the value."""
+    """The predicate `column op value`, where `value` is an expression."""
 
     column: str
     op: str
@@ -50,9 +52,9 @@ class ColumnPredicate(Frozen):
 
 
 class SlotQuery(Frozen):
-    """What is asked of the rows of a slot where `read` stands in the program.
+    """A query for the rows of `slot` that the expression `read` reads.
 
-    `few`: who asks may stop after some rows, and changes nothing before.
+    `few` means that the consumer may stop early, and changes nothing before it does.
     """
 
     slot: FoundSlot
@@ -62,16 +64,18 @@ class SlotQuery(Frozen):
 
     @property
     def columns(self) -> Columns:
-        """Those of the index that answers it."""
+        """The columns of the index that serves the query."""
         from somart.model.query import index_columns_for
 
         return index_columns_for((asked.column, asked.op) for asked in self.conditions)
 
 
 class TopNQuery(Frozen):
-    """`… |> sort_by(order) |> top(most)`: the first rows in some order. `test` is the lambda of the
-    filter, of which the conditions say everything; `node` carries the name of the last call.
-    Without `most` it is `first()`, which gives the row itself."""
+    """A query for the first rows in some order: `… |> sort_by(order) |> top(most)`.
+
+    `test` is the filter's lambda, which `conditions` cover completely. `node` is the callee node of
+    the last call. If `most` is None the call is `first()`, which returns the row itself.
+    """
 
     slot: FoundSlot
     read: n.Node
@@ -84,7 +88,7 @@ class TopNQuery(Frozen):
 
     @property
     def columns(self) -> Columns:
-        """Those of the index that answers it."""
+        """The columns of the index that serves the query."""
         from somart.model.query import index_columns_for
 
         return index_columns_for(
@@ -93,7 +97,7 @@ class TopNQuery(Frozen):
 
 
 class GroupCountQuery(Frozen):
-    """`… |> agg(column, "column:count")`: how many rows there are of each value."""
+    """A query for the number of rows per value: `… |> agg(column, "column:count")`."""
 
     slot: FoundSlot
     read: n.Node
@@ -102,7 +106,7 @@ class GroupCountQuery(Frozen):
 
     @property
     def columns(self) -> Columns:
-        """Those of the index that answers it."""
+        """The columns of the index that serves the query."""
         return (self.column,)
 
 
@@ -110,7 +114,7 @@ Asking = SlotQuery | TopNQuery | GroupCountQuery
 
 
 class _FilteredScan(NamedTuple):
-    """`slot.values |> filter(test)`, where the conditions are all of the test."""
+    """`slot.values |> filter(test)`, where `conditions` cover `test` completely."""
 
     slot: FoundSlot
     read: n.Expr
@@ -119,7 +123,7 @@ class _FilteredScan(NamedTuple):
 
 
 class QueryAnalysis:
-    """The questions of a program."""
+    """The indexable queries of a program."""
 
     def __init__(self, resolution: Resolution) -> None:
         self.resolution = resolution
@@ -127,7 +131,7 @@ class QueryAnalysis:
         self._columns: dict[int, dict[Columns, None]] | None = None
 
     def of(self, body: Body) -> tuple[Asking, ...]:
-        """Those of one body."""
+        """Return the queries of one body."""
         found = self._known.get(id(body.root))
         if found is None:
             asks = body.cell.kind != "test" and body.kind != "guard" and not body.native
@@ -136,14 +140,12 @@ class QueryAnalysis:
         return found
 
     def late(self, body: Body) -> Iterator[tuple[n.Node, n.Expr]]:
-        """Calls that read all rows of a slot, each with a condition that would let an index help if
-        it came first."""
+        """Yield each full scan with a condition that could use an index if it came first."""
         if body.cell.kind != "test" and not body.native:
             yield from _QueryFinder(self.resolution, body).late()
 
     def indexes(self, slot: n.Slot) -> tuple[Columns, ...]:
-        """The columns of each index that a slot has: those that it declares, and what the program's
-        questions need besides."""
+        """Return the columns of a slot's indexes: the declared ones, then those queries need."""
         if self._columns is None:
             self._columns = {}
             for body in self.resolution.bodies():
@@ -153,7 +155,9 @@ class QueryAnalysis:
 
 
 def declared_indexes(slot: n.Slot) -> tuple[Columns, ...]:
-    """The indexes that a slot asks for: `[indexed(customer), indexed(customer, due)]`."""
+    """Return the indexes that a slot declares, as in `[indexed(customer), indexed(customer,
+    due)]`.
+    """
     found = []
     for prop in slot.properties:
         names = [arg.value for arg in prop.args if isinstance(arg, n.Str)]
@@ -163,8 +167,11 @@ def declared_indexes(slot: n.Slot) -> tuple[Columns, ...]:
 
 
 def index_of(asked: Asking) -> Columns:
-    """The columns of the index that answers a question: a declared one, if all of its columns are
-    to be equal to something, else one of its own."""
+    """Return the columns of the index that serves a query.
+
+    This is a declared index if the query tests all its columns for equality, or else an implicit
+    one.
+    """
     if not isinstance(asked, SlotQuery):
         return asked.columns
     from somart.model.query import best_declared_index
@@ -175,7 +182,7 @@ def index_of(asked: Asking) -> Columns:
 
 
 def analyze_queries(program: Program) -> QueryAnalysis:
-    """The questions of a program, found once."""
+    """Return the program's query analysis, which is cached on the program."""
     found = program.answers.get(QueryAnalysis)
     if not isinstance(found, QueryAnalysis):
         found = program.answers[QueryAnalysis] = QueryAnalysis(resolve(program))
@@ -183,7 +190,7 @@ def analyze_queries(program: Program) -> QueryAnalysis:
 
 
 class _QueryFinder:
-    """The search in one body."""
+    """Finder of the queries in one body."""
 
     def __init__(self, resolution: Resolution, body: Body) -> None:
         self.resolution = resolution
@@ -208,8 +215,9 @@ class _QueryFinder:
                 yield question
 
     def late(self) -> Iterator[tuple[n.Node, n.Expr]]:
-        """Filters that read all rows because a condition does not stand at the beginning of the
-        lambda, with that condition."""
+        """Yield each filter that scans all rows only because its indexable condition is not first
+        in the lambda, with that condition.
+        """
         for name, args, node in calls(self.resolution.nodes(self.body)):
             slot = self._values(args[0]) if name in _FILTERS and len(args) == 2 else None
             test = args[1] if slot is not None else None
@@ -221,7 +229,7 @@ class _QueryFinder:
                 if (condition := next(found, None)) is not None:
                     yield node, condition
 
-    # --- forms -----------------------------------------------------------------------------------
+    # --- Query forms ------------------------------------------------------------------------------
 
     def _filtered(self, name: str, args: Sequence[n.Expr], node: n.Node) -> SlotQuery | None:
         slot = self._values(args[0]) if len(args) == 2 else None
@@ -234,12 +242,12 @@ class _QueryFinder:
             return None
         conditions, _ = self._conditions(condition, test, slot)
         quiet = self._is_pure(condition)
-        if not quiet:  # it may move what comes later from one state to another
+        if not quiet:  # The lambda may change the state of later rows.
             conditions = tuple(c for c in conditions if not c.column.startswith(STATE_OF))
         return self._query(slot, args[0], conditions, few=quiet and name in _FEW)
 
     def _loop(self, node: n.For) -> SlotQuery | None:
-        """`for x in s.values { if … { …  return … } }`: nothing happens before the loop ends."""
+        """Match `for x in s.values { if … { … return … } }`, which has no effect until it exits."""
         slot = self._values(node.iterable)
         only = node.body.statements[0] if len(node.body.statements) == 1 else None
         if slot is None or not isinstance(only, n.If) or only.otherwise is not None:
@@ -276,7 +284,7 @@ class _QueryFinder:
                 return None
             slot, read, test, conditions = found
         if not (order or conditions):
-            return None  # no index helps
+            return None  # No index would help.
         return TopNQuery(slot, read, node, most, test, conditions, order, descending)
 
     def _group_count(
@@ -291,7 +299,9 @@ class _QueryFinder:
         return GroupCountQuery(slot, args[0], node, column)
 
     def _order(self, rows: n.Expr) -> tuple[n.Expr | None, str, bool]:
-        """What `sort_by` orders, and how. No rows: in a way that no index has."""
+        """Return the rows, column and direction of a `sort_by`; no rows if no index can serve
+        it.
+        """
         found = self._call(rows, "sort_by")
         if found is None:
             return rows, "", False
@@ -301,7 +311,7 @@ class _QueryFinder:
         return found[0], texts[0] or "", texts[1:] == ["desc"]
 
     def _filter(self, rows: n.Expr) -> _FilteredScan | None:
-        """A filter whose lambda consists of conditions only."""
+        """Match a filter whose lambda consists only of indexable conditions."""
         args = self._call(rows, "filter")
         if args is None or len(args) != 2:
             return None
@@ -316,7 +326,7 @@ class _QueryFinder:
         return _FilteredScan(slot, args[0], test, conditions) if complete and not states else None
 
     def _call(self, node: n.Expr, wanted: str) -> tuple[n.Expr, ...] | None:
-        """The arguments of a call of a builtin, plain or piped."""
+        """Return the arguments if `node` is a plain or piped call of the builtin `wanted`."""
         parts = pipe_parts(node) if isinstance(node, n.Pipe) else None
         if isinstance(node, n.Call):
             parts = node, node.name, node.args
@@ -328,17 +338,17 @@ class _QueryFinder:
         return isinstance(self.resolution.call(self.body, node, name, args), BuiltinCall)
 
     def _values(self, node: n.Expr) -> FoundSlot | None:
-        """The slot whose values an expression is."""
+        """Return the slot if `node` is `slot.values`."""
         if not isinstance(node, n.Field | n.Method) or node.name != "values":
             return None
         return self.resolution.slot(self.body, node.target)
 
-    # --- conditions ------------------------------------------------------------------------------
+    # --- Conditions -------------------------------------------------------------------------------
 
     def _conditions(
         self, condition: n.Expr, over: n.Lambda | n.For, slot: FoundSlot
     ) -> tuple[tuple[ColumnPredicate, ...], bool]:
-        """The conditions with which a lambda begins, and whether there is nothing else in it."""
+        """Return the leading indexable conditions, and whether they are the whole condition."""
         found: list[ColumnPredicate] = []
         for part in _conjuncts(condition):
             asked = self._condition(part, over, slot)
@@ -364,7 +374,7 @@ class _QueryFinder:
         return None
 
     def _column(self, node: n.Expr, over: n.Lambda | n.For, slot: FoundSlot) -> str | None:
-        """`x.customer` or `get_status(x.id)`, of the x that a lambda or loop goes over."""
+        """Return the column for `x.customer` or `get_status(x.id)`, where `over` binds `x`."""
         if isinstance(node, n.Call) and node.name == "get_status" and len(node.args) == 1:
             own = slot[0] is self.body.cell and bool(sections(slot[0], n.Machine))
             field = self._column(node.args[0], over, slot)
@@ -377,7 +387,7 @@ class _QueryFinder:
         return node.name if var is not None and var is self.scopes.var(over) else None
 
     def _is_row_independent(self, value: n.Expr, over: n.Lambda | n.For | None) -> bool:
-        """Whether a value is the same for all rows, and working it out leaves no trace."""
+        """Return whether `value` is the same for all rows and has no side effects."""
         loop = None if over is None else self.scopes.var(over)
         for node in walk(value, self.scopes.runs):
             var = self.scopes.var(node)
@@ -392,7 +402,7 @@ class _QueryFinder:
         return True
 
     def _is_pure(self, condition: n.Expr) -> bool:
-        """Whether it changes nothing, and runs nothing that might."""
+        """Return whether `condition` neither changes anything nor calls anything that might."""
         return all(self._is_pure_node(node) for node in walk(condition, self.scopes.runs))
 
     def _is_pure_node(self, node: n.Node) -> bool:
@@ -422,7 +432,7 @@ def _is_column(name: str | None) -> bool:
 
 
 def _expression(test: n.Lambda) -> n.Expr | None:
-    """The one expression that a lambda is."""
+    """Return the lambda's body if it is a single expression."""
     body = test.body
     if not isinstance(body, n.Block):
         return body
@@ -431,7 +441,7 @@ def _expression(test: n.Lambda) -> n.Expr | None:
 
 
 def _conjuncts(condition: n.Expr) -> Iterator[n.Expr]:
-    """The parts of `a && b && c`, in the order in which they are asked."""
+    """Yield the operands of `a && b && c` in evaluation order."""
     if isinstance(condition, n.Binary) and condition.op == "&&":
         yield from _conjuncts(condition.left)
         yield from _conjuncts(condition.right)

@@ -1,4 +1,4 @@
-"""Stored calls: which handler each `later` means, and who hears what comes of it (decision 023)."""
+"""Resolution of each `later` to its job handler and callbacks (decision 023)."""
 
 from __future__ import annotations
 
@@ -12,16 +12,20 @@ from .bodies import Body
 from .name_resolution import Resolution, resolve
 
 DONE, FAILED = "_done", "_failed"
-"""What the names of the handlers end in that are told of an answer, and of the last error: as
-`somart/model/retry_policy.py` has them, which `check` does not load."""
+"""The name suffixes of the callbacks that receive a job's result and its final error. They are
+duplicated from `somart/model/retry_policy.py`, which `check` does not load.
+"""
 
 OUTSIDE = "outside"
-"""The word of handlers that run in no transaction."""
+"""The annotation of handlers that run outside any transaction."""
 
 
 class JobCall(Frozen):
-    """A `later` or `cancel` of a body. `callee` is the handler that it means, None if there is
-    none; `done` and `failed` are told of its value and of its last error, where there are such."""
+    """A `later` or `cancel` in a body.
+
+    `callee` is the job's handler, or None if there is none. `done` and `failed` are the callbacks
+    for its result and its final error, if they exist.
+    """
 
     caller: Body
     node: n.Later
@@ -31,17 +35,17 @@ class JobCall(Frozen):
 
     @property
     def cancels(self) -> bool:
-        """Whether it takes calls back."""
+        """Whether this is a `cancel`."""
         return isinstance(self.node, n.Cancel)
 
 
 def is_outside(body: Body) -> bool:
-    """Whether a body is that of an `[outside]` handler."""
+    """Return whether `body` is an `[outside]` handler."""
     return body.handler is not None and OUTSIDE in body.handler.annotations
 
 
 def job_calls(program: Program) -> tuple[JobCall, ...]:
-    """Every `later` and `cancel` of a program, body by body."""
+    """Return every `later` and `cancel` in the program, body by body."""
     resolution = resolve(program)
     return tuple(
         _job_call(resolution, body, node)
@@ -61,8 +65,10 @@ def _job_call(resolution: Resolution, body: Body, node: n.Later) -> JobCall:
 
 
 def policy_of(node: n.Later) -> dict[str, int]:
-    """What the options of a stored call say of its tries and limits, by the names of the runtime's
-    `Policy`, in ms. Those that are only counted together run one at a time."""
+    """Return a job's retry and limit options under the runtime's names, with durations in ms.
+
+    Jobs that have a concurrency key (`by`) but no explicit limit run one at a time.
+    """
     words = {option.word for option in node.options}
     policy = {"at_once": 1} if "by" in words and words.isdisjoint(("at_once", "rate")) else {}
     for option in node.options:
@@ -90,8 +96,10 @@ def _number(value: n.Expr | n.Forever) -> int:
 
 
 def job_only_handlers(program: Program) -> frozenset[int]:
-    """The handlers, by the ids of their bodies, that only stored calls run: those `[outside]`, and
-    those that are told. One that says who may call it is open to these."""
+    """Return the ids of the bodies that only jobs may run: `[outside]` handlers and callbacks.
+
+    Handlers with an access annotation are excluded, because they are open to those callers.
+    """
     return frozenset(
         id(handler.body) for handler in _job_handlers(program) if not _is_open(handler)
     )

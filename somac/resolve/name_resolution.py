@@ -1,7 +1,7 @@
-"""What the names and calls of a program mean (core §3.6, §3.8; builtins §1.3, with the mends).
+"""Resolution of the names and calls in a program.
 
-Answers are about nodes as they stand in a body: the same text can mean something else elsewhere.
-They are worked out when somebody asks, and kept.
+Results apply to a node within its body, as the same text can mean something else elsewhere. They
+are computed on demand and cached.
 """
 
 from __future__ import annotations
@@ -21,32 +21,32 @@ from .scopes import ScopeResolver, Scopes, Var
 
 
 class LocalCall(Frozen):
-    """A variable is called, which may hold a lambda."""
+    """A call of a variable, which may hold a lambda."""
 
     var: Var
 
 
 class VariantCall(Frozen):
-    """A variant with a payload is made."""
+    """The construction of a variant with a payload."""
 
     info: VariantInfo
 
 
 class BuiltinCall(Frozen):
-    """A builtin, which may be one that is left out (`supported`)."""
+    """A call of a builtin, possibly an unsupported one (see `Builtin.supported`)."""
 
     builtin: Builtin
 
 
 @dataclass(eq=False, repr=False)
 class HandlerCall:
-    """A handler, whatever the number of arguments: a wrong one is an error of the call."""
+    """A call of a handler. A wrong argument count does not affect resolution; the call fails."""
 
     body: Body
 
 
 class UnresolvedCall(Frozen):
-    """Nothing has this name: the call fails."""
+    """A call of an undefined name, which fails."""
 
     name: str
 
@@ -56,7 +56,9 @@ FoundSlot = tuple[n.Cell, n.Slot]
 
 
 def resolve(program: Program) -> Resolution:
-    """The answers about a program. Whoever asks first has them made; they stay with the program."""
+    """Return the program's `Resolution`, which is created on first use and cached on the
+    program.
+    """
     found = program.answers.get(Resolution)
     if not isinstance(found, Resolution):
         found = program.answers[Resolution] = Resolution(program)
@@ -64,7 +66,7 @@ def resolve(program: Program) -> Resolution:
 
 
 class Resolution:
-    """Answers questions about one program."""
+    """The name resolution of one program."""
 
     def __init__(self, program: Program) -> None:
         self.program = program
@@ -85,14 +87,14 @@ class Resolution:
         self._running: dict[int, tuple[n.Node, ...]] = {}
 
     def bodies(self) -> Iterator[Body]:
-        """Every body of every cell, those of interiors and test cells included."""
+        """Yield every body of every cell, including interior and test cells."""
         for cell in self.program.all_cells:
             yield from all_bodies(cell)
 
-    # --- one body --------------------------------------------------------------------------------
+    # --- Bodies -----------------------------------------------------------------------------------
 
     def scopes(self, body: Body) -> Scopes:
-        """The variables of a body."""
+        """Return the scopes and variables of a body."""
         found = self._scopes.get(id(body.root))
         if found is None:
             resolver = ScopeResolver(_BodyEnvironment(self, body), body.native)
@@ -101,7 +103,7 @@ class Resolution:
         return found
 
     def nodes(self, body: Body) -> tuple[n.Node, ...]:
-        """The nodes of a body that can run, parents first: none of a hole that stays text."""
+        """Return the body's nodes, parents first, except in interpolations that stay literal."""
         scopes = self.scopes(body)
         if not scopes.literal_holes:
             return self.written(body.root)
@@ -111,37 +113,38 @@ class Resolution:
         return found
 
     def written(self, root: n.Node) -> tuple[n.Node, ...]:
-        """All nodes of a tree, parents first. The same tree is walked once."""
+        """Return all nodes of a tree, parents first. The result is cached."""
         found = self._written.get(id(root))
         if found is None:
             found = self._written[id(root)] = tuple(walk(root))
         return found
 
-    # --- names -----------------------------------------------------------------------------------
+    # --- Names ------------------------------------------------------------------------------------
 
     def is_variable(self, body: Body, node: n.Node) -> bool:
-        """Whether a name or an assignment is about a variable, or about the Map of a slot."""
+        """Return whether a name or assignment refers to a variable, or to a slot as a Map."""
         if self.scopes(body).var(node) is not None:
             return True
         return isinstance(node, n.Name) and self.bare_slot(body, node.name) is not None
 
     def has_value(self, body: Body, name: str) -> bool:
-        """Whether a name that is no variable has a value in a body. Cells, handlers and slots are
-        no values."""
+        """Return whether a non-variable name has a value. Cells and handlers have none, and slots
+        have one only in guards.
+        """
         return name in self.program.variants or self.bare_slot(body, name) is not None
 
     def bare_slot(self, body: Body, name: str) -> FoundSlot | None:
-        """The slot whose Map a name without a dot is: only guards have such names (§2.3)."""
+        """Return the slot that a bare name reads as a Map, which only guards allow."""
         return self.find_slot(body.cell, name) if body.kind == "guard" else None
 
     def slot(self, body: Body, target: n.Node) -> FoundSlot | None:
-        """The slot that stands before a dot, unless a variable hides it (mend 3)."""
+        """Return the slot that the name before a dot refers to, unless a variable shadows it."""
         if not isinstance(target, n.Name) or self.scopes(body).var(target) is not None:
             return None
         return self.find_slot(body.cell, target.name)
 
     def find_slot(self, cell: n.Cell, name: str) -> FoundSlot | None:
-        """The slot of a name: the cell's own, then those of live cells in source order."""
+        """Look up a slot in the cell itself, then in the live cells in source order."""
         own = self._slots[id(cell)].get(name)
         if own is not None:
             return cell, own
@@ -149,7 +152,7 @@ class Resolution:
         return found[0] if found else None
 
     def state(self, body: Body, target: n.Node) -> str | None:
-        """The state that the target of a transition is for certain: a text or a unit variant."""
+        """Return a transition's target state if it is a string literal or a unit variant."""
         if not isinstance(target, n.Name):
             return literal_string(target)
         info = self.program.variants.get(target.name)
@@ -158,8 +161,11 @@ class Resolution:
         return info.decl.name
 
     def target_states(self, body: Body) -> Iterator[tuple[str, n.Node, bool]]:
-        """The states that a body's transitions name, with the calls, and whether the name has a
-        value: a capitalised one is meant to be a state even where no variant declares it."""
+        """Yield (state, call, defined) for each transition in the body that names its target.
+
+        A capitalized name counts as a state even if no variant declares it; `defined` is then
+        False.
+        """
         for name, args, node in calls(self.nodes(body)):
             if name == "transition" and len(args) >= 2:
                 state = self.state(body, args[1])
@@ -169,23 +175,23 @@ class Resolution:
                     yield getattr(args[1], "name", ""), node, False
 
     def is_undeclared_state(self, body: Body, target: n.Node) -> bool:
-        """Whether a target is written like a unit variant that no `cell type` declares."""
+        """Return whether `target` looks like a unit variant but no `cell type` declares it."""
         if not isinstance(target, n.Name) or not target.name[:1].isupper():
             return False
         return target.name not in self.program.variants and not self.is_variable(body, target)
 
-    # --- calls -----------------------------------------------------------------------------------
+    # --- Calls ------------------------------------------------------------------------------------
 
     def call(self, body: Body, node: n.Node, name: str, args: Sequence[n.Node]) -> Target:
-        """What a call means. `node` carries the name; `args` begin with the piped value, if any."""
+        """Resolve a call. `node` is the callee node, and `args` start with any piped value."""
         var = self.scopes(body).var(node)
         return LocalCall(var) if var is not None else self.function(body, node, name, args)
 
     def function(self, body: Body, node: n.Node, name: str, args: Sequence[n.Node]) -> Target:
-        """The same without regard to variables, which never hide a function.
+        """Resolve a call, ignoring variables, which never shadow a function.
 
-        After a pipe there are no variants, and none of the builtins that take no piped value: the
-        search goes on among the handlers.
+        A piped call cannot be a variant or a builtin that takes no piped value, so the lookup
+        continues among the handlers.
         """
         piped = is_piped(node, args)
         info = self.program.variants.get(name)
@@ -198,13 +204,13 @@ class Resolution:
         return HandlerCall(handler) if handler is not None else UnresolvedCall(name)
 
     def calls_handler(self, body: Body, node: n.Node) -> bool:
-        """Whether a node is a call that reaches a handler, and not the builtin of its name."""
+        """Return whether `node` is a call that resolves to a handler rather than a builtin."""
         if not isinstance(node, n.Call):
             return False
         return isinstance(self.call(body, node, node.name, node.args), HandlerCall)
 
     def handler(self, cell: n.Cell, name: str) -> Body | None:
-        """The handler that a call from a cell reaches: its own, then top-level cells' in order."""
+        """Look up a handler in `cell`, then in the top-level cells in source order."""
         own = self.own_handler(cell, name)
         if own is not None:
             return own
@@ -212,14 +218,14 @@ class Resolution:
         return self._handlers[id(found[0][0]), name] if found else None
 
     def own_handler(self, cell: n.Cell, name: str) -> Body | None:
-        """The handler of that name in a cell itself."""
+        """Look up a handler in `cell` only."""
         return self._handlers.get((id(cell), name))
 
     def _builtin(self, cell: n.Cell, name: str, args: Sequence[n.Node]) -> Builtin | None:
-        """The builtin that a call means, if it is one.
+        """Return the builtin that a call resolves to, if any.
 
-        Too few arguments, or none of them a lambda where the builtin is one only with it, leave the
-        name to handlers (builtins §1.3). Left-out builtins and late ones hide no handler.
+        The name is left to handlers if there are too few arguments, or if the builtin needs a
+        lambda and gets none. Unsupported and late builtins do not shadow handlers.
         """
         found = BUILTINS.get(name)
         if found is None or len(args) < found.min_args:
@@ -230,21 +236,21 @@ class Resolution:
         return found if plain or not self.handler(cell, name) else None
 
     def _native(self, name: str) -> Builtin | None:
-        """The builtin of `[native]` handlers."""
+        """Look up a builtin that is available in `[native]` handlers."""
         return NATIVE.get(name) or (BUILTINS.get(name) if name in NATIVE_SHARED else None)
 
     def runs_code(self, body: Body, node: n.Node, name: str, args: Sequence[n.Node]) -> bool:
-        """Whether a call may run code of the program, apart from lambdas written in the call."""
+        """Return whether a call may run program code other than its own inline lambdas."""
         target = self.call(body, node, name, args)
         if isinstance(target, BuiltinCall):
             return name == "delegate" or (name in HIGHER_ORDER and may_hold_lambda(args))
         return isinstance(target, HandlerCall | LocalCall)
 
     def update(self, body: Body, node: n.Assign) -> tuple[str, tuple[n.Expr, ...]] | None:
-        """The function and its other arguments in `x = push(x, a…)` and `x = x |> with(k, v)`,
-        statements of their own kind (builtins §1.6); None for any other assignment.
+        """Match the update statements `x = push(x, a…)` and `x = x |> with(k, v)`.
 
-        `append` exists only in such statements, and where no handler has its name.
+        Return the function and its other arguments, or None for any other assignment. `append`
+        exists only in such statements, and only if no handler has that name.
         """
         found = next(calls((node.value,)), None)
         if node.op != "=" or body.native or found is None:
@@ -255,37 +261,39 @@ class Resolution:
             return None
         if name == "append" and (piped or self.handler(body.cell, name) is not None):
             return None
-        one = len(args) == 3 or (len(args) > 3 and piped)  # a piped `with` drops further pairs
+        one = len(args) == 3 or (len(args) > 3 and piped)  # A piped `with` ignores extra pairs.
         if name in ("push", "list", "append") or (name == "with" and one):
             return name, args[1:]
         return None
 
-    # --- other cells -----------------------------------------------------------------------------
+    # --- Other cells ------------------------------------------------------------------------------
 
     def machine_cell(self, cell: n.Cell) -> n.Cell | None:
-        """Whose machines `transition` acts on: own, else the only machine of the program (§2.3)."""
+        """Return the cell that `transition` acts on: `cell`, or the owner of the only machine."""
         if sections(cell, n.Machine):
             return cell
         owners = [c for c in self.program.live for _ in sections(c, n.Machine)]
         return owners[0] if len(owners) == 1 else None
 
     def peers(self, cell: n.Cell) -> tuple[n.Cell, ...]:
-        """The cells among which the signals of a cell go round: its interior, or the top level."""
+        """Return the cells that exchange signals with `cell`: its interior block or the top
+        level.
+        """
         parent = self._parents.get(id(cell))
         if parent is None:
             return tuple(c for c in self.program.cells if c.kind != "test")
         return tuple(c for interior in sections(parent, n.Interior) for c in interior.cells)
 
     def receivers(self, cell: n.Cell, signal: str) -> list[Body]:
-        """The handlers that an `emit` from a cell runs, in order: never one of its own."""
+        """Return the handlers that an `emit` in `cell` runs, in order. Its own are excluded."""
         others = (other for other in self.peers(cell) if other is not cell)
         return [b for c in others if (b := self._handlers.get((id(c), signal))) is not None]
 
     def delegates(self, cell: n.Cell, args: Sequence[n.Node]) -> list[Body]:
-        """The handlers that `delegate(cell, handler, …)` may mean: one when both names are literal,
-        none when there is none, and all that fit when a name is computed.
+        """Return the handlers that `delegate(cell, handler, …)` may call.
 
-        A cell's interior is searched before its peers, and these before the top level.
+        There is at most one if both names are literals. A computed name matches all candidates. The
+        cell's interior is searched first, then its peers, then the top level.
         """
         if len(args) < 2:
             return []
@@ -304,12 +312,12 @@ class Resolution:
 
 
 def may_hold_lambda(args: Sequence[n.Node]) -> bool:
-    """Whether the last argument may be a lambda that was made elsewhere."""
+    """Return whether the last argument may be a lambda that was created elsewhere."""
     return len(args) > 1 and isinstance(args[-1], n.Name | n.Call | n.Field | n.Method)
 
 
 class _BodyEnvironment(Frozen):
-    """What the names of a body mean that are no variables."""
+    """Lookup of the names in a body that are not variables."""
 
     resolution: Resolution
     body: Body
@@ -325,7 +333,7 @@ class _BodyEnvironment(Frozen):
 
     def calls_variable(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
         target = self.resolution.function(self.body, node, name, args)
-        if _is_late(target):  # `let last = last(xs)` leaves `last(ys)` what it was
+        if _is_late(target):  # `let last = last(xs)` does not shadow `last(ys)`.
             return may_hold_function(self.body, self.resolution.written(self.body.root), name)
         return isinstance(target, UnresolvedCall)
 
