@@ -1,4 +1,4 @@
-"""`python -m somac` is the command `somac`."""
+"""Entry point for `python -m somac`, which is equivalent to the `somac` command."""
 
 from .cli import main
 

@@ -1,4 +1,4 @@
-"""The static rules. `check` runs all passes in the order in which the reference prints them."""
+"""Static checks. `check` runs all passes, in the order in which their diagnostics are printed."""
 
 from __future__ import annotations
 

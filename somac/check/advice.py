@@ -1,4 +1,4 @@
-"""Advice that the reference does not list (codes `A…`): on stderr, outside the tally."""
+"""Advice (codes `A…`), which is printed on stderr and not counted in the summary."""
 
 from __future__ import annotations
 
@@ -18,11 +18,12 @@ from ..resolve.name_resolution import BuiltinCall
 from .context import CheckContext, advice
 from .duplicate_declarations import duplicate_handlers
 
-TRACED = frozenset(["Transition", "Think", "ToolCall", "Approval"])  # what `trace()` lists
+# variants that `trace()` returns
+TRACED = frozenset(["Transition", "Think", "ToolCall", "Approval"])
 
 
 def advise(context: CheckContext) -> Iterator[Diagnostic]:
-    """All advice: about cells first, then about bodies in order."""
+    """Yield the advice about cells, then the advice about each body in order."""
     yield from duplicate_handlers(context.program)
     for cell in context.program.all_cells:
         yield from _handlers(cell)
@@ -78,7 +79,7 @@ def _families(context: CheckContext, body: Body, families: set[str]) -> Iterator
 
 
 def _never_false(root: n.Node) -> bool:
-    """Whether an expression gives a number, a text or a list; only `false` breaks an invariant."""
+    """Return whether an invariant evaluates to a non-Bool value. Only `false` violates one."""
     if isinstance(root, n.Field | n.Method):
         operation = OPERATIONS.get(root.name)
         return operation is not None and operation.result in ("Nat", "List", "String")

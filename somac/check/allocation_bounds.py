@@ -1,4 +1,4 @@
-"""What expressions may allocate at most, for the memory budget (§5.7)."""
+"""Upper bounds on the memory that expressions allocate, used by the memory budget check."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from ..resolve.bodies import Body
 from ..resolve.call_syntax import options
 from ..resolve.name_resolution import Resolution
 
-UNKNOWN = 10_000  # turns of a loop and bounds of the numeric library that nobody declares
+UNKNOWN = 10_000  # default for undeclared loop bounds and numeric library bounds
 KEYS_BYTES = UNKNOWN * 256
 VALUES_BYTES = UNKNOWN * 4096
 
@@ -70,7 +70,7 @@ NUMERIC: dict[str, Callable[[Bound], int]] = {
 
 
 class AllocationMeter:
-    """Adds up the cost of one handler and collects the calls that have no bound, in order."""
+    """Sums the allocations of one handler and collects its unbounded calls in order."""
 
     def __init__(self, resolution: Resolution, body: Body) -> None:
         self.resolution = resolution
@@ -78,7 +78,7 @@ class AllocationMeter:
         self.reasons: list[str] = []
 
     def cost(self, node: n.Node) -> int:
-        """Bytes; 0 for what allocates nothing of note."""
+        """Return the most bytes that `node` allocates, or 0 if the amount is negligible."""
         measure = _MEASURES.get(type(node))
         return measure(self, node) if measure is not None else self.below(node)
 
@@ -86,13 +86,13 @@ class AllocationMeter:
         return sum(self.cost(child) for child in children(node))
 
     def call(self, node: n.Call) -> int:
-        called = 0  # a handler has a peak of its own
+        called = 0  # a called handler's peak is measured separately
         if not self.resolution.calls_handler(self.body, node):
             called = self.named(node.name, node.args)
         return called + sum(self.cost(arg) for arg in node.args)
 
     def named(self, name: str, args: tuple[n.Node, ...]) -> int:
-        """The cost of a call without that of its arguments."""
+        """Return the cost of a call, excluding its arguments."""
         given = options(args)
         if name in UNBOUNDED:
             return self._unbounded(name, args, given)
@@ -157,7 +157,7 @@ class AllocationMeter:
         return self.cost(node.iterable) + turns * self.cost(node.body)
 
     def steps(self, node: n.Each) -> int:
-        """What a transaction has allocated is gone when the next one begins."""
+        """Return the peak cost of an `each`. Each transaction's memory is freed before the next."""
         step = node.size * self.cost(node.loop.body)
         return self.cost(node.iterable) + max(step, self.cost(node.following))
 
@@ -209,7 +209,7 @@ def _matrix(name: str, args: tuple[n.Node, ...]) -> int:
 
 
 def _range_length(node: n.Node) -> int | None:
-    """The length of a `range` of two literals; None when it is not known."""
+    """Return the length of a `range` with literal bounds, or None if it is unknown."""
     if isinstance(node, n.Call) and node.name == "range" and len(node.args) == 2:
         low, high = node.args
         if isinstance(low, n.Int) and isinstance(high, n.Int):

@@ -1,7 +1,7 @@
-"""How many arguments a call may have: of builtins, of operations of slots, of methods of values.
+"""Argument count checks for builtins, slot operations and methods.
 
-At run time, arguments that nothing takes are evaluated and left out. A program that gives them
-means something by them, and does not get it.
+At run time, extra arguments are evaluated and then ignored, which is never what the author
+intended.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ METHODS: dict[str, int] = {
     **dict.fromkeys(("get", "has", "split"), 1),
     **dict.fromkeys(("keys", "values", "len", "length"), 0),
 }
-"""The methods of ordinary values with their arguments; no kind has others (builtins §15)."""
+"""All methods of ordinary values, with the number of arguments that each takes."""
 
 DEFAULT = "a value in place of a missing one is written `… ?? value`"
 
@@ -28,17 +28,17 @@ INSTEAD: dict[str, str] = {
     "get": DEFAULT,
     "nth": DEFAULT,
 }
-"""What to write instead, where programs in other languages have an argument more."""
+"""Suggestions for functions that take an extra argument in other languages."""
 
 
 def describe_arity(count: int, least: int | None = None) -> str:
-    """`takes no argument`, `takes 1 argument`, `takes at most 2 arguments`."""
+    """Return a phrase such as `takes no argument` or `takes at most 2 arguments`."""
     most = "at most " if count and least is not None and least < count else ""
     return f"takes {most}{_arguments(count)}"
 
 
 def builtin_arity_error(builtin: Builtin, got: int, node: Node) -> Diagnostic | None:
-    """The finding about a call of a builtin that drops some of its arguments."""
+    """Return an error if a call to `builtin` would ignore some of its arguments."""
     name, most, pairs = builtin.name, builtin.max_args, builtin.pairs
     if most is not None and got > most:
         return too_many_arguments(
@@ -54,7 +54,7 @@ def builtin_arity_error(builtin: Builtin, got: int, node: Node) -> Diagnostic | 
 
 
 def too_few_arguments(builtin: Builtin, got: int, node: Node) -> Diagnostic:
-    """The finding about a call that is none of the builtin, for want of arguments."""
+    """Return the error for a call that has too few arguments to resolve to `builtin`."""
     name, least = builtin.name, builtin.min_args
     if builtin.lambda_only:
         what = f"{name}() takes a list and a lambda, got {_arguments(got)}"
@@ -70,13 +70,13 @@ def too_few_arguments(builtin: Builtin, got: int, node: Node) -> Diagnostic:
 def operation_arity_error(
     slot: str, written: str, operation: SlotOperation, got: int, node: Node
 ) -> Diagnostic:
-    """The finding about an operation of a slot with more arguments than it has."""
+    """Return the error for a slot operation with too many arguments."""
     takes = f"{describe_arity(operation.arguments)}, got {got}"
     return too_many_arguments(f"{slot}.{written}", operation.name, takes, node)
 
 
 def method_arity_error(name: str, got: int, node: Node) -> Diagnostic | None:
-    """The finding about a method of an ordinary value with another number of arguments."""
+    """Return an error if a method of an ordinary value gets the wrong number of arguments."""
     takes = METHODS[name]
     if got == takes:
         return None
@@ -88,7 +88,7 @@ def method_arity_error(name: str, got: int, node: Node) -> Diagnostic | None:
 
 
 def too_many_arguments(shown: str, name: str, takes: str, node: Node) -> Diagnostic:
-    """Arguments too many: `shown` is the callee as it is written, `name` what it is."""
+    """Return a too-many-arguments error. `shown` is the callee as written, `name` its real name."""
     more = f"; {INSTEAD[name]}" if name in INSTEAD else ""
     return _error(f"{shown}() {takes}", node, f"leave out the rest, which is ignored{more}")
 

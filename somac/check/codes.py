@@ -1,4 +1,4 @@
-"""The checker's codes: `E` errors, `W` warnings, `N` notes, `A` advice outside the tally."""
+"""The checker's diagnostic codes: `E` errors, `W` warnings, `N` notes and `A` advice."""
 
 from __future__ import annotations
 

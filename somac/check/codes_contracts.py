@@ -1,4 +1,4 @@
-"""The diagnostics on faces, interiors, promises, sum types, determinism and cost."""
+"""Diagnostic codes for faces, interiors, promises, sum types, determinism and cost."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The diagnostics on values in HTML."""
+"""Diagnostic codes for values interpolated into HTML."""
 
 from __future__ import annotations
 

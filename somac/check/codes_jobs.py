@@ -1,4 +1,4 @@
-"""The diagnostics on stored calls: `later`, and handlers that are `[outside]`."""
+"""Diagnostic codes for jobs: `later` and `[outside]` handlers."""
 
 from __future__ import annotations
 

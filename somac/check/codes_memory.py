@@ -1,4 +1,4 @@
-"""The diagnostics on memory properties, structure, scale and budgets."""
+"""Diagnostic codes for slot properties, cell structure, `scale` and memory budgets."""
 
 from __future__ import annotations
 

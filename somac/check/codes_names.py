@@ -1,4 +1,4 @@
-"""The diagnostics on names, calls, `[native]` handlers and the manifest, and the advice."""
+"""Diagnostic codes for names, calls, `[native]` handlers, the manifest and general advice."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The diagnostics on handlers that are functions of Python."""
+"""Diagnostic codes for handlers implemented in Python."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The diagnostics on state machines and their transitions."""
+"""Diagnostic codes for state machines and their transitions."""
 
 from __future__ import annotations
 

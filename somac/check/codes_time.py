@@ -1,4 +1,4 @@
-"""The diagnostics on times and zones."""
+"""Diagnostic codes for schedules, time zones and state timeouts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The diagnostics on declared types, records and defaults."""
+"""Diagnostic codes for declared types, records and default values."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the passes share: the program, the manifest, the property table, and cached walks."""
+"""State shared by the passes: the program, manifest, property table and cached traversals."""
 
 from __future__ import annotations
 
@@ -17,19 +17,19 @@ from .slot_properties import PropertyTable, property_table
 
 @dataclass(frozen=True)
 class CheckContext:
-    """One run of the checker."""
+    """The inputs and caches of one checker run."""
 
     program: Program
     manifest: Manifest
 
     @cached_property
     def resolution(self) -> Resolution:
-        """What the program's names and calls mean."""
+        """The resolved names and calls of the program."""
         return resolve(self.program)
 
     @cached_property
     def bodies(self) -> tuple[Body, ...]:
-        """All that runs, cell by cell, the assertions of test cells included."""
+        """All executable bodies, cell by cell, including the assertions of test cells."""
         return tuple(self.resolution.bodies())
 
     @cached_property
@@ -42,36 +42,36 @@ class CheckContext:
 
     @cached_property
     def handler_names(self) -> frozenset[str]:
-        """The handlers of all cells, those of interiors included."""
+        """The handler names of all cells, including interior cells."""
         return frozenset(h for cell in self.program.all_cells for h in handlers_of(cell))
 
     @cached_property
     def machines(self) -> tuple[n.Machine, ...]:
-        """The lifecycles of all cells, those of interiors included."""
+        """The state machines of all cells, including interior cells."""
         return tuple(m for cell in self.program.all_cells for m in sections(cell, n.Machine))
 
     @cached_property
     def slot_names(self) -> frozenset[str]:
-        """The slots of all cells, those of interiors included."""
+        """The slot names of all cells, including interior cells."""
         return frozenset(s for cell in self.program.all_cells for s in slots_of(cell))
 
     def nodes(self, root: n.Node) -> tuple[n.Node, ...]:
-        """All nodes of a tree; the same tree is walked once."""
+        """Return all nodes under `root`. The result is cached."""
         return self.resolution.written(root)
 
 
 def error(code: str, kind: str, message: str, node: n.Node, fix: str, **more: str) -> Diagnostic:
-    """A counted error at a node; `more` may hold a hint."""
+    """Return an error located at `node`. `more` may contain a hint."""
     return Diagnostic(code, Severity.ERROR, message, node.span, kind, fix=fix, **more)  # type: ignore[arg-type]
 
 
 def warning(code: str, message: str, node: n.Node, fix: str) -> Diagnostic:
-    """A warning of the reference, counted in the tally."""
+    """Return a warning that is counted in the summary."""
     return Diagnostic(code, Severity.WARNING, message, node.span, fix=fix)
 
 
 def proven(code: str, message: str, node: n.Node, notes: Sequence[str] = ()) -> Diagnostic:
-    """A `✓ …` note, which the tally leaves out."""
+    """Return a `✓ …` note, which is not counted in the summary."""
     fix = "nothing to do: this is proven"
     return Diagnostic(
         code, Severity.NOTE, message, node.span, fix=fix, notes=tuple(notes), counted=False
@@ -79,5 +79,5 @@ def proven(code: str, message: str, node: n.Node, notes: Sequence[str] = ()) -> 
 
 
 def advice(code: str, message: str, node: n.Node, fix: str, hint: str | None = None) -> Diagnostic:
-    """Advice of ours, outside the tally (codes `A…`)."""
+    """Return advice (codes `A…`), which is not counted in the summary."""
     return Diagnostic(code, Severity.WARNING, message, node.span, fix=fix, hint=hint, counted=False)

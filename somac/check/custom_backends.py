@@ -1,4 +1,4 @@
-"""Slots that a `cell backend` of the program keeps on disk (system reference §1.4)."""
+"""Detection of slots that a program's `cell backend` stores on disk."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ IN_MEMORY = (frozenset({"ephemeral"}), frozenset({"local"}), frozenset({"ephemer
 
 
 class DeclaredBackends:
-    """The match sets of a program's own backends, those on disk and those in memory."""
+    """The `matches` property sets of a program's backends, split into disk and memory."""
 
     def __init__(self, program: Program) -> None:
         self._on_disk: list[frozenset[str]] = []
@@ -32,9 +32,9 @@ class DeclaredBackends:
         ]
 
     def is_persistent(self, names: Collection[str]) -> bool:
-        """Whether a backend of the program keeps a slot with these properties on disk.
+        """Return whether a declared backend stores a slot with the properties `names` on disk.
 
-        The largest match set decides; at equal size the disk wins.
+        The largest matching set wins, and disk wins a tie.
         """
         largest = _largest(self._on_disk, names)
         return largest > 0 and largest >= _largest(self._in_memory, names)

@@ -1,6 +1,6 @@
-"""What is declared about data: the types of parameters, slots and fields, records, and defaults.
+"""Checks of declared types (of parameters, slots and fields), records and default values.
 
-A name that is no type is documentation (`Money`, `T`), unless it must have been meant to be one.
+An unknown type name (`Money`, `T`) is treated as documentation unless it is clearly a misspelling.
 """
 
 from __future__ import annotations
@@ -24,20 +24,23 @@ _ELSEWHERE = {
     **dict.fromkeys(("array", "list"), "List"),
     **dict.fromkeys(("dict", "map"), "Map"),
 }
-"""What other languages call them."""
-_SHORTEST = 3  # `Id` may be a name of its own
+"""Type names from other languages and their Soma equivalents."""
+_SHORTEST = 3  # short names such as `Id` may be intentional
 
 
 class Misspelling(NamedTuple):
-    """A type whose name must have been meant to be another one."""
+    """A misspelled type reference and the name that was probably intended."""
 
     type: n.TypeRef
     meant: str
 
 
 def misspellings(program: Program) -> Iterator[Misspelling]:
-    """The misspelt types. Only fields of records are held against the built-in types: elsewhere
-    a program may have called its documentation as it liked."""
+    """Yield the misspelled type references.
+
+    Only record fields are compared with the built-in types. Elsewhere, a program may use any name
+    as documentation.
+    """
     records = frozenset(program.records)
     if not records:
         return
@@ -55,7 +58,7 @@ def misspellings(program: Program) -> Iterator[Misspelling]:
 
 
 def _types_of(cell: n.Cell) -> Iterator[tuple[n.TypeRef, bool]]:
-    """All types that a cell declares, inner ones too, and whether they belong to a record."""
+    """Yield each type reference in `cell`, nested ones included, and whether it is in a record."""
     for section in cell.sections:
         declared: list[n.TypeRef] = []
         match section:
@@ -75,7 +78,7 @@ def _types_of(cell: n.Cell) -> Iterator[tuple[n.TypeRef, bool]]:
 
 
 def check_types(context: CheckContext) -> Iterator[Diagnostic]:
-    """Misspelt types, records that contradict themselves, and defaults of another type."""
+    """Report misspelled types, inconsistent records and defaults of the wrong type."""
     for ref, meant in misspellings(context.program):
         message = f"unknown type '{ref.name}' (did you mean '{meant}'?)"
         yield error("E184", "misspelt_type", message, ref, f"write `{meant}`")
@@ -92,7 +95,7 @@ def check_types(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _suspicious_type_names(program: Program) -> Iterator[Diagnostic]:
-    """Names outside of records that may be documentation, and are almost a built-in type."""
+    """Advise on unknown type names outside records that resemble a built-in type."""
     declared = frozenset(program.records) | {cell.name for cell in program.all_cells}
     for cell in program.all_cells:
         taken = BUILT_IN | declared | set(cell.type_params)

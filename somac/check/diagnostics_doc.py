@@ -1,5 +1,4 @@
-"""The documentation's page of diagnostics, from the catalogues: `python -m
-somac.check.diagnostics_doc`."""
+"""Generator of the diagnostics reference page. Run `python -m somac.check.diagnostics_doc`."""
 
 from __future__ import annotations
 
@@ -11,7 +10,7 @@ from ..frontend.codes import CodeInfo
 from .codes import CODES as CHECK_CODES
 
 PAGE = Path("docs") / "reference" / "diagnostics.md"
-EXAMPLE_CHARACTERS_MAX = 500  # a longer example shows a limit; its text shows nothing
+EXAMPLE_CHARACTERS_MAX = 500  # longer examples only demonstrate a size limit
 
 HEAD = """\
 # Diagnostics
@@ -26,7 +25,7 @@ Every compiler diagnostic has a code. `soma explain CODE` prints its entry from 
 
 
 def page() -> str:
-    """The text of docs/reference/diagnostics.md."""
+    """Return the contents of docs/reference/diagnostics.md."""
     infos = sorted({**FRONTEND_CODES, **CHECK_CODES}.values(), key=lambda info: info.code[1:])
     return "\n".join([HEAD, *(_entry(info) for info in infos)])
 
@@ -40,7 +39,7 @@ def _entry(info: CodeInfo) -> str:
 
 
 def main() -> int:
-    """Writes the page below the current directory."""
+    """Write the page, relative to the current directory."""
     PAGE.write_text(page(), "utf-8")
     sys.stdout.write(f"wrote {PAGE}\n")
     return 0

@@ -1,4 +1,4 @@
-"""Things declared twice in one cell: slots, signals (§4.2) and handlers (core §2.2)."""
+"""Checks for slots, signals and handlers that are declared twice in one cell."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .context import CheckContext, advice, error
 
 
 def signatures(cell: n.Cell, *kinds: str) -> Iterator[n.Signature]:
-    """The `signal`, `await` or `tool` declarations of a cell's faces, in order."""
+    """Yield the face declarations of the given kinds (`signal`, `await`, `tool`), in order."""
     for face in sections(cell, n.Face):
         for declaration in face.declarations:
             if isinstance(declaration, n.Signature) and declaration.kind in kinds:
@@ -19,7 +19,7 @@ def signatures(cell: n.Cell, *kinds: str) -> Iterator[n.Signature]:
 
 
 def check_structure(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """`duplicate memory slot`, `duplicate signal`."""
+    """Report duplicate slots and signals."""
     seen: set[str] = set()
     for memory in sections(cell, n.Memory):
         for slot in memory.slots:
@@ -38,7 +38,10 @@ def check_structure(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]
 
 
 def duplicate_handlers(program: Program) -> tuple[Diagnostic, ...]:
-    """Handlers defined twice in one cell: every command warns, the last definition wins."""
+    """Return advice for handlers defined twice in one cell. The last definition wins.
+
+    Every command prints this advice.
+    """
     found = []
     for cell in program.all_cells:
         counts: dict[str, int] = {}

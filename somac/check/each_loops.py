@@ -1,6 +1,6 @@
-"""`each`: where one may stand, what its body may do, who may call its handler (decision 020).
+"""Checks of `each` loops: their placement, their bodies and their callers (decision 020).
 
-`run` refuses a program that breaks these rules, too: what it would do is never what was meant.
+`run` also rejects a program that breaks these rules, because it could not behave as intended.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from ..resolve.name_resolution import Resolution, resolve
 from .context import CheckContext, error
 
 TRANSACTIONS = ("handler", "every", "after")
-"""What is called from outside or by the clock, and so can be several transactions."""
+"""The kinds of body that are called externally or by a timer, and so may span transactions."""
 
 _AROUND: dict[type[n.Node], str] = {
     n.For: "a loop",
@@ -31,12 +31,12 @@ _AROUND: dict[type[n.Node], str] = {
 
 
 def check_steps(context: CheckContext) -> Iterator[Diagnostic]:
-    """The rules, as a pass."""
+    """Report `step_errors` as a checker pass."""
     yield from step_errors(context.program)
 
 
 def step_errors(program: Program) -> tuple[Diagnostic, ...]:
-    """Why the `each` of a program cannot be carried out; empty when they all can."""
+    """Return the errors in the program's `each` loops."""
     resolution = resolve(program)
     bodies = [body for body in resolution.bodies() if has_each(resolution.written(body.root))]
     if not bodies:
@@ -47,14 +47,14 @@ def step_errors(program: Program) -> tuple[Diagnostic, ...]:
 
 def _body(body: Body, resolution: Resolution) -> Iterator[Diagnostic]:
     if body.native:
-        return  # refused as such
+        return  # already reported by the `[native]` check
     possible = body.kind in TRANSACTIONS
     standing = {id(node) for node in tail_each_nodes(body.root)} if possible else set()
     running = {id(node) for node in resolution.nodes(body)}
     outside = "" if possible else f"{'an' if body.kind[0] in 'aei' else 'a'} {body.kind}"
     for node, around in _with_enclosing(body.root, outside):
         if id(node) not in running:
-            continue  # in a hole that stays text
+            continue  # inside an interpolation that is left as literal text
         if id(node) not in standing:
             yield _misplaced(node, around or "an `if` or `match` that something follows")
         if not node.size:
@@ -80,7 +80,7 @@ def _misplaced(node: n.Each, around: str) -> Diagnostic:
 
 
 def _with_enclosing(node: n.Node, around: str) -> Iterator[tuple[n.Each, str]]:
-    """Each `each` below a node with what it stands in, if that keeps it from ending a handler."""
+    """Yield each `each` under `node` with the enclosing construct that forbids it, or ""."""
     if isinstance(node, n.Each):
         yield node, around
         yield from _with_enclosing(node.iterable, around)
@@ -92,11 +92,11 @@ def _with_enclosing(node: n.Node, around: str) -> Iterator[tuple[n.Each, str]]:
         yield from _with_enclosing(child, around)
 
 
-# --- a body that can run again -------------------------------------------------------------------
+# --- retry safety of the loop body ----------------------------------------------------------------
 
 
 def _unrepeatable(each: n.Each, body: Body, resolution: Resolution) -> Iterator[Diagnostic]:
-    """What would leave the step, or a trace of a run that met a conflict."""
+    """Report early exits from a step, and assignments that would survive its retry."""
     for node, word in _early_exits(each.loop.body, False):
         yield error(
             "E222",
@@ -137,8 +137,10 @@ def _early_exits(node: n.Node, in_loop: bool) -> Iterator[tuple[n.Node, str]]:
 
 
 def _calls(program: Program, several: set[int]) -> Iterator[Diagnostic]:
-    """The calls that certainly reach a handler with an `each`; `delegate` and `emit` by computed
-    names fail when they run."""
+    """Report calls that are known to reach a handler with an `each`.
+
+    `delegate` and `emit` with computed names fail at run time instead.
+    """
     graph = CallGraph(program)
     for body in graph.bodies:
         asserts = body.kind in ("assert", "property")

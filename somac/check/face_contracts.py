@@ -1,4 +1,4 @@
-"""What a face promises to the outside: handlers for its signals, tools and awaits (§4.1-4.3)."""
+"""Checks that a cell has handlers for the signals, tools and awaits that its face declares."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ KINDS_OF_AGENT = ("signal", "await", "tool")
 
 
 def check_faces(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """Missing handlers, parameter counts that differ, awaits without a handler."""
+    """Report missing handlers, mismatched parameter counts and unhandled awaits."""
     handlers = handlers_of(cell)
     kinds = KINDS_OF_AGENT if cell.kind == "agent" else ("signal", "await")
     for declared in signatures(cell, *kinds):
@@ -38,8 +38,10 @@ def check_faces(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _matches_signature(handler: n.Handler, declared: n.Signature, context: CheckContext) -> bool:
-    """Whether a handler takes what its signal declares; a `Request`, which no caller gives, may be
-    declared or not."""
+    """Return whether `handler` accepts the parameters that its signal declares.
+
+    The signal may omit a `Request` parameter, since callers do not pass it.
+    """
     count = len(declared.params)
     return handler.takes(count) or context.program.given(handler).takes(count)
 

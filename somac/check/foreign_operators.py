@@ -1,6 +1,7 @@
-"""Advice A343: signs that mean something else here. `a // 2` has a comment, `"${name}"` a dollar.
+"""Advice A343: syntax that has a different meaning in other languages.
 
-Both may be meant as they are, so `soma fix` leaves them alone.
+In Soma, `a // 2` contains a comment and `"${name}"` prints a dollar sign. Both may be intentional,
+so `soma fix` does not change them.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ _DIVISOR = r"(\)*) ?//(=?) ?([1-9][0-9]*|([a-z_]\w*)|len\((\w+)\))(?=[ \t]*(?:\n
 
 
 def check_confusable_syntax(context: CheckContext) -> Iterator[Diagnostic]:
-    """Looks only into bodies whose text has such a sign."""
+    """Report `${` and `//` where they look like foreign syntax. Bodies without them are skipped."""
     for body in context.bodies:
         span = body.root.span
         written = span.source.text[span.start : span.end]
@@ -29,7 +30,7 @@ def check_confusable_syntax(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _dollars(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    """A dollar before a text. Before a number it is that of a price."""
+    """Report `$` before an interpolated string. Before a number, it is taken as a currency sign."""
     kinds = LocalTypeInference(context, body)
     for node in context.resolution.nodes(body):
         if not isinstance(node, n.Str):
@@ -45,7 +46,7 @@ def _dollars(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
 
 
 def _quotients(context: CheckContext, body: Body) -> Iterator[Diagnostic]:
-    """A comment that is a number or a variable, behind what has no other reason for one."""
+    """Report comments that look like a divisor: a number or variable after a numeric expression."""
     kinds = LocalTypeInference(context, body)
     variables = {var.name for var in context.resolution.scopes(body).all_variables}
     divided, told = re.compile(_DIVISOR), set[int]()

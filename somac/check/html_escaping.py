@@ -1,4 +1,4 @@
-"""Values in HTML: what `markup("…")` refuses, and where `html("…")` takes them as they are."""
+"""HTML escaping checks: invalid `markup("…")` templates and unescaped data in `html("…")`."""
 
 from __future__ import annotations
 
@@ -17,17 +17,18 @@ from ..resolve.scopes import Var
 from .context import CheckContext, advice
 
 CLEAN, STORED, MIXED = range(3)
-"""What a text may hold: nothing from outside; what a slot has, which may be a whole page that the
-program has made; what a client has sent, or something stored in the midst of other text."""
+"""Taint levels. `CLEAN`: no external data. `STORED`: a value read from a slot, which may be a whole
+page that the program generated. `MIXED`: client input, or stored data embedded in another string.
+"""
 
 _NUMBERS = frozenset({"Int", "Nat", "Float", "Bool", "Unit"})
-_STATES = frozenset({"get_status", "valid_transitions"})  # whose names the program has written
+_STATES = frozenset({"get_status", "valid_transitions"})  # these return state names from the source
 _HARMLESS = frozenset({"escape_html", "markup", "html", "to_int", "to_float"}) | _STATES
 _JOINING = frozenset({"concat", "join", "render", "render_each", "replace"})
 
 
 def check_markup(context: CheckContext) -> Iterator[Diagnostic]:
-    """Errors of `markup`, and advice on `html`."""
+    """Report errors in `markup` templates and advise on unescaped data in `html` calls."""
     for body in context.bodies:
         if body.native:
             continue
@@ -70,7 +71,7 @@ def _advice(origins: _TaintAnalysis, pages: list[n.Expr]) -> Iterator[Diagnostic
 
 
 class _TaintAnalysis:
-    """Where the values of one body come from."""
+    """Tracks the taint level of the values in one body."""
 
     def __init__(self, context: CheckContext, body: Body) -> None:
         self.resolution = context.resolution
@@ -86,13 +87,13 @@ class _TaintAnalysis:
                 self.variables[var] = called
         nodes = context.resolution.nodes(body)
         before = -1
-        while before != sum(self.variables.values()):  # until nothing more is learned
+        while before != sum(self.variables.values()):  # iterate to a fixed point
             before = sum(self.variables.values())
             for node in nodes:
                 self._record_assignment(node)
 
     def _record_assignment(self, node: n.Node) -> None:
-        """What a variable may get here."""
+        """Propagate taint to the variable that `node` binds or assigns, if any."""
         if isinstance(node, n.Let | n.Assign):
             self._write(node, self.of(node.value))
         elif isinstance(node, n.For):
@@ -109,7 +110,7 @@ class _TaintAnalysis:
             self.variables[var] = max(origin, self.variables.get(var, CLEAN))
 
     def of(self, node: n.Node) -> int:
-        """What the value of an expression may hold."""
+        """Return the taint level of an expression."""
         if isinstance(node, n.Name):
             var = self.scopes.var(node)
             return CLEAN if var is None else self.variables.get(var, CLEAN)
@@ -126,11 +127,11 @@ class _TaintAnalysis:
             return MIXED if found and node.op == "+" else found
         below = list(children(node))
         if isinstance(node, n.If | n.IfExpr | n.Match):
-            below = below[1:]  # what is asked is no part of the value
+            below = below[1:]  # the condition does not flow into the result
         return max(map(self.of, below), default=CLEAN)
 
     def hole(self, node: n.Node) -> n.Hole | None:
-        """The first hole of a string with something from outside."""
+        """Return the first tainted interpolation of a string literal, or None."""
         parts = self.scopes.parts(node) if isinstance(node, n.Str) else ()
         for part in parts:
             if isinstance(part, n.Hole) and part.expr is not None and self.of(part.expr):
@@ -144,7 +145,7 @@ class _TaintAnalysis:
         return CLEAN if node.name in ("len", "length", "size") else self.of(node.target)
 
     def _call(self, node: n.Call | n.Pipe) -> int:
-        """Handlers may have escaped what they were given: nothing is said of their results."""
+        """Return the taint level of a call. Handlers may escape their input, so count as clean."""
         callee, args = _called(node)
         if callee is None:
             return CLEAN
@@ -155,7 +156,7 @@ class _TaintAnalysis:
         if target.builtin.result in _NUMBERS:
             return CLEAN
         if name in ("map", "reduce") and isinstance(args[-1], n.Lambda):
-            args = args[1:]  # of the items there is what the lambda makes of them
+            args = args[1:]  # the items reach the result only through the lambda
         found = max(map(self.of, args), default=CLEAN)
         return MIXED if found and name in _JOINING else found
 

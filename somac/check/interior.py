@@ -1,4 +1,4 @@
-"""How the cells of an `interior` fit together, by their face declarations (§4.2, §4.3)."""
+"""Checks that the cells of an `interior` have compatible face declarations."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .duplicate_declarations import signatures
 
 
 def check_interior(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """Duplicate cells, lost signals, unmatched awaits and handlers, types that differ."""
+    """Report duplicate cells, lost signals, unmatched awaits and handlers, and type mismatches."""
     for interior in sections(cell, n.Interior):
         yield from _duplicates(interior.cells)
         yield from _unhandled_signals(interior.cells)

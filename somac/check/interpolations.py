@@ -1,7 +1,7 @@
-"""The holes of strings: `"{name}"`.
+"""Checks of string interpolations such as `"{name}"`.
 
-A hole with a name that means nothing stays literal text: that is how style sheets, scripts and
-templates for `render` get through. A misspelt name looks the same, and is never meant.
+An interpolation with an undefined name is left as literal text, so that style sheets, scripts and
+`render` templates work. That would also hide misspelled names, which this pass reports.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from .context import CheckContext, advice
 from .name_errors import NameChecker, UnresolvedName, inside_try
 
 TEMPLATE_FILLERS = ("render", "render_each")
-SHORTEST = 4  # letters; shorter names are alike by chance
+SHORTEST = 4  # characters; shorter names are often similar by chance
 
 
 def check_interpolations(context: CheckContext) -> Iterator[Diagnostic]:
-    """All strings of the program; those of `[native]` handlers have no holes."""
+    """Check all string literals, except in `[native]` handlers, which do not interpolate."""
     found = [(body, context.nodes(body.root)) for body in context.bodies if not body.native]
     fills = any(name in TEMPLATE_FILLERS for _, nodes in found for name, _, _ in calls(nodes))
     for body, nodes in found:
@@ -39,7 +39,10 @@ def check_interpolations(context: CheckContext) -> Iterator[Diagnostic]:
 def _check_interpolation(
     names: NameChecker, hole: n.Hole, fills: bool, caught: bool
 ) -> Iterator[Diagnostic]:
-    """`fills` says that the program fills templates, `caught` that the string is inside `try`."""
+    """Check one interpolation.
+
+    `fills` is true if the program renders templates, and `caught` if the string is inside `try`.
+    """
     if hole.expr is None:
         if hole.error is not None and hole.text.strip():
             yield advice(
@@ -60,7 +63,7 @@ def _check_interpolation(
         )
         return
     certain = [d for d in names.judge(hole.expr, None) if d.severity is Severity.ERROR]
-    if not names.unresolved:  # it is evaluated
+    if not names.unresolved:  # the interpolation is evaluated
         yield from () if caught else certain
         return
     first = names.unresolved[0]
@@ -84,7 +87,10 @@ def _check_interpolation(
 
 
 def _late_call(names: NameChecker, expr: n.Expr) -> str | None:
-    """A builtin in a hole that came when there were programs already."""
+    """Return the name of a builtin in `expr` that interpolations do not call, or None.
+
+    These builtins were added later, and calling them would change existing programs.
+    """
     resolution, body = names.context.resolution, names.body
     for name, args, node in calls(walk(expr)):
         target = resolution.function(body, node, name, args)
@@ -94,17 +100,17 @@ def _late_call(names: NameChecker, expr: n.Expr) -> str | None:
 
 
 def _misspelt(unresolved: UnresolvedName, hole: n.Hole) -> bool:
-    """Whether the hole is a slip: `{name}` beside `names` may be text for somebody else."""
+    """Return whether the name is clearly a typo. `{name}` next to `names` may be intentional."""
     near = unresolved.near
     if near is None or len(unresolved.name) < SHORTEST:
         return False
     start = hole.span.start
-    script = "$" in hole.span.source.text[max(start - 2, 0) : start]  # a placeholder of JavaScript
+    script = "$" in hole.span.source.text[max(start - 2, 0) : start]  # a JavaScript placeholder
     return not (script or near.startswith(unresolved.name) or unresolved.name.startswith(near))
 
 
 def _templates(nodes: tuple[n.Node, ...]) -> set[int]:
-    """The holes of strings handed to `render`: they are filled later."""
+    """Return the ids of the interpolations in strings passed to `render`, which fills them in."""
     return {
         id(part)
         for name, args, _ in calls(nodes)

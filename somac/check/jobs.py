@@ -1,6 +1,6 @@
-"""`later`: what may be stored, what an `[outside]` handler may do, who hears of it (decision 023).
+"""Checks of `later`, `[outside]` handlers and job callbacks (decision 023).
 
-`run` refuses a program that breaks these rules, too: what it would do is never what was meant.
+`run` also rejects a program that breaks these rules, because it could not behave as intended.
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ from .name_errors import arity_message
 from .slot_properties import implied_properties
 
 STORING = ("handler", "every", "after", "effect")
-"""What runs in a transaction of its own or takes part in one, and may write."""
+"""The kinds of body that run in a transaction and may write, and so may enqueue jobs."""
 
 _WRITING = frozenset({"transition", "next_id", "publish", "sign_in", "sign_out"})
 
 
 def check_later(context: CheckContext) -> Iterator[Diagnostic]:
-    """The rules, as a pass."""
+    """Report `later_errors` as a checker pass."""
     yield from later_errors(context.program)
 
 
 def later_errors(program: Program) -> tuple[Diagnostic, ...]:
-    """Why stored calls of a program cannot be carried out; empty when they all can."""
+    """Return the errors that would prevent the program's jobs from running."""
     stored = job_calls(program)
     outside = [body for body in resolve(program).bodies() if is_outside(body)]
     found = [finding for call in stored for finding in _call(call, program)]
@@ -52,7 +52,7 @@ def later_errors(program: Program) -> tuple[Diagnostic, ...]:
 
 
 def advise_later(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advice on programs whose stored calls work, but perhaps not as is meant."""
+    """Advise on jobs that are valid but may not behave as intended."""
     stored = [call for call in job_calls(context.program) if not call.cancels]
     for call in {id(call.callee.root): call for call in stored if call.callee}.values():
         yield from _missing_callback(call)
@@ -67,13 +67,13 @@ def advise_later(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _missing_callback(call: JobCall) -> Iterator[Diagnostic]:
-    """Who takes one outcome of a call outside wants to go on from there, whatever comes of it."""
+    """Advise when an `[outside]` job has only one of its `_done` and `_failed` callbacks."""
     callee = call.callee
     assert callee is not None
     if not is_outside(callee) or (call.done is None) == (call.failed is None):
         return
     if call.failed is None and policy_of(call.node).get("tries") == 0:
-        return  # it never fails for good
+        return  # retried forever, so it never fails permanently
     ending, last = (FAILED, "error") if call.failed is None else (DONE, "answer")
     why = "may fail for good" if call.failed is None else "yields an answer"
     yield advice(
@@ -85,14 +85,14 @@ def _missing_callback(call: JobCall) -> Iterator[Diagnostic]:
 
 
 def _params(callee: Body) -> str:
-    """The parameters of a handler as they are written, for one that takes another after them."""
+    """Return a handler's parameter list as source text, with a trailing comma if not empty."""
     assert callee.handler is not None
     written = params_text(callee.handler.params)
     return f"{written}, " if written else ""
 
 
 def _direct_outside_calls(context: CheckContext) -> Iterator[Diagnostic]:
-    """Calls of `[outside]` handlers that take part in a transaction."""
+    """Advise on `[outside]` handlers that are called directly from a transaction."""
     graph = CallGraph(context.program) if OUTSIDE in _annotations(context.program) else None
     for body in context.bodies if graph else ():
         if is_outside(body) or body.kind not in STORING or graph is None:
@@ -115,14 +115,14 @@ def _annotations(program: Program) -> set[str]:
 
 
 def _has_persistent_slot(context: CheckContext) -> bool:
-    """Whether any slot is persistent: stored calls last then."""
+    """Return whether any slot is persistent, in which case jobs are stored on disk too."""
     slots = [slot for cell in context.program.all_cells for slot in slots_of(cell).values()]
     written = {prop.name for slot in slots for prop in slot.properties}
     implied = {name for slot in slots for name in implied_properties(slot, context.properties)}
     return "persistent" in written | implied
 
 
-# --- one stored call -----------------------------------------------------------------------------
+# --- individual `later` and `cancel` statements ---------------------------------------------------
 
 
 def _call(call: JobCall, program: Program) -> Iterator[Diagnostic]:
@@ -244,11 +244,11 @@ def _option(option: n.Option) -> Iterator[Diagnostic]:
         yield error("E251", "other", message, option, f"write it like `{known[1]}`")
 
 
-# --- who is told ---------------------------------------------------------------------------------
+# --- callbacks ------------------------------------------------------------------------------------
 
 
 def _check_callbacks(call: JobCall) -> Iterator[Diagnostic]:
-    """`charge_done(id, answer)` takes what `charge(id)` takes, and one more."""
+    """Check that the `_done` and `_failed` callbacks take the job's arguments plus one."""
     callee = call.callee
     assert callee is not None
     for body, last in ((call.done, "answer: Map"), (call.failed, "error: Map")):
@@ -264,11 +264,11 @@ def _check_callbacks(call: JobCall) -> Iterator[Diagnostic]:
         )
 
 
-# --- what an outside handler may do --------------------------------------------------------------
+# --- restrictions on `[outside]` handlers ---------------------------------------------------------
 
 
 def _outside_writes(body: Body, graph: CallGraph) -> Iterator[Diagnostic]:
-    """The first thing that an `[outside]` handler writes, by itself or by whom it calls."""
+    """Report the first write by an `[outside]` handler, either direct or through a callee."""
     seen = {id(body.root)}
     queue: list[tuple[Body, CallEdge | None]] = [(body, None)]
     for current, first in queue:
