@@ -1,5 +1,7 @@
-"""Whether what is written out in a program fits a declared type. Only what is certain counts: a
-value that is computed may be anything."""
+"""Checks of literals against declared types.
+
+Only definite mismatches are reported. A computed value may have any type.
+"""
 
 from __future__ import annotations
 
@@ -25,11 +27,11 @@ _LITERALS: dict[type[n.Node], str] = {
     n.Unit: "()",
 }
 _ALSO = {"BigInt": ("Int",), "Float": ("Int",)}
-"""What may stand for a type besides itself."""
+"""The other types that each type accepts."""
 
 
 class TypeMismatch(NamedTuple):
-    """Something that does not fit, and where."""
+    """A type mismatch, with its location and suggested fix."""
 
     node: n.Node
     message: str
@@ -37,12 +39,12 @@ class TypeMismatch(NamedTuple):
 
 
 def is_checked(ref: n.TypeRef, program: Program) -> bool:
-    """Whether values are held against a type: other names are documentation."""
+    """Return whether values are validated against this type. Other names are documentation."""
     return ref.name in BUILT_IN or ref.name in program.records
 
 
 def type_mismatches(wanted: n.TypeRef, value: n.Node, program: Program) -> Iterator[TypeMismatch]:
-    """What of a value certainly does not fit a type."""
+    """Yield the parts of `value` that definitely do not match the type `wanted`."""
     if isinstance(value, n.Unit) and wanted.optional:
         return
     record = program.records.get(wanted.name)
@@ -70,7 +72,7 @@ def _record(
     given: Sequence[tuple[str, n.Node]],
     program: Program,
 ) -> Iterator[TypeMismatch]:
-    """Unknown fields, missing ones, and what is in the others."""
+    """Yield a record literal's unknown fields, missing fields and mismatched field values."""
     fields = {field.name: field for field in record.fields}
     values = dict(given)
     for key, inner in values.items():
@@ -90,7 +92,7 @@ def _record(
 
 
 def literal_fields(value: n.Node, program: Program) -> Sequence[tuple[str, n.Node]] | None:
-    """The fields of a Map that is written out: `Order { id: 1 }` or `map("id", 1)`."""
+    """Return the fields of a Map literal (`Order { id: 1 }` or `map("id", 1)`), or None."""
     if isinstance(value, n.Record):
         return None if value.name in program.variants else value.fields
     if not isinstance(value, n.Call) or value.name != "map" or len(value.args) % 2:
@@ -101,7 +103,7 @@ def literal_fields(value: n.Node, program: Program) -> Sequence[tuple[str, n.Nod
 
 
 def check_values(context: CheckContext) -> Iterator[Diagnostic]:
-    """Records that are written out with wrong fields, alone or on their way into a slot."""
+    """Report record literals with wrong fields, including Maps written to a slot of records."""
     if not context.program.records:
         return
     for body in context.bodies:
@@ -114,7 +116,7 @@ def check_values(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _expected(context: CheckContext, body: Body) -> Iterator[tuple[n.TypeRef, n.Node]]:
-    """Values that stand where a type is declared for them."""
+    """Yield each value in `body` that has a declared record type, together with that type."""
     records = context.program.records
     for node in context.resolution.nodes(body):
         if isinstance(node, n.Record) and node.name in records:
@@ -131,7 +133,7 @@ def _expected(context: CheckContext, body: Body) -> Iterator[tuple[n.TypeRef, n.
 
 
 def _is_data(context: CheckContext, body: Body, value: n.Node) -> bool:
-    """Whether `map(…)` is the builtin, and not a handler of that name."""
+    """Return whether `value` is data. A call such as `map(…)` is only if it calls a builtin."""
     if not isinstance(value, n.Call):
         return True
     target = context.resolution.call(body, value, value.name, value.args)

@@ -1,4 +1,4 @@
-"""The proof that a cell fits the memory that its `scale` declares (§5.7)."""
+"""Proof that a cell's peak memory is within the budget that its `scale` section declares."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from .allocation_bounds import AllocationMeter
 from .context import CheckContext, error, proven, warning
 
 RUNTIME_BYTES = 16 * 1024 * 1024
-HANDLER_BYTES = 8 * 1024 * 1024  # stack and values of one activation chain
+HANDLER_BYTES = 8 * 1024 * 1024  # stack and values of one call chain
 ENTRIES = 10_000
 KEY_BYTES = 256
 VALUE_BYTES = 4096
@@ -35,7 +35,7 @@ _UNITS = {
 
 @dataclass
 class PeakMemory:
-    """The most memory that a cell may need, by part, and what has no bound."""
+    """A cell's peak memory in bytes, by component. `reasons` lists the unbounded calls."""
 
     slots: int = 0
     handler: int = 0
@@ -61,7 +61,7 @@ class PeakMemory:
 
 
 def check_budget(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """The verdict on a declared budget, then the one that includes the interior."""
+    """Report whether the cell meets its budget, first alone and then with its interior."""
     entry = _declared(cell)
     if entry is None:
         return
@@ -93,19 +93,19 @@ def _declared(cell: n.Cell) -> n.ScaleEntry | None:
 
 
 def declared_bytes(cell: n.Cell) -> int | None:
-    """The budget of a cell; None when it declares none, or no size."""
+    """Return the cell's budget in bytes, or None if it is missing or invalid."""
     entry = _declared(cell)
     return None if entry is None else size_in_bytes(entry.value)
 
 
 def size_in_bytes(value: int | str) -> int | None:
-    """A size such as `8Gi` or `64M`; None when it does not parse."""
+    """Parse a size such as `8Gi` or `64M`. Return None if it is invalid."""
     found = _SIZE.fullmatch(str(value).strip())
     return int(found[1]) * _UNITS[found[2] or ""] if found else None
 
 
 def format_size(size: int) -> str:
-    """A size as the reports print it: `8.00 GiB`, `12 B`."""
+    """Format a size for reports, as in `8.00 GiB` or `12 B`."""
     for unit, power in (("GiB", 3), ("MiB", 2), ("KiB", 1)):
         if size >= 1024**power:
             return f"{size / 1024**power:.2f} {unit}"
@@ -113,7 +113,7 @@ def format_size(size: int) -> str:
 
 
 def peak_of(cell: n.Cell, resolution: Resolution) -> PeakMemory:
-    """The peak of one cell, without its interior."""
+    """Return the peak memory of one cell, excluding its interior."""
     peak = PeakMemory(runtime=RUNTIME_BYTES, handler=HANDLER_BYTES)
     for memory in sections(cell, n.Memory):
         peak.slots += sum(_slot_bytes(slot) for slot in memory.slots)
@@ -127,7 +127,7 @@ def peak_of(cell: n.Cell, resolution: Resolution) -> PeakMemory:
 
 
 def handler_peaks(cell: n.Cell, resolution: Resolution) -> dict[str, int]:
-    """The peak of each handler, by name."""
+    """Return the peak memory of each handler, by name."""
     return {
         body.name: AllocationMeter(resolution, body).cost(body.root) + HANDLER_BYTES
         for body in handler_bodies(cell)

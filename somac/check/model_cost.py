@@ -1,4 +1,4 @@
-"""`cost` sections and the capabilities of models (§4.2, §4.3): what `think` calls may use up."""
+"""Checks of `think` and HTTP calls against `cost` sections and model capabilities."""
 
 from __future__ import annotations
 
@@ -23,8 +23,10 @@ UNITS = {"tokens": "tokens", "latency": "ms", "usd": "milli-USD"}
 
 @dataclass
 class _Usage:
-    """What one handler may use up at most, and the sites that have no bound. `called` are the calls
-    of other handlers in it, by their ids: these may be named like builtins."""
+    """The worst-case usage of one handler, and its unbounded call sites.
+
+    `called` holds the node ids of calls to other handlers, which may share a name with a builtin.
+    """
 
     handler: str
     called: frozenset[int] = frozenset()
@@ -71,7 +73,7 @@ class _Usage:
 
 
 def check_cost(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """Compares each declared axis with the most that any handler may use."""
+    """Compare each declared limit with the highest usage of any handler."""
     declared = [(section, e) for section in sections(cell, n.Cost) for e in section.entries]
     if not declared:
         return
@@ -143,7 +145,7 @@ def _model(cell: n.Cell, context: CheckContext) -> str:
 
 
 def check_models(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """A `think` that requires capabilities needs a model that advertises them."""
+    """Report `think` calls that require a capability which the model does not advertise."""
     chosen = dict(cell.agent_options).get("model", "")
     for handler in handler_bodies(cell):
         called = _handler_calls(handler, context)

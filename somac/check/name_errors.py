@@ -1,7 +1,7 @@
-"""Names and calls that are certain to fail when they are reached: unknown names, wrong counts.
+"""Checks for undefined names and wrong argument counts, which always fail at run time.
 
-What stands inside `try { … }` may be meant to fail: there, a misspelt name gets advice. The module
-`holes` judges what stands in strings.
+Code inside `try { … }` may be intended to fail, so a misspelled name there only gets advice. The
+`interpolations` module checks the expressions inside strings.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from .context import CheckContext
 
 
 def check_names(context: CheckContext) -> Iterator[Diagnostic]:
-    """Every certain failure of the program, body by body."""
+    """Report every definite failure in the program, body by body."""
     for body in context.bodies:
         yield from NameChecker(context, body).check()
 
@@ -41,7 +41,7 @@ NOTHING = frozenset(["null", "nil", "none", "undefined"])
 
 
 def outside_strings(node: n.Node) -> bool:
-    """Whether a walk should look below a node."""
+    """Return whether a traversal should descend into `node`. Skips strings and `try`."""
     return not isinstance(node, (n.Try, n.Str))
 
 
@@ -50,7 +50,7 @@ def _outside_loops(node: n.Node) -> bool:
 
 
 def arity_message(called: Body, got: int) -> str:
-    """The message of a call with a wrong number of arguments (core §3.8)."""
+    """Return the message for a handler call with the wrong number of arguments."""
     expected, bound = len(called.params), ""
     if called.least < expected:
         expected, bound = (called.least, "at least ") if got < expected else (expected, "at most ")
@@ -59,12 +59,12 @@ def arity_message(called: Body, got: int) -> str:
 
 
 def inside_try(nodes: tuple[n.Node, ...]) -> set[int]:
-    """The nodes, by id, whose failures the program catches."""
+    """Return the ids of the nodes that are inside a `try`."""
     return {id(inner) for node in nodes if isinstance(node, n.Try) for inner in walk(node.body)}
 
 
 class UnresolvedName(NamedTuple):
-    """A name that means nothing in its place."""
+    """A name that is undefined where it is used."""
 
     name: str
     known: AbstractSet[str]
@@ -72,19 +72,19 @@ class UnresolvedName(NamedTuple):
 
     @property
     def near(self) -> str | None:
-        """The known name that it is misspelt for."""
+        """The known name that this is probably a misspelling of."""
         return misspelt(self.name, self.known)
 
 
 class NameChecker:
-    """Looks at one body, or at a part of it."""
+    """Checks the names and calls in one body, or in part of one."""
 
     def __init__(self, context: CheckContext, body: Body) -> None:
         self.context = context
         self.program = context.program
         self.resolution = context.resolution
         self.body = body
-        self.settled: set[int] = set()  # nodes that their parents have already judged
+        self.settled: set[int] = set()  # ids of nodes that their parents have already checked
         self.unresolved: list[UnresolvedName] = []
         self.handlers_below = context.handler_names
 
@@ -100,18 +100,18 @@ class NameChecker:
                 yield self._error("E210", f"{word} outside of loop", node, fix)
 
     def _caught(self) -> Iterator[Diagnostic]:
-        """Misspelt names inside `try`, which hides them for good."""
+        """Report misspelled names inside `try`, which would hide the error forever."""
         for node in walk(self.body.root, outside_strings):
             if isinstance(node, n.Try):
                 inner = NameChecker(self.context, self.body)
                 for _ in inner.judge(node.body, lambda below: not isinstance(below, n.Str)):
-                    pass  # what counts is what it leaves unresolved
+                    pass  # run only to populate `unresolved`
                 for name, finding in ((u.near, u.finding) for u in inner.unresolved):
                     if name is not None:
                         yield _hidden_by_try(name, finding)
 
     def judge(self, root: n.Node, enter: Callable[[n.Node], bool] | None) -> Iterator[Diagnostic]:
-        """The findings below a node."""
+        """Yield the diagnostics for `root` and the nodes that `enter` allows descending to."""
         for node in walk(root, enter):
             if id(node) not in self.settled:
                 judge = JUDGES.get(type(node))
@@ -136,7 +136,7 @@ class NameChecker:
             yield self._unknown_variable(node, node.name)
         update = self.resolution.update(self.body, node)
         if update is not None and update[0] == "append":
-            self.settled.add(id(node.value))  # `x = append(x, …)`, builtins §1.6
+            self.settled.add(id(node.value))  # `x = append(x, …)` is a special form, not a call
 
     def _unknown_variable(self, node: n.Node, name: str) -> Diagnostic:
         hint: str | None
@@ -196,12 +196,12 @@ class NameChecker:
     ) -> Iterator[Diagnostic]:
         moves = name == "transition" and len(args) >= 2
         if moves and self.resolution.is_undeclared_state(self.body, args[1]):
-            self.settled.add(id(args[1]))  # advice A306 tells
+            self.settled.add(id(args[1]))  # reported as advice A306
         target = self.resolution.call(self.body, node, name, args)
         if isinstance(target, VariantCall):
             yield from self._payload(node, name, len(target.info.decl.types), len(args))
         elif self.body.native:
-            return  # native.py judges native handlers
+            return  # checked by `native_handlers`
         elif isinstance(target, BuiltinCall) and name == "delegate" and len(args) >= 2:
             yield from self._delegate(node, args)
         elif isinstance(target, BuiltinCall):
@@ -336,12 +336,12 @@ class NameChecker:
             yield _with_suggestion(found_here, _method_suggestion(node))
 
     def _method(self, node: n.Field | n.Method) -> Iterator[Diagnostic]:
-        """Methods of ordinary values; any field may be an entry of a Map."""
+        """Check a method call on an ordinary value. Fields pass, as any may be a Map entry."""
         if isinstance(node, n.Field) or self.body.native:
             return
         name = node.name
         if self._has_unknown_root(node):
-            return  # that has its message
+            return  # already reported as an undefined name
         if name in argument_counts.METHODS:
             found = argument_counts.method_arity_error(name, len(node.args), node)
             if found is not None:
@@ -366,7 +366,7 @@ class NameChecker:
         yield self._error("E204", f"no value has a method '{name}'", node, fix, hint, edits)
 
     def _has_unknown_root(self, node: n.Node) -> bool:
-        """Whether a chain begins with a name that means nothing: `console.log(x)`."""
+        """Return whether a member chain starts with an undefined name, as in `console.log(x)`."""
         while isinstance(node, n.Field | n.Method):
             node = node.target
         if not isinstance(node, n.Name) or self.resolution.is_variable(self.body, node):
@@ -387,13 +387,13 @@ class NameChecker:
 
 
 def foreign_syntax_of(node: n.Node) -> SyntaxProblem | None:
-    """What a name is in another language; None inside of strings, and for names of its own."""
+    """Return the foreign syntax that starts at `node`, or None. Strings are not examined."""
     source, start = node.span.source, node.span.start
     return foreign_syntax_at(source.text, start)
 
 
 def _with_suggestion(found: Diagnostic, suggestion: SyntaxProblem | None) -> Diagnostic:
-    """A finding, with the way out for those who call a function as in another language."""
+    """Return `found` with the hint, fix and edits of a foreign syntax suggestion, if any."""
     if suggestion is None or not suggestion.edits:
         return found
     text = "" if found.span is None else found.span.source.text
@@ -402,13 +402,12 @@ def _with_suggestion(found: Diagnostic, suggestion: SyntaxProblem | None) -> Dia
 
 
 def _common_prefix_length(one: str, other: str) -> int:
-    """How many characters two texts begin with alike."""
     pairs = enumerate(zip(one, other, strict=False))
     return next((k for k, (a, b) in pairs if a != b), min(len(one), len(other)))
 
 
 def _minimal_edit(text: str, edit: Edit) -> Edit:
-    """An edit without what it leaves as it is: other mistakes of the line keep their messages."""
+    """Trim the unchanged ends of an edit, so it does not mask other errors on the line."""
     old = text[edit.start : edit.end]
     before = _common_prefix_length(old, edit.text)
     after = _common_prefix_length(old[before:][::-1], edit.text[before:][::-1])
@@ -416,7 +415,7 @@ def _minimal_edit(text: str, edit: Edit) -> Edit:
 
 
 def _method_suggestion(node: n.Method | n.Field) -> SyntaxProblem | None:
-    """What a method is elsewhere: by its name, or by the text or list before it."""
+    """Return the foreign syntax suggestion for a method, by its name or its literal receiver."""
     text, end = node.span.source.text, node.target.span.end
     found = foreign_syntax_at(text, text.find(".", end))
     if found is None and isinstance(node.target, n.Str | n.ListLit):
@@ -425,14 +424,14 @@ def _method_suggestion(node: n.Method | n.Field) -> SyntaxProblem | None:
 
 
 def rename_edits(node: n.Node, name: str, meant: str) -> tuple[Edit, ...]:
-    """Puts another name in the place of that of a call."""
+    """Return the edits that rename the function in a call from `name` to `meant`."""
     start = node.span.start
     written = node.span.source.text.startswith(name, start)
     return (Edit(start, start + len(name), meant),) if written else ()
 
 
 def pipe_edits(node: n.Method, function: str) -> tuple[Edit, ...]:
-    """`xs.map(f)` as `xs |> map(f)`."""
+    """Return the edits that rewrite `xs.map(f)` as `xs |> map(f)`."""
     text, span, end = node.span.source.text, node.span, node.target.span.end
     dot = text.find(".", end, span.end)
     opener = text.find("(", dot, span.end)
@@ -448,7 +447,7 @@ def pipe_edits(node: n.Method, function: str) -> tuple[Edit, ...]:
 
 
 def _without_cascades(findings: Iterator[Diagnostic]) -> Iterator[Diagnostic]:
-    """The findings without echoes: what a habit's repair replaces has had its message."""
+    """Drop follow-on diagnostics that an earlier diagnostic's edits would also resolve."""
     start = end = -1
     bound: set[str] = set()
     for finding in findings:
@@ -474,7 +473,7 @@ def _hidden_by_try(near: str, finding: Diagnostic) -> Diagnostic:
 
 
 def variant_signature(decl: n.VariantDecl) -> str:
-    """How a variant is constructed: `B(Int, Int)`, `C { x: …, y: … }`."""
+    """Return a variant's constructor syntax, such as `B(Int, Int)` or `C { x: …, y: … }`."""
     if decl.shape == "tuple":
         return f"{decl.name}({', '.join(t.name for t in decl.types)})"
     if decl.shape == "struct":

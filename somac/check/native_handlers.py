@@ -1,4 +1,4 @@
-"""The static rules of `[native]` handlers (core §6). `run` refuses a program that breaks them."""
+"""Static rules for `[native]` handlers. `run` also rejects a program that breaks them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ NOTE = "  → [native] handlers can only use Int, Float, Bool and numeric operat
 
 
 def native_errors(program: Program) -> tuple[Diagnostic, ...]:
-    """Why `[native]` handlers of a program cannot be compiled; empty when they can."""
+    """Return the errors that prevent the program's `[native]` handlers from compiling."""
     return tuple(
         finding
         for cell in program.all_cells
@@ -28,7 +28,7 @@ def native_errors(program: Program) -> tuple[Diagnostic, ...]:
 
 
 def check_native(context: CheckContext) -> Iterator[Diagnostic]:
-    """The same, as a pass."""
+    """Report `native_errors` as a checker pass."""
     yield from native_errors(context.program)
 
 
@@ -56,7 +56,7 @@ def _handler(body: Body, resolution: Resolution) -> Iterator[Diagnostic]:
 
 
 def _calls(body: Body, resolution: Resolution) -> Iterator[tuple[int, str]]:
-    """The calls of all but native builtins and native handlers of the same cell."""
+    """Yield the calls to anything but native builtins and the same cell's native handlers."""
     for name, args, node in calls(resolution.nodes(body)):
         target = resolution.call(body, node, name, args)
         native = isinstance(target, BuiltinCall) or (

@@ -1,4 +1,4 @@
-"""What a program does outside that may stay though it failed, or happen twice: A333 and A334."""
+"""Advice A333 and A334: external effects that may survive a rollback or happen twice."""
 
 from __future__ import annotations
 
@@ -18,14 +18,15 @@ from ..resolve.scale_settings import consistency_of
 from .context import CheckContext, advice
 
 SENDING = ("http_post", "http_request", "ws_send")
-"""Builtins whose effect others have, and may have twice."""
+"""Builtins with an effect on an external system, which may receive it twice."""
 KEY = "call_key"
 BEGINNINGS = ("handler", "every", "after")
 
 
 def check_idempotency(context: CheckContext) -> Iterator[Diagnostic]:
-    """One advice for each transaction that sends and writes, and for each stored call that sends
-    nothing by which the other side knows a repetition."""
+    """Advise on transactions that both send and write, and on jobs that send without an idempotency
+    key.
+    """
     if not any(_may_send(context.resolution.nodes(body)) for body in context.bodies):
         return
     graph = CallGraph(context.program)
@@ -44,12 +45,12 @@ def _may_send(nodes: Sequence[n.Node]) -> bool:
 
 
 def impure_python(nodes: Sequence[n.Node]) -> Iterator[n.PythonCall]:
-    """Functions of Python among these nodes that may do anything outside."""
+    """Yield the Python calls among `nodes` that are not marked `pure`."""
     return (node for node in nodes if isinstance(node, n.PythonCall) and not node.pure)
 
 
 def _first_external_effect(found: Sequence[tuple[str, n.Node]]) -> tuple[str, n.Node] | None:
-    """The first of these effects that others have."""
+    """Return the first of the `found` calls that affects an external system, or None."""
     is_sent = (one for one in found if one[0] in SENDING or isinstance(one[1], n.PythonCall))
     return next(is_sent, None)
 
@@ -74,7 +75,7 @@ def _without_key(body: Body, graph: CallGraph) -> Iterator[Diagnostic]:
 def _in_transaction(body: Body, graph: CallGraph) -> Iterator[Diagnostic]:
     parts = [part for part in _reachable_bodies(body, graph) if not is_outside(part)]
     if any(consistency_of(part.cell) == "strong" for part in parts):
-        return  # A311 says more
+        return  # covered by the more specific A311
     resolution = graph.resolution
     found = [site for part in parts for site in _builtins(part, resolution)]
     sent = _first_external_effect(found)
@@ -93,13 +94,15 @@ def _in_transaction(body: Body, graph: CallGraph) -> Iterator[Diagnostic]:
 
 
 def effect_hint(node: n.Node) -> str:
-    """What to do first about an effect that may be none."""
+    """Return the prefix for a fix that suggests `pure`, or "" if `node` is not a Python call."""
     return "say `pure` if it does nothing outside; else " if isinstance(node, n.PythonCall) else ""
 
 
 def _reachable_bodies(body: Body, graph: CallGraph) -> list[Body]:
-    """A body and all that it may run in its transaction. A `delegate` to a computed name may run
-    any handler, of which there would be nothing to say."""
+    """Return `body` and all bodies that it may run in its transaction.
+
+    A `delegate` with a computed name is skipped, because it could run any handler.
+    """
     found = {id(body.root): body}
     queue = [body]
     for current in queue:
@@ -127,7 +130,7 @@ def _is_read_only_request(name: str, args: Sequence[n.Node]) -> bool:
 
 
 def _writes(body: Body, resolution: Resolution) -> bool:
-    """Whether it changes memory, or stores a call there."""
+    """Return whether `body` writes a slot or enqueues a job."""
     return any(
         isinstance(node, n.Later)
         or (

@@ -1,4 +1,4 @@
-"""Advice A347: `x?.name` as in JavaScript, where a missing `x` makes the handler fail."""
+"""Advice A347: JavaScript-style `x?.name`, which fails in Soma if `x` is missing."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _MAY_FIND_NOTHING = frozenset(["nth", "find", "min_by", "max_by"])
 
 
 def check_optional_chaining(context: CheckContext) -> Iterator[Diagnostic]:
-    """Each `?.` behind a value that may be missing, unless the body asks for that."""
+    """Advise on each `?.` after a possibly missing value, unless the body tests that value."""
     for body in context.bodies:
         nodes = context.resolution.nodes(body)
         asked = [node for node in nodes if isinstance(node, n.Field | n.Method)]
@@ -54,14 +54,14 @@ def _may_be_missing(context: CheckContext, body: Body, value: n.Expr) -> bool:
 
 
 def _missing_names(context: CheckContext, body: Body, nodes: tuple[n.Node, ...]) -> set[str]:
-    """Variables that hold such a value, where nothing looks whether they do."""
+    """Return the variables that may hold a missing value and are never tested for it."""
     found = {
         node.name
         for node in nodes
         if isinstance(node, n.Let) and _may_be_missing(context, body, node.value)
     }
     for question in _null_checks(nodes) if found else ():
-        asked = walk(question, lambda node: not isinstance(node, n.Propagate))  # `x?` asks nothing
+        asked = walk(question, lambda node: not isinstance(node, n.Propagate))  # `x?` is not a test
         found -= {below.name for below in asked if isinstance(below, n.Name)}
     return found
 

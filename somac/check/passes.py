@@ -1,4 +1,4 @@
-"""The passes and their order (system reference §4.4)."""
+"""The checker's passes and the order in which they run."""
 
 from __future__ import annotations
 
@@ -49,12 +49,12 @@ CellPass = Callable[[n.Cell, CheckContext], Iterator[Diagnostic]]
 
 
 def check_properties(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """The property algebra, on each slot."""
+    """Check the properties of each slot."""
     return check_slots(cell, context.properties)
 
 
 def check_children(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """The interior, then each of its plain cells by all passes."""
+    """Check the interior, then run all cell passes on each plain cell in it."""
     yield from check_interior(cell, context)
     for interior in sections(cell, n.Interior):
         for child in interior.cells:
@@ -110,13 +110,13 @@ PROGRAM_PASSES: tuple[Callable[[CheckContext], Iterator[Diagnostic]], ...] = (
 
 
 def check_cell(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """All findings about one cell."""
+    """Yield all diagnostics for one cell."""
     for find in CELL_PASSES:
         yield from find(cell, context)
 
 
 def check(program: Program, manifest: Manifest) -> tuple[Diagnostic, ...]:
-    """All findings about a program, in the order of the reference; advice comes last."""
+    """Return all diagnostics for a program in pass order, with most advice last."""
     context = CheckContext(program, manifest)
     found = list(check_sum_types(context))
     for cell in program.live:

@@ -1,4 +1,4 @@
-"""Structural promises and custom checkers (§4.1, §4.2): predicates over what a cell declares."""
+"""Structural promises and custom checkers, which are predicates over a cell's declarations."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ REMEDIES = {
 
 
 def check_promises(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """Descriptive promises are noted, structural ones are tested."""
+    """Check structural promises, and warn that descriptive ones cannot be checked."""
     for face in sections(cell, n.Face):
         for promise in face.declarations:
             if not isinstance(promise, n.Promise):
@@ -94,7 +94,7 @@ def _structural(cell: n.Cell, promise: n.Promise, name: str) -> Iterator[Diagnos
 
 
 def _unknown(name: str, what: str, known: Iterable[str], node: n.Node) -> Diagnostic:
-    """A misspelt promise is an error; other names may document something."""
+    """Return an error for a misspelled promise, or advice for a name that may be documentation."""
     near = misspelt(name, known)
     if near is not None:
         message = f"{what} is not tested (did you mean '{near}'?)"
@@ -113,7 +113,7 @@ def _names(value: n.Node) -> set[str]:
 
 
 def check_checkers(context: CheckContext) -> Iterator[Diagnostic]:
-    """What `cell checker`s demand without effect: unknown names, and expressions."""
+    """Report `cell checker` requirements that have no effect: unknown names and expressions."""
     for checker in context.checkers:
         for demand in _requirements(checker):
             what = f"what checker '{checker.name}' requires"
@@ -134,7 +134,7 @@ def _requirements(checker: n.Cell) -> Iterator[n.Require]:
 
 
 def check_custom(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """The rules of `cell checker`s."""
+    """Apply the rules of every `cell checker` to `cell`."""
     for checker in context.checkers:
         text = first_promise(checker)
         for demand in _requirements(checker):
@@ -143,7 +143,7 @@ def check_custom(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _passes(cell: n.Cell, constraint: n.Node) -> bool:
-    """Whether a cell meets a constraint; what is no known predicate passes."""
+    """Return whether `cell` meets a constraint. Unknown predicates pass."""
     if isinstance(constraint, n.Name):
         predicate = CHECKER_PREDICATES.get(constraint.name)
         return predicate is None or predicate(cell)

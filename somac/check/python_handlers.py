@@ -1,4 +1,4 @@
-"""Handlers in Python: whether their functions are there, and take what they are given."""
+"""Checks that the functions behind Python handlers exist and accept their arguments."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
 def check_python(context: CheckContext) -> Iterator[Diagnostic]:
-    """The rules, as a pass."""
+    """Check the target of each Python handler, without importing its module."""
     folder = None
     for handler, call in python_calls(context.program):
         folder = folder or folder_of(context.program)
@@ -66,7 +66,7 @@ def _in_file(handler: n.Handler, call: n.PythonCall, file: Path) -> Iterator[Dia
         return
     names = _names(tree)
     if names is None or "." in call.function:
-        return  # what it has shows only when it runs
+        return  # cannot be determined without running the module
     if call.function not in names:
         near = nearest(call.function, names)
         yield error(
@@ -99,8 +99,10 @@ def _definition(handler: n.Handler, call: n.PythonCall) -> str:
 
 
 def _names(tree: ast.Module) -> dict[str, Function | None] | None:
-    """What a module defines, with its functions where their parameters can be read. None where
-    that shows only when it runs."""
+    """Return the names that a module defines, or None if they are only known at run time.
+
+    A name maps to its function definition if the parameters are known statically, else to None.
+    """
     found: dict[str, Function | None] = {}
     used: set[str] = set()
     for node in ast.walk(tree):
@@ -118,14 +120,14 @@ def _names(tree: ast.Module) -> dict[str, Function | None] | None:
     for part in tree.body:
         if isinstance(part, Function):
             found[part.name] = None if part.decorator_list else part
-        elif isinstance(part, ast.If | ast.Try):  # one of several, perhaps
+        elif isinstance(part, ast.If | ast.Try):  # there may be several definitions
             inside = (node for node in ast.walk(part) if isinstance(node, Function))
             found |= {node.name: None for node in inside}
     return None if "__getattr__" in found or "globals" in used else found
 
 
 def _takes(args: ast.arguments, count: int) -> bool:
-    """Whether a function can be called with so many arguments in their order."""
+    """Return whether a function accepts `count` positional arguments."""
     if any(default is None for default in args.kw_defaults):
         return False
     most = len(args.posonlyargs) + len(args.args)

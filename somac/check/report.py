@@ -1,6 +1,6 @@
-"""What `check` prints on stdout: the text and the JSON of the system reference, §4.4.
+"""The text and JSON reports that `check` prints on stdout.
 
-Pure functions of the diagnostics. Advice (codes `A…`) does not belong here: the command line
+These are pure functions of the diagnostics. Advice (codes `A…`) is not included: the command line
 prints it on stderr.
 """
 
@@ -11,23 +11,23 @@ from collections.abc import Sequence
 
 from ..frontend.diagnostics import Diagnostic, Severity
 
-OWN_PREFIX = ("advisory: ", "✓ ")  # such messages are printed as they stand
+OWN_PREFIX = ("advisory: ", "✓ ")  # printed without a severity label
 
 
 def line(diagnostic: Diagnostic) -> str:
-    """A finding as the text report prints it: `warning: …`, `note: …`, `error: …`."""
+    """Format a diagnostic for the text report: `warning: …`, `note: …` or `error: …`."""
     if diagnostic.message.startswith(OWN_PREFIX):
         return diagnostic.message
     return f"{diagnostic.severity.value}: {diagnostic.message}"
 
 
 def text_report(diagnostics: Sequence[Diagnostic]) -> str:
-    """All warnings and notes, then all errors, then the tally; each with a line end."""
+    """Return the report: warnings and notes, then errors, then the summary line."""
     return "".join(text for text, _ in text_parts(diagnostics))
 
 
 def text_parts(diagnostics: Sequence[Diagnostic]) -> list[tuple[str, Diagnostic | None]]:
-    """The text report in pieces, each with the finding that it tells; the tally has none."""
+    """Return the text report as (text, diagnostic) pairs. The summary's diagnostic is None."""
     errors = [d for d in diagnostics if d.severity is Severity.ERROR]
     others = [d for d in diagnostics if d.severity is not Severity.ERROR]
     parts: list[tuple[str, Diagnostic | None]] = [
@@ -49,7 +49,7 @@ def _summary_line(errors: int, others: Sequence[Diagnostic]) -> str:
 
 
 def json_report(diagnostics: Sequence[Diagnostic]) -> str:
-    """The same for machines: pretty, two blanks, keys ascending. Notes are among the warnings."""
+    """Return the report as indented JSON with sorted keys. Notes are listed as warnings."""
     errors = [d for d in diagnostics if d.severity is Severity.ERROR]
     others = [d for d in diagnostics if d.severity is not Severity.ERROR]
     report = {

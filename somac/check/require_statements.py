@@ -1,4 +1,4 @@
-"""`require`: whether it asks what it seems to ask, and whether its status refuses anything."""
+"""Checks of `require` statements for misleading negations and non-error HTTP statuses."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ FIRST, LAST = 400, 599
 
 
 def check_requires(context: CheckContext) -> Iterator[Diagnostic]:
-    """Each refusal of the program."""
+    """Check each `require` in the program."""
     for body in context.bodies:
         for node in context.nodes(body.root):
             if isinstance(node, n.Require) and isinstance(node.constraint, n.Not):
@@ -28,13 +28,13 @@ def check_requires(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _check_negation(denial: n.Not) -> Iterator[Diagnostic]:
-    """`require !a && b` means `!(a && b)` (core 2.7), while everywhere else it is `(!a) && b`."""
+    """Advise on `require !a && b`, which means `!(a && b)`. Elsewhere it means `(!a) && b`."""
     denied = denial.operand
     text, span = denial.span.source.text, denied.span
     if not isinstance(denied, n.Binary) or denied.op not in ("&&", "||"):
         return
     if "(" in text[denial.span.start : span.start]:
-        return  # it says so itself
+        return  # explicitly parenthesized
     first: n.Expr = denied
     while (
         isinstance(first, n.Binary) and first.op in ("&&", "||") and first.span.start == span.start

@@ -1,9 +1,9 @@
-"""Outside effects in transactions that may run again: advice A311.
+"""Advice A311: external effects in transactions that may be retried.
 
-A transaction on the memory of a cell with `consistency: strong` runs again when another node was
-first. What it wrote is discarded then; what it sent out of the program is not. So is told of each
-handler and block of such cells, and of others that use such memory, which builtin of that kind it
-may reach, on whatever way.
+A transaction on the memory of a `consistency: strong` cell is retried after a conflict with another
+node. Its writes are discarded, but its external effects are not. This pass reports the irrevocable
+builtins that are reachable from each handler or timer that belongs to such a cell or uses its
+memory.
 """
 
 from __future__ import annotations
@@ -25,19 +25,19 @@ from .nontransactional_effects import effect_hint, impure_python
 from .slot_properties import implied_properties
 
 MACHINE_CALLS = frozenset({"transition", "get_status", "valid_transitions"})
-BEGINNINGS = ("handler", "every", "after")  # called from outside or by the clock, or may be
+BEGINNINGS = ("handler", "every", "after")  # kinds of body that can start a transaction
 FIX = "have it done after the commit: move it into an `[outside]` handler, and write `later f(…)`"
 
 
 class CallPath(Frozen):
-    """Where a body comes by a call: its first step on the way there (None: the call is its own)."""
+    """The path from a body to a call `site`. `step` is its first edge, or None if direct."""
 
     step: CallEdge | None
     site: n.Node
 
 
 def check_irrevocable(context: CheckContext) -> Iterator[Diagnostic]:
-    """One advice for each block that may run again, and each builtin that it may reach."""
+    """Yield advice for each pair of a retryable body and an irrevocable builtin it may reach."""
     cells = tuple(cell for cell in context.program.all_cells if is_strong(cell))
     if cells and _mentions_irrevocable(context):
         reached = _Reachability(context, cells)
@@ -51,7 +51,7 @@ def check_irrevocable(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _mentions_irrevocable(context: CheckContext) -> bool:
-    """Whether a program has anything that may be such a builtin; few have, and the rest is slow."""
+    """Return whether the program may call an irrevocable builtin, to skip the slow analysis."""
     nodes = (context.resolution.nodes(body) for body in context.bodies)
     return any(
         any(impure_python(some)) or any(is_irrevocable(name, args) for name, args, _ in calls(some))
@@ -60,7 +60,7 @@ def _mentions_irrevocable(context: CheckContext) -> bool:
 
 
 def is_strong(cell: n.Cell) -> bool:
-    """Whether the cell's memory is that of the log."""
+    """Return whether the cell's memory is replicated through the Raft log."""
     return consistency_of(cell) == "strong"
 
 
@@ -85,16 +85,16 @@ def _advice(body: Body, name: str, lead: CallPath) -> Diagnostic:
 
 
 def _describe_call(step: CallEdge) -> str:
-    """How a body comes to another one, as it is written."""
+    """Describe a call graph edge as it appears in the source."""
     names = {"call": step.callee.name, "emit": f"emit {step.callee.name}"}
     return f"`{names.get(step.way, step.way)}`"
 
 
 class _Reachability:
-    """What each body may reach by itself, and from where.
+    """Reverse reachability over the call graph.
 
-    `sites` are the calls of irrevocable builtins, by their names, and `strong` the bodies that use
-    strong memory or belong to its cells.
+    `sites` maps each irrevocable builtin's name to its calls. `strong` lists the bodies that use
+    strong memory or belong to a strong cell.
     """
 
     def __init__(self, context: CheckContext, cells: Iterable[n.Cell]) -> None:
@@ -111,7 +111,7 @@ class _Reachability:
             self._analyze(body)
 
     def leads(self, sites: Iterable[tuple[Body, n.Node]]) -> dict[int, CallPath]:
-        """By the root's id, each body that may come to one of these places, by the shortest way."""
+        """Return the shortest path to `sites` from each body that can reach one, by root id."""
         found: dict[int, CallPath] = {}
         queue: list[Body] = []
         for body, site in sites:
@@ -139,7 +139,7 @@ class _Reachability:
             self.strong.append((body, body.root))
 
     def _uses_strong(self, body: Body, builtins: Iterable[str]) -> bool:
-        """Whether a body that calls these builtins reads or writes memory of the log."""
+        """Return whether `body`, which calls `builtins`, reads or writes strong memory."""
         if id(body.cell) in self.cells:
             return True
         if any(self._is_strong_slot(body, node) for node in self.resolution.nodes(body)):

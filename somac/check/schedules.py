@@ -1,7 +1,8 @@
-"""`every day at 02:00 in "Europe/Berlin"`: whether there are such times, such days and such a zone;
-`after 3d in awaiting_payment`: whether entities come into such a state.
+"""Checks of calendar schedules and state timeouts.
 
-`run` and `serve` refuse what breaks these rules, too: it would never run, or stop the node.
+In `every day at 02:00 in "Europe/Berlin"`, the day, time and zone must exist. In `after 3d in
+awaiting_payment`, entities must enter the state by a transition. `run` and `serve` also reject a
+program that breaks these rules, because the timer would never fire or would stop the node.
 """
 
 from __future__ import annotations
@@ -19,12 +20,12 @@ LONGEST_MONTH = 31
 
 
 def check_times(context: CheckContext) -> Iterator[Diagnostic]:
-    """The rules, as a pass."""
+    """Report `time_errors` as a checker pass."""
     yield from time_errors(context.program)
 
 
 def time_errors(program: Program) -> tuple[Diagnostic, ...]:
-    """What is wrong with the times of a program; empty when nothing is."""
+    """Return the errors in the program's schedules and state timeouts."""
     return tuple(finding for cell in program.all_cells for finding in _timers(cell))
 
 
@@ -77,7 +78,7 @@ def _calendar(calendar: n.Calendar) -> Iterator[Diagnostic]:
             calendar,
             "write a day from 1 to 31, or `last`",
         )
-    from somart.model.time_zones import (  # only here: most programs name no zone
+    from somart.model.time_zones import (  # imported lazily: most programs name no zone
         UnknownZone,
         zone_of,
     )

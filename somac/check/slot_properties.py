@@ -1,4 +1,4 @@
-"""The algebra of memory properties: contradictions, implications, requirements (§1.2, §1.3)."""
+"""Rules for combining slot properties: contradictions, implications and requirements."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ UNITS = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms
 
 
 class PropertyInfo(Frozen):
-    """One property: what it excludes, adds and needs; `group` is its mutex group."""
+    """A slot property and those it contradicts, implies and requires. `group` is a mutex group."""
 
     name: str
     group: str | None = None
@@ -92,8 +92,10 @@ BUILT_IN: tuple[PropertyInfo, ...] = (
 ADDED: tuple[PropertyInfo, ...] = (
     PropertyInfo(INDEXED, parameterised=True, promise="rows are found by these fields"),
 )
-"""Words that programs could have used for something of their own: no other word counts as one of
-them misspelt, and the list of the registered ones stays as it is."""
+"""Properties added after the first release, whose names existing programs may already use.
+
+They are never suggested for a misspelling and are not in the list of registered properties.
+"""
 
 
 @dataclass(frozen=True)
@@ -103,7 +105,7 @@ class PropertyTable:
     by_name: dict[str, PropertyInfo] = field(default_factory=dict)
 
     def excludes(self, a: str, b: str) -> bool:
-        """Whether two properties cannot stand together, by name or by mutex group."""
+        """Return whether two properties conflict, explicitly or through a mutex group."""
         if a == b:
             return False
         first, second = self.by_name.get(a), self.by_name.get(b)
@@ -113,7 +115,7 @@ class PropertyTable:
 
 
 def property_table(program: Program) -> PropertyTable:
-    """The built-in properties, extended and replaced by the program's `cell property`s."""
+    """Return the built-in properties, extended or overridden by each `cell property`."""
     table = {info.name: info for info in (*BUILT_IN, *ADDED)}
     for cell in program.all_cells:
         if cell.kind == "property":
@@ -122,9 +124,9 @@ def property_table(program: Program) -> PropertyTable:
 
 
 def implied_properties(slot: n.Slot, table: PropertyTable) -> tuple[str, ...]:
-    """What the written properties imply, in turn as well, and is not written (§1.3 rule 3).
+    """Return the properties that the declared ones imply, transitively, and are not declared.
 
-    What contradicts a written property is an error of `check`, and is not added.
+    An implied property that contradicts a declared one is omitted; `check` reports it as an error.
     """
     written = [prop.name for prop in slot.properties]
     added: list[str] = []
@@ -157,7 +159,7 @@ def _defined(cell: n.Cell) -> PropertyInfo:
 
 
 def first_promise(cell: n.Cell) -> str | None:
-    """The first descriptive promise of a cell's faces."""
+    """Return the first descriptive promise in a cell's faces, or None."""
     for face in sections(cell, n.Face):
         for declaration in face.declarations:
             if isinstance(declaration, n.Promise) and isinstance(declaration.value, n.Str):
@@ -166,7 +168,7 @@ def first_promise(cell: n.Cell) -> str | None:
 
 
 def check_slots(cell: n.Cell, table: PropertyTable) -> Iterator[Diagnostic]:
-    """The findings on the properties of every slot of a cell, slot by slot, rule by rule."""
+    """Check the properties of each slot of `cell`."""
     for memory in sections(cell, n.Memory):
         for slot in memory.slots:
             yield from _unknown(slot, table)
@@ -198,7 +200,7 @@ def _unknown(slot: n.Slot, table: PropertyTable) -> Iterator[Diagnostic]:
 
 
 def misspelt_property(word: str, near: str, owner: str, node: n.Node) -> Diagnostic:
-    """A word that is almost a property: what that one stands for would not happen."""
+    """Return the error for a misspelled property, which would silently have no effect."""
     return Diagnostic(
         "E105",
         Severity.ERROR,
@@ -210,7 +212,7 @@ def misspelt_property(word: str, near: str, owner: str, node: n.Node) -> Diagnos
 
 
 def misspelt_on_slots(program: Program) -> tuple[Diagnostic, ...]:
-    """The misspelt properties of slots, as warnings for commands that run the program anyway."""
+    """Return misspelled slot properties as warnings, for commands that run the program anyway."""
     table = property_table(program)
     return tuple(
         replace(found, severity=Severity.WARNING)
@@ -301,7 +303,7 @@ def _lifetimes(slot: n.Slot) -> Iterator[Diagnostic]:
 
 
 def format_duration(milliseconds: int) -> str:
-    """A duration in the largest unit in which it is at least 1: `30d`, `2556.75d`."""
+    """Format a duration in the largest unit in which it is at least 1: `30d`, `2556.75d`."""
     for unit, size in UNITS:
         if milliseconds >= size:
             return f"{milliseconds / size:.12g}{unit}"

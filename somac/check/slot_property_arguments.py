@@ -1,6 +1,6 @@
-"""What stands in the parentheses of a property: `ttl(30d)`, `capacity(500)`, `evict(lru)`.
+"""Checks of property arguments, as in `ttl(30d)`, `capacity(500)` and `evict(lru)`.
 
-A value of another kind has no effect at run time, or that of the default.
+At run time, an argument of the wrong type is ignored or replaced by the default.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ COUNTS = ("capacity", "max_key_bytes", "max_value_bytes", "max_element_bytes", "
 
 
 def wrong_value(prop: n.Property, owner: str) -> Diagnostic | None:
-    """The finding about the value of a built-in property; `owner` is its slot or machine."""
+    """Return a diagnostic if the argument is invalid. `owner` names the slot or state machine."""
     name, value = prop.name, prop.args[0] if prop.args else None
     if name in TIMES and not isinstance(value, n.Duration | n.Int | n.Float):
         return _wrong(prop, owner, "a time", f"{name}(30d)")
@@ -31,7 +31,7 @@ def wrong_value(prop: n.Property, owner: str) -> Diagnostic | None:
             return _wrong(prop, owner, f"one of {', '.join(EVICTION)}", f"evict({near})")
     if name == INDEXED and not (prop.args and all(isinstance(arg, n.Str) for arg in prop.args)):
         wrong = _wrong(prop, owner, "names of fields", f"{name}(customer)")
-        return replace(wrong, severity=Severity.WARNING)  # it meant nothing once
+        return replace(wrong, severity=Severity.WARNING)  # earlier versions ignored it
     if isinstance(value, n.Bool) and not value.value:
         return _wrong(prop, owner, "no `false`: it would count as written", "")
     return None

@@ -1,4 +1,4 @@
-"""States that no entity is ever in: `get_status(id) == "shiped"` is false for ever, and silent."""
+"""Advice A344: comparisons with unknown states. `get_status(id) == "shiped"` is always false."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .sum_types import states
 
 
 def check_state_comparisons(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advice on texts that a state is compared with, and that are none."""
+    """Advise on strings that are compared with a state but are not the name of one."""
     for body in context.bodies:
         owner, nodes = context.resolution.machine_cell(body.cell), context.resolution.nodes(body)
         if owner is None or not any(map(_is_state, nodes)):
@@ -27,7 +27,7 @@ def check_state_comparisons(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _variables(nodes: tuple[n.Node, ...]) -> frozenset[str]:
-    """The variables of a body that hold the state of an entity, and nothing else."""
+    """Return the variables that only ever hold the result of `get_status`."""
     asked = {node.name for node in nodes if isinstance(node, n.Let) and _is_state(node.value)}
     others = {
         node.name
@@ -43,7 +43,7 @@ def _is_state(node: n.Node) -> bool:
 
 
 def _compared_strings(node: n.Node, asked: frozenset[str]) -> Iterator[tuple[str, n.Node]]:
-    """The texts that this node compares a state with."""
+    """Yield the string literals that `node` compares with a state."""
 
     def is_state(side: n.Node) -> bool:
         return _is_state(side) or (isinstance(side, n.Name) and side.name in asked)

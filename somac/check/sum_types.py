@@ -1,4 +1,4 @@
-"""Sum types: clashes, matches that forget a variant, machines tied to a type (core §3.11)."""
+"""Checks of sum types: duplicate variants, non-exhaustive matches and typed state machines."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .context import CheckContext, error
 
 
 def variants_by_type(context: CheckContext) -> dict[str, list[str]]:
-    """The variant names of each sum type, in order of declaration."""
+    """Return the variant names of each sum type, in declaration order."""
     table: dict[str, list[str]] = {}
     for cell in context.program.all_cells:
         if cell.kind == "type":
@@ -24,7 +24,7 @@ def variants_by_type(context: CheckContext) -> dict[str, list[str]]:
 
 
 def check_sum_types(context: CheckContext) -> Iterator[Diagnostic]:
-    """The program-wide findings: clashes, then matches, then machines."""
+    """Report duplicate variants, then non-exhaustive matches, then state machine errors."""
     types = variants_by_type(context)
     if types:
         yield from _clashes(context, types)
@@ -123,7 +123,7 @@ def _machine(
 
 
 def states(machine: n.Machine) -> set[str]:
-    """All states of a machine."""
+    """Return all states of a state machine."""
     names = {machine.initial}
     for arrow in machine.transitions:
         names |= {arrow.source, arrow.target}

@@ -1,4 +1,4 @@
-"""Transitions that cannot be meant: to no state, to a state of two machines, in a guard."""
+"""Checks for transitions to unknown or ambiguous states, and for transitions inside guards."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from .context import CheckContext, advice, error
 from .name_errors import inside_try
 from .sum_types import states
 
-LISTED_MAX = 8  # states that a hint lists
+LISTED_MAX = 8  # maximum number of states listed in a hint
 
 Machines = tuple[n.Machine, ...]
 
 
 def check_state_machines(context: CheckContext) -> Iterator[Diagnostic]:
-    """Machines first, then the transitions of each body."""
+    """Check the state machine declarations, then the `transition` calls of each body."""
     guards = {id(body.root): body for body in context.bodies if body.kind == "guard"}
     graph = CallGraph(context.program) if guards else None
     for machine in context.machines:
@@ -33,7 +33,7 @@ def check_state_machines(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _check_initial_state(machine: n.Machine) -> Iterator[Diagnostic]:
-    """An initial state that no arrow leaves: every transition would be refused."""
+    """Report an initial state with no outgoing transition, which makes every transition fail."""
     sources = {arrow.source for arrow in machine.transitions}
     if sources and not sources & {machine.initial, "*"}:
         near = nearest(machine.initial, sources)
@@ -89,21 +89,21 @@ def _no_machine(body: Body, node: n.Node) -> Diagnostic:
 def _unknown(
     owner: n.Cell, machines: Machines, state: str, node: n.Node, tried: bool
 ) -> Diagnostic:
-    """Inside `try`, it may be meant to fail."""
+    """Report an unknown target state. Inside `try` it may be intentional, so it is only advice."""
     known = {s for machine in machines for s in states(machine)}
     near = nearest(state, known)
     message = f"no state machine of cell '{owner.name}' has a state '{state}': "
     message += "this transition is always refused"
     fix = f'write "{near}"' if near else f"add `… -> {state}` to a state machine"
     hint = f"did you mean '{near}'?" if near else _format_states(sorted(known))
-    typed = any(machine.type is not None for machine in machines)  # told as an error of its type
+    typed = any(machine.type is not None for machine in machines)  # already reported as E183
     if typed or tried:
         return advice("A306", message, node, fix, hint)
     return error("E230", "other", message, node, fix, hint=hint)
 
 
 def _undeclared(state: str, node: n.Node) -> Diagnostic:
-    """A capitalised name that nothing declares: evaluating it fails before the transition."""
+    """Advise on an undeclared capitalized name, whose evaluation fails before the transition."""
     message = f"no `cell type` declares '{state}': this transition always fails"
     return advice("A306", message, node, f'write "{state}"')
 
@@ -151,7 +151,7 @@ def _guards(
 def _transitioning_call(
     context: CheckContext, graph: CallGraph, guard: Body
 ) -> tuple[n.Node, str] | None:
-    """The call in a guard that may reach a `transition` of the same cell's machines."""
+    """Return the call in a guard that may reach a `transition` on the same cell's machines."""
     for name, _, node in calls(context.resolution.nodes(guard)):
         if name == "transition":
             return node, name
@@ -164,7 +164,7 @@ def _transitioning_call(
 def _may_transition(
     context: CheckContext, graph: CallGraph, owner: n.Cell, first: list[Body]
 ) -> bool:
-    """Whether one of these bodies may move a machine of a cell, on whatever way."""
+    """Return whether a body reachable from `first` may call `transition` on `owner`'s machines."""
     ahead, seen = list(first), set[int]()
     while ahead:
         body = ahead.pop()

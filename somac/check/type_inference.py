@@ -1,7 +1,7 @@
-"""What kind of value an expression has, where its body alone tells.
+"""Best-effort inference of expression types within a single body.
 
-Declared types count, although nothing enforces them inside of a program. So this is good for
-advice, and for nothing that a program relies on.
+Declared types are trusted even though they are not enforced inside a program. The results are
+therefore only suitable for advice, and nothing may depend on them for correctness.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ _LITERALS: dict[type, str] = {
 }
 _ROWS = frozenset(["find", "min_by", "max_by"])
 _COUNTS = frozenset(["sum_by", "abs"])
-_DEEPEST = 20  # variables that are followed to others
+_DEEPEST = 20  # recursion limit, as when following one variable to another
 
 
 class InferredType(NamedTuple):
-    """The name of a type, empty when it is not known. `missing` says that it may be `()`."""
+    """A type name, empty if unknown. `missing` is true if the value may be `()`."""
 
     name: str = ""
     missing: bool = False
@@ -39,7 +39,7 @@ class InferredType(NamedTuple):
 
 
 class LocalTypeInference:
-    """The kinds of the expressions of one body. Nothing is worked out before it is asked for."""
+    """Infers the types of the expressions in one body, on demand."""
 
     def __init__(self, context: CheckContext, body: Body) -> None:
         self.context, self.body = context, body
@@ -76,7 +76,7 @@ class LocalTypeInference:
         return InferredType("Map" if record else type_.name, type_.optional, type_)
 
     def _element_type(self, type_: n.TypeRef | None) -> InferredType:
-        """That of the items of a List, or of the values of a Map."""
+        """Return the item type of a List or the value type of a Map."""
         return self._declared(type_.args[-1] if type_ is not None and type_.args else None)
 
     @cached_property
@@ -89,7 +89,7 @@ class LocalTypeInference:
         return found
 
     def _variable(self, var: Var) -> InferredType:
-        """The kind that a variable begins with, if all that is assigned to it has that, too."""
+        """Return the initial type of a variable, provided that every assignment preserves it."""
         if var not in self.known:
             self.known[var] = InferredType()
             writes = [w for w in self._writes.get(var, ()) if getattr(w, "op", "=") == "="]
@@ -98,7 +98,7 @@ class LocalTypeInference:
                 first = self._declared(next((p.type for p in params if p.name == var.name), None))
             else:
                 first = self._assigned_type(writes.pop(0)) if writes else InferredType()
-            self.known[var] = first  # `n = n + 1` keeps it
+            self.known[var] = first  # set first, so that `n = n + 1` preserves the type
             if any(self._assigned_type(write)[:2] != first[:2] for write in writes):
                 self.known[var] = InferredType()
         return self.known[var]
@@ -113,7 +113,7 @@ class LocalTypeInference:
 
     def _operation(self, node: n.Binary) -> InferredType:
         if node.op in ("-", "*", "/", "%"):
-            return InferredType("Int")  # or a Float: no advice tells them apart
+            return InferredType("Int")  # or Float: no advice distinguishes them
         if node.op == "+":
             return InferredType(self.of(node.left).name or self.of(node.right).name)
         if node.op == "??":

@@ -1,4 +1,4 @@
-"""Advice A342 where the kind of a value tells: what works in other languages, and not here."""
+"""Advice A342, based on inferred types: operations that only work in other languages."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ _LETTERS = frozenset(["c", "ch", "char", "character", "letter", "digit"])
 _JUDGED = frozenset([n.Field, n.Unary, n.Binary, n.Block, n.For, n.While])
 _SIZED = ("String", "List", "Map")
 _NEW_VALUES = frozenset(["push", "with", "without", "merge", "sort", "sort_by", "reverse"])
-"""Builtins whose namesakes change their first argument elsewhere."""
+"""Builtins whose counterparts in other languages mutate their first argument."""
 
 
 def check_type_misuse(context: CheckContext) -> Iterator[Diagnostic]:
-    """`"n: " + n` fails, `xs.size` is `()`, `push(xs, 1)` alone does nothing."""
+    """Advise on code like `"n: " + n` (fails), `xs.size` (is `()`) or an unused `push(xs, 1)`."""
     for body in context.bodies:
         if body.native:
             continue
@@ -50,7 +50,7 @@ def _source_text(node: n.Node) -> str:
 
 
 def _suggest_replacement(node: n.Node, message: str, hint: str, text: str) -> Diagnostic:
-    """Advice to write a text in the place of a node."""
+    """Return advice to replace `node` with `text`."""
     return Diagnostic(
         "A342",
         Severity.WARNING,
@@ -67,7 +67,7 @@ def _property(node: n.Field, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
     if node.name in _FIELDS:
         return
     kind = kinds.of(node.target)
-    text = kind.name == "String" and not kind.missing  # that of a slot may be JSON, with fields
+    text = kind.name == "String" and not kind.missing  # a stored string may be JSON with fields
     if kind.name in ("List", *NUMBERS) or (text and (kind.declared or node.name == "size")):
         article = "an" if kind.name == "Int" else "a"
         message = f"{article} {kind.name} has no field '{node.name}': this is `()`"
@@ -82,12 +82,12 @@ def _property(node: n.Field, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
 
 
 def _check_negation(node: n.Unary, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
-    """`!user`, `!!name`"""
+    """Advise on truthiness tests such as `!user` and `!!name`."""
     value, sign = node.operand, "=="
     if isinstance(value, n.Unary) and value.op == "!":
         value, sign = value.operand, "!="
     elif node.span.source.text[: node.span.start].endswith("!"):
-        return  # told with the one before it
+        return  # reported with the preceding `!`
     kind = kinds.of(value)
     asked = (
         f"({_source_text(value)})" if isinstance(value, n.Pipe | n.Binary) else _source_text(value)
@@ -113,7 +113,7 @@ def _number_in_concatenation(node: n.Binary, kinds: LocalTypeInference) -> Itera
 def _discarded_value(
     statement: n.Stmt | n.Block | None, kinds: LocalTypeInference
 ) -> Iterator[Diagnostic]:
-    """A statement whose value nobody takes, and what gives it that value."""
+    """Check the expressions that produce a statement's value when that value is discarded."""
     if isinstance(statement, n.Block) and statement.statements:
         yield from _discarded_value(statement.statements[-1], kinds)
     elif isinstance(statement, n.If):
@@ -124,7 +124,7 @@ def _discarded_value(
 
 
 def _unused_result(value: n.Expr, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
-    """`push(xs, 1)`, as if it changed `xs`."""
+    """Advise on a call such as `push(xs, 1)` that is used as if it mutated `xs`."""
     call = pipe_parts(value) if isinstance(value, n.Pipe) else None
     if isinstance(value, n.Call):
         call = value, value.name, value.args
@@ -144,7 +144,7 @@ def _unused_result(value: n.Expr, kinds: LocalTypeInference) -> Iterator[Diagnos
 
 
 def _check_iteration(loop: n.For, kinds: LocalTypeInference) -> Iterator[Diagnostic]:
-    """`for k in m { m.get(k) }`, `for letter in word { … }`"""
+    """Advise on `for k in m { m.get(k) }` and `for letter in word { … }`."""
     whole = _source_text(loop.iterable)
     if loop.name in _LETTERS and kinds.of(loop.iterable).name == "String":
         message = f"`for` goes through the lines of a text: `{loop.name}` is no single character"

@@ -1,6 +1,7 @@
-"""Advice A314: handlers that anybody may call, and that write, in a program that asks who calls.
+"""Advice A314: unauthenticated handlers that write, in a program that uses authentication.
 
-A program without such words is open on purpose: behind a gateway, or on a machine of its own.
+A program with no access annotations is assumed to be open on purpose, for example behind a gateway
+or on an isolated machine.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ _LEAVE_SOMETHING = {"transition", "next_id", "publish"}
 
 
 def check_unauthenticated_writes(context: CheckContext) -> Iterator[Diagnostic]:
-    """One advice for each handler that is open and writes."""
+    """Advise on each handler that writes and that anyone may call."""
     if not uses_authentication(context.program):
         return
     writing = _writing_bodies(context)
@@ -45,7 +46,7 @@ def check_unauthenticated_writes(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _writing_bodies(context: CheckContext) -> set[int]:
-    """The bodies, by the ids of their roots, that may leave something behind, by whatever way."""
+    """Return the root ids of the bodies that may have a side effect, directly or indirectly."""
     graph = CallGraph(context.program)
     callers: dict[int, list[int]] = {}
     for body in context.bodies:
@@ -61,7 +62,7 @@ def _writing_bodies(context: CheckContext) -> set[int]:
 
 
 def _writes(context: CheckContext, body: Body) -> bool:
-    """Whether a body writes by itself."""
+    """Return whether `body` has a side effect of its own, ignoring its callees."""
     resolution = context.resolution
     nodes = resolution.nodes(body)
     for node in nodes:

@@ -1,7 +1,7 @@
-"""Words in brackets that nothing reads: on state machines, handlers, tools, in `cell property`.
+"""Checks for unknown annotations on state machines, handlers, tools and in `cell property`.
 
-A misspelt one is an error, since what it stands for does not happen. One that is like no known
-word may be a note of the author's: advice.
+A misspelled annotation is an error, because its intended effect is lost. One that resembles no
+known annotation may be the author's own note, so it only gets advice.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ from .slot_property_arguments import wrong_value
 
 OF_HANDLERS = ("native", "record", "deterministic", OUTSIDE, *KINDS)
 OF_PYTHON = ("python", "pure", "process", "timeout")
-"""Those of handlers in Python besides, which the grammar has read."""
+"""Additional annotations of Python handlers, which the grammar has already parsed."""
 OF_MACHINES = ("max_instances",)
 OF_TOOLS = ("capability",)
 
 
 def check_annotations(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """Machines, handlers, then tools."""
+    """Check the annotations of state machines, then handlers, then tools."""
     for machine in sections(cell, n.Machine):
         owner = f"state machine '{machine.name}'"
         for prop in machine.properties:
@@ -61,8 +61,10 @@ def _unused_annotation(
 
 
 def _check_handler_annotation(note: str, handler: n.Handler) -> Iterator[Diagnostic]:
-    """A word of a handler, perhaps with names: `[role]` would let nobody know whom, `[user(ann)]`
-    everybody who is known."""
+    """Check one handler annotation and its arguments.
+
+    For example, `[role]` names no role, and `[user(ann)]` would admit every authenticated user.
+    """
     word, names, _ = note.partition("(")
     takes = word in NAMED
     known = OF_HANDLERS if python_of(handler) is None else (*OF_HANDLERS, *OF_PYTHON)
@@ -84,8 +86,11 @@ def _check_handler_annotation(note: str, handler: n.Handler) -> Iterator[Diagnos
 
 
 def access_errors(program: Program) -> tuple[Diagnostic, ...]:
-    """Words that are to say who may call, and do not: without them the handlers would be open, so
-    commands that run a program refuse it."""
+    """Return the errors in access annotations.
+
+    Such an error would leave the handler open to anyone, so commands that run the program reject
+    it.
+    """
     return tuple(
         found
         for cell in program.all_cells
@@ -113,7 +118,7 @@ def _unknown_senders(handler: n.Handler, context: CheckContext) -> Iterator[Diag
 
 
 def check_definitions(context: CheckContext) -> Iterator[Diagnostic]:
-    """The properties that `cell property` and `cell backend` speak of."""
+    """Report misspelled property names in `cell property` and `cell backend` rules."""
     table = context.properties
     for cell in context.program.all_cells:
         for section in sections(cell, n.Rules):

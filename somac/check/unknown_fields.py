@@ -1,4 +1,4 @@
-"""Fields of records that no record has: `o.staus` is `()` for ever, and nobody is told."""
+"""Advice A341: misspelled record fields. `o.staus` silently evaluates to `()`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .type_inference import LocalTypeInference
 
 
 def check_fields(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advice on misspelt fields of records: of parameters, of what slots hold, of their items."""
+    """Advise on misspelled fields of records in parameters, slots and their items."""
     records = context.program.records
     for body in context.bodies if records else ():
         kinds = LocalTypeInference(context, body)

@@ -1,4 +1,4 @@
-"""What is a program and was meant otherwise: `xs[0]` is two statements, `"%d" % n` has no value."""
+"""Advice on foreign syntax that parses as Soma: `xs[0]` is two statements, `"%d" % n` fails."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .context import CheckContext
 
 
 def check_stray(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advice on each list that must have been meant as an index."""
+    """Advise on attempted indexing, and on operators and calls used as in other languages."""
     builtin = "range" not in context.handler_names
     for body in context.bodies:
         piped = {id(x.right) for x in context.nodes(body.root) if isinstance(x, n.Pipe)}
@@ -45,14 +45,14 @@ def check_stray(context: CheckContext) -> Iterator[Diagnostic]:
 def _touches(before: n.Stmt, after: n.Stmt) -> bool:
     if not isinstance(after, n.ExprStmt) or before.span.end != after.span.start:
         return False
-    first: n.Node = after.value  # `m["a"] || 1` begins with the list, too
+    first: n.Node = after.value  # `m["a"] || 1` also starts with the list
     while isinstance(first, n.Binary | n.Pipe | n.Field | n.Method):
         first = first.left if isinstance(first, n.Binary | n.Pipe) else first.target
     return isinstance(first, n.ListLit)
 
 
 def _default(node: n.Binary) -> Iterator[Diagnostic]:
-    """`name || "nobody"` is `true`, whatever the name."""
+    """Advise on `name || "nobody"`, which is always `true`."""
     sure = isinstance(node.left, n.Name | n.Field | n.Method | n.Call | n.Binary)
     if isinstance(node.left, n.Binary) and node.left.op not in ("||", "+"):
         sure = node.left.op == "&&" and _is_string(node.left.right)  # Lua: `c and "a" or "b"`
@@ -80,7 +80,7 @@ def _indexing(statement: n.Node) -> Iterator[Diagnostic]:
 
 
 def _single_argument_calls(node: n.Call) -> Iterator[Diagnostic]:
-    """Functions that take less elsewhere: `range(3)`, `max(prices)`, `list(stock.keys())`."""
+    """Advise on calls with other languages' arguments: `range(3)`, `max(xs)`, `list(m.keys())`."""
     if len(node.args) != 1:
         return
     inner = node.args[0]
@@ -95,7 +95,7 @@ def _single_argument_calls(node: n.Call) -> Iterator[Diagnostic]:
 
 
 def _string_arithmetic(node: n.Binary) -> Iterator[Diagnostic]:
-    """Texts and Lists take neither `%` nor `*`: it fails for certain."""
+    """Advise on `%` and `*` applied to a string or List, which always fails."""
     if node.op == "%" and _is_string(node.left):
         yield from _failing(node, "a text and a number have no `%`", node.left.span.start)
     elif node.op == "*":
@@ -111,7 +111,7 @@ def _failing(node: n.Node, what: str, place: int) -> Iterator[Diagnostic]:
 
 
 def suggest_foreign_syntax(node: n.Node, message: str, place: int = -1) -> Iterator[Diagnostic]:
-    """What another language means there, if it is known how to write that here."""
+    """Yield advice if the source at `place` is foreign syntax with a known Soma equivalent."""
     suggestion = foreign_syntax_at(node.span.source.text, node.span.start if place < 0 else place)
     if suggestion is not None and suggestion.edits:
         yield Diagnostic(

@@ -1,7 +1,7 @@
-"""Keys under [verify] in soma.toml: a misspelt one would prove nothing.
+"""Checks the keys under [verify] in soma.toml, since a misspelled key would verify nothing.
 
-What the properties say is for `soma verify` to judge. A table may be about a lifecycle of another
-program in the same folder, unless its name is almost one of this program's.
+`soma verify` checks the properties themselves. An unknown table is allowed, as it may refer to a
+state machine of another program in the same folder, unless it resembles a known name.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ AFTER_KEYS = frozenset({"eventually", "never"})
 
 
 def check_verify_config(context: CheckContext) -> Iterator[Diagnostic]:
-    """`[verify]`, then `[verify.MACHINE]` for each lifecycle."""
+    """Check `[verify]`, then `[verify.MACHINE]` for each state machine."""
     machines = {m.name for c in context.program.all_cells for m in sections(c, n.Machine)}
     table = context.manifest.verify
     yield from _section(context, "verify", table, VERIFY_KEYS | DATA_KEYS | machines)

@@ -1,4 +1,4 @@
-"""Which lifecycles are gone when the process ends (system reference §2.2)."""
+"""Detection of state machines whose states are lost when the process exits."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from .context import CheckContext, advice
 from .slot_properties import implied_properties, property_table
 
 SERVED = (n.Face, n.Every, n.After, n.Scale)
-"""What only a program that is served makes use of."""
+"""Sections that only a served program uses."""
 
 
 def volatile_machines(program: Program) -> tuple[tuple[n.Cell, n.Machine], ...]:
-    """The machines whose states are gone at a restart.
+    """Return the state machines whose states are lost on restart.
 
-    States are stored as soon as any slot of the program is persistent. Nodes that agree by
-    consensus store what they agree on in any case.
+    All states are stored on disk if any slot of the program is persistent. Strong cells with
+    several replicas always store theirs.
     """
     table = property_table(program)
     for cell in program.all_cells:
@@ -46,7 +46,7 @@ def _replicas(cell: n.Cell) -> int:
 
 
 def check_durability(context: CheckContext) -> Iterator[Diagnostic]:
-    """One advice for all forgotten lifecycles of a program that is there to be served."""
+    """Yield one advice listing all volatile state machines, unless the program is a script."""
     if _is_script(context.program):
         return
     forgotten = [machine for _, machine in volatile_machines(context.program)]
@@ -61,7 +61,7 @@ def check_durability(context: CheckContext) -> Iterator[Diagnostic]:
 
 
 def _is_script(program: Program) -> bool:
-    """Whether the program does its work in `run`, and shows no sign of being served."""
+    """Return whether the program has a `run` handler and shows no sign of being served."""
     handlers = {name for cell in program.live for name in handlers_of(cell)}
     served = any(sections(cell, kind) for cell in program.live for kind in SERVED)
     return "run" in handlers and "request" not in handlers and not served

@@ -1,7 +1,7 @@
 """The command line: the only part of somac that prints, exits or touches the file system.
 
-`soma` and `somac` are the same program. Exit codes: 0 success, 1 a reported failure, 2 misuse of
-the command line (spec 3 §10).
+`soma` and `somac` are the same program. The exit code is 0 for success, 1 for a reported failure
+and 2 for a usage error.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import sys
 
 
 def main() -> None:
-    """The entry of the console scripts. Does not return."""
+    """Run the console script and exit the process."""
     from .process_setup import CliUsageError, exit_process, explain_failure, prepare_streams
 
     prepare_streams()
@@ -26,11 +26,11 @@ def main() -> None:
 
 
 def run_command(argv: list[str]) -> int:
-    """Carries out one command line and returns its exit code.
+    """Run one command line and return its exit code.
 
-    `check FILE`, `test FILE`, `verify FILE…`, `run FILE ARGS…` without options and `fmt`, the
-    commands of scripts and editors, skip Typer: importing it costs more than checking a small
-    program. So does `serve`, which has the options of a built node and reads them itself.
+    The commands that scripts and editors use bypass Typer, whose import takes longer than checking
+    a small program: `fmt`, and `check`, `test`, `verify` and `run` without options. So does
+    `serve`, which parses the same options as a built node.
     """
     plain = not any(arg.startswith("-") for arg in argv)
     if plain and len(argv) >= 2 and argv[0] == "run":
@@ -60,7 +60,7 @@ def run_command(argv: list[str]) -> int:
 
         try:
             return serve(argv[1:])
-        except SystemExit as leaving:  # argparse has said why
+        except SystemExit as leaving:  # argparse has already printed the reason
             return exit_code(leaving)
     from .commands import invoke
 

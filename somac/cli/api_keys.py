@@ -1,4 +1,4 @@
-"""`auth new`: makes an API key, shows it once, and keeps what a node recognises it by."""
+"""`soma auth new`: generates an API key, prints it once and records its hash."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .terminal import print_error, print_stderr, print_stdout
 
 
 def new_key(user: str, roles: Sequence[str], keys: Path | None) -> int:
-    """Prints a fresh key on stdout. Its line goes to the file `keys`, or to stderr."""
+    """Print a new key on stdout. Append its entry to the file `keys`, or print that on stderr."""
     from somart.http.auth import api_keys as known
 
     wrong = next((name for name in (user, *roles) if known.NAME.fullmatch(name) is None), None)

@@ -1,4 +1,4 @@
-"""Replaces files at once."""
+"""Atomic file replacement."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from somart.base.text_decoding import encode_like
 
 
 def write_in_place(path: Path, text: str) -> None:
-    """Replaces a file's content at once, so that a crash leaves the old or the new text.
+    """Replace a file's content atomically, so that a crash leaves the old or the new content.
 
-    A link stays a link. Permissions, encoding, byte-order mark and line ends stay. Raises OSError.
+    Preserves symlinks, permissions, encoding, byte-order mark and line endings. Raises OSError.
     """
     target = path.resolve()
     part = target.with_name(f".{target.name}.{os.getpid()}.part")

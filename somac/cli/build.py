@@ -1,4 +1,4 @@
-"""`build`: from a source file to a Python package on disk."""
+"""`soma build`: compiles a source file to a Python package on disk."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ STATIC = "static"
 
 
 def build_package(path: str, out: str, package: str | None, shared: bool, force: bool) -> int:
-    """`soma build FILE -o OUT`: after a passing check, writes an installable package."""
+    """Run `soma build FILE -o OUT`: check the program, then write an installable package."""
     from ..codegen.package import UnmanagedFilesError, write_package
 
     unit = read_runnable(path)
@@ -92,7 +92,7 @@ def _files(
 
 
 def _verified(unit: CompilationUnit) -> dict[str, Any]:
-    """What the verifier finds, for the certificate. A build does not fail by it; `verify` does."""
+    """Return the verification summary for the certificate. Violations do not fail the build."""
     from somart.protocols.capabilities import delivers
 
     from ..verify import verify
@@ -103,7 +103,7 @@ def _verified(unit: CompilationUnit) -> dict[str, Any]:
 
 
 def source_names(program: Program) -> dict[str, str]:
-    """Where each source lies inside the package: relative to the main file's folder."""
+    """Map each source path to its path in the package, relative to the main file's folder."""
     root = Path(program.source.path).resolve().parent
     names: dict[str, str] = {}
     for source in program.sources:
@@ -119,7 +119,7 @@ def source_names(program: Program) -> dict[str, str]:
 def _formatted(
     generated: GeneratedProgram, names: dict[str, str]
 ) -> tuple[dict[str, str], dict[str, Any]]:
-    """The modules as black writes them, and the source map that follows them."""
+    """Return the modules formatted with black, and the source map adjusted to match."""
     from ..codegen.package import format_module
     from ..codegen.source_map import remap_lines
 
@@ -136,14 +136,14 @@ def _formatted(
 
 
 def _python_files(program: Program) -> Iterator[tuple[str, bytes]]:
-    """The modules that handlers call, in a folder of their own."""
+    """Yield the modules that Python handlers call, placed in their own folder."""
     folder = folder_of(program)
     for path in own_files(program):
         yield f"{PYTHON_FOLDER}/{path.relative_to(folder).as_posix()}", path.read_bytes()
 
 
 def _static_files(root: Path) -> Iterator[tuple[str, bytes]]:
-    """The files to serve under `/static/`. Links that lead out of the folder are left behind."""
+    """Yield the files to serve under `/static/`, skipping links that lead outside `root`."""
     for path in sorted(root.rglob("*")):
         if path.is_file() and path.resolve().is_relative_to(root.resolve()):
             yield f"{STATIC}/{path.relative_to(root).as_posix()}", path.read_bytes()

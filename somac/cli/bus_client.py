@@ -1,4 +1,4 @@
-"""Links with the bus of a running node, for the commands that look at it or tell it something."""
+"""Bus connections for the commands that inspect or administer a running node."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ TLS_OPTIONS = "TLS needs all of --tls-cert, --tls-key and --tls-ca"
 _DEEDS = {"tail": "watch", "status": "ask", "admin": "command"}
 
 Tls = tuple[str | None, str | None, str | None]
-"""Certificate, key and authority, or nothing."""
+"""The paths of the certificate, key and CA certificate, or three Nones."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeEndpoint:
-    """The bus or HTTP address of a node, and what its bus wants to see."""
+    """The bus or HTTP address of a node, and the credentials for its bus."""
 
     address: str
     secret_file: str | None = None
@@ -33,7 +33,7 @@ class NodeEndpoint:
 
 
 def with_bus(door: NodeEndpoint, role: Role, use: Callable[[Channel], Awaitable[None]]) -> int:
-    """Uses a link with a node until that ends or Ctrl-C; gives the exit code."""
+    """Connect to a node and run `use` until it returns or Ctrl-C. Return the exit code."""
     import trio
 
     from somart.cluster.bus.channel import LinkError
@@ -63,7 +63,7 @@ def with_bus(door: NodeEndpoint, role: Role, use: Callable[[Channel], Awaitable[
         trio.run(body)
     except* KeyboardInterrupt:
         code = INTERRUPTED
-    except* BrokenPipeError:  # of stdout; those of sockets come as LinkError
+    except* BrokenPipeError:  # from stdout; socket errors are raised as LinkError
         code = broken_pipe_exit_code()
     except* (LinkError, BusSecurityError, OSError) as group:
         print_error(f"cannot {_DEEDS[role]} {door.address}: {group.exceptions[0]}")
@@ -85,7 +85,7 @@ def _protection(secret: bytes | None, tls: Tls) -> BusSecurity:
 
 
 async def _dial(address: str, role: Role, protection: BusSecurity) -> Channel:
-    """At the address, or the bus above it when a web server answers there. Raises LinkError."""
+    """Connect to `address`, or to its bus port if it is an HTTP address. Raises LinkError."""
     from somart.cluster.bus.channel import LinkError, dial
     from somart.protocols.wire.cluster_config import ClusterConfig
     from somart.protocols.wire.cluster_options import bus_address_for

@@ -1,4 +1,4 @@
-"""`bus tail`: what a running node sends and receives, as it happens."""
+"""`soma bus tail`: a live view of the messages that a node sends and receives."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def tail_bus(endpoint: NodeEndpoint, json: bool) -> int:
-    """Prints the traffic of the node at that bus or HTTP address until it ends or Ctrl-C."""
+    """Print the node's bus traffic until it disconnects or the user presses Ctrl-C."""
 
     async def watch(channel: Channel) -> None:
         await _watch(channel, endpoint.address, json)

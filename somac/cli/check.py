@@ -1,4 +1,4 @@
-"""`check` and `parse`: what is wrong with a program, without compiling it."""
+"""`soma check` and `soma parse`: report a program's problems without compiling it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def check_program(path: str, as_json: bool = False) -> int:
-    """`soma check FILE [--json]` (spec 3 §4.4): findings on stdout; places and advice on stderr."""
+    """Run `soma check FILE [--json]`. The report goes to stdout, locations and advice to stderr."""
     form = f"{'json' if as_json else 'text'}{' colour' if use_colour() else ''}"
     outcome = cached_outcome(path, form)
     if outcome is None:
@@ -37,7 +37,7 @@ def _check_uncached(path: str, as_json: bool, form: str) -> int:
 
 
 def _show(outcome: CheckOutput) -> int:
-    """Prints in turns, so that a terminal shows each place below its finding."""
+    """Interleave stdout and stderr, so a terminal shows each location below its diagnostic."""
     for out, err in outcome.parts:
         sys.stdout.write(out)
         sys.stdout.flush()
@@ -47,7 +47,7 @@ def _show(outcome: CheckOutput) -> int:
 
 
 def check_outcome(path: str, as_json: bool) -> tuple[CheckOutput, list[str] | None]:
-    """What checking a file prints, and the files that this depends on; None for too many."""
+    """Return the output of checking a file, and the files it depends on (None if uncacheable)."""
     from ..check import check
     from ..check.report import json_report
     from ..frontend.load import load
@@ -73,17 +73,17 @@ def check_outcome(path: str, as_json: bool) -> tuple[CheckOutput, list[str] | No
 def with_suggestions(
     loaded: LoadResult, found: Sequence[Diagnostic] = (), manifest: Manifest | None = None
 ) -> tuple[Diagnostic, ...]:
-    """The findings, with one message for each habit of another language."""
+    """Return the diagnostics, with a single message for each use of foreign syntax."""
     findings = (*loaded.diagnostics, *found)
     if not any(finding.edits for finding in findings):
-        return findings  # without the repairs, which take a moment to load
+        return findings  # avoid the slow import of `autofix`
     from ..autofix import explain
 
     return explain(loaded, found) if manifest is None else explain(loaded, found, manifest)
 
 
 def foreign_syntax_warnings(program: Program) -> list[Diagnostic]:
-    """What is written as in another language in a program that is run without a `check`."""
+    """Return the diagnostics about foreign syntax, for a program that is run without `check`."""
     from ..check import check
     from ..frontend.load import LoadResult
     from ..manifest import Manifest
@@ -94,7 +94,8 @@ def foreign_syntax_warnings(program: Program) -> list[Diagnostic]:
 
 
 def _read(program: Program) -> list[str] | None:
-    """The files of a program. One with handlers in Python depends on what is installed, too."""
+    """Return the program's files, or None if Python handlers make it depend on installed
+    packages."""
     if any(True for _ in python_calls(program)):
         return None
     return [source.path for source in program.sources]
@@ -107,7 +108,7 @@ def _rendered(diagnostics: Sequence[Diagnostic]) -> str:
 
 
 def _explain_hint(found: Sequence[Diagnostic]) -> str:
-    """Where to read more about the findings: the spec's lines have no room for codes."""
+    """Return the `soma explain` hint, since the report's lines do not include the codes."""
     shown = [d for d in found if d.span is not None and d.severity is not Severity.NOTE]
     codes = list(dict.fromkeys(d.code for d in shown))
     if not codes:
@@ -117,7 +118,7 @@ def _explain_hint(found: Sequence[Diagnostic]) -> str:
 
 
 def _report_with_locations(counted: Sequence[Diagnostic]) -> list[list[str]]:
-    """The text report in pieces, each with the place of its error or warning for stderr."""
+    """Return the text report as [stdout, stderr] pairs, with each source location on stderr."""
     from ..check.report import text_parts
     from ..frontend.diagnostic_renderer import render_location
 
@@ -131,12 +132,12 @@ def _report_with_locations(counted: Sequence[Diagnostic]) -> list[list[str]]:
 
 
 def is_advice(diagnostic: Diagnostic) -> bool:
-    """Whether a finding is only advice (codes A…): on stderr, outside the tally (decision 007)."""
+    """Return whether this is advice: printed on stderr and not counted (decision 007)."""
     return diagnostic.code.startswith("A")
 
 
 def parse_files(paths: Sequence[str]) -> int:
-    """`soma parse FILE…`: one line per file, `ok PATH` or `error PATH: message`."""
+    """Run `soma parse FILE…`, printing `ok PATH` or `error PATH: message` for each file."""
     from ..frontend.load import load
 
     failed = False

@@ -1,5 +1,7 @@
-"""The program that `serve` runs. It is kept by content, so that the next start with the same files
-does without the compiler: importing that takes longer than all the rest."""
+"""Cache of the compiled program for `soma serve`, keyed by file contents.
+
+A restart with unchanged files skips the compiler, whose import dominates the startup time.
+"""
 
 from __future__ import annotations
 
@@ -16,25 +18,28 @@ FORM = f"serve {sys.version}"
 
 
 class CompiledProgram(NamedTuple):
-    """A program, what the dashboard shows of it, and the folder behind `/static/`."""
+    """A compiled program, its check results for the dashboard, and its `/static/` folder."""
 
     modules: CompiledModules
     evidence: dict[str, CellEvidence]
     static: str
 
     def spec(self) -> ProgramSpec:
-        """The program, imported."""
+        """Import the modules and return the program's spec."""
         return replace(self.modules.load(), evidence=self.evidence)
 
 
 def load_compiled(path: str) -> CompiledProgram | None:
-    """The program in this file; None when it cannot run, and why has been told."""
+    """Return the program at `path`, cached or compiled. Print errors and return None on failure."""
     return _restored(load_cached(path, FORM, whole=True)) or _compile(path)
 
 
 def _compile(path: str) -> CompiledProgram | None:
-    """A program with warnings is not kept: they are to be seen at each start. Nor is one from a
-    pipe, which cannot be read twice."""
+    """Compile the program and cache the result.
+
+    A program with warnings is not cached, so that they are printed at every start. Neither is one
+    from a pipe, which cannot be read twice.
+    """
     from .compile_pipeline import compile_modules, read_runnable, static_folder
     from .dashboard_proofs import evidence_of
 
@@ -55,7 +60,7 @@ def _compile(path: str) -> CompiledProgram | None:
 
 
 def _restored(data: Any) -> CompiledProgram | None:
-    """Of JSON, which has no tuples. None for anything but what `_compile` has kept."""
+    """Rebuild a program from cached JSON, restoring tuples. Return None if it is malformed."""
     try:
         texts, lines, sources = data["modules"]
         places = {name: [tuple(place) for place in some] for name, some in lines.items()}

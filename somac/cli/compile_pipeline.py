@@ -1,4 +1,4 @@
-"""From a path to a program that can run: load, refuse what cannot work, generate, import."""
+"""The pipeline from a path to a runnable program: load, validate, generate and import."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class CompilationUnit:
-    """A program that was read, with its manifest. `remarked`: something was said about them."""
+    """A loaded program and its manifest. `remarked` is true if any diagnostics were printed."""
 
     path: Path
     program: Program
@@ -30,7 +30,7 @@ class CompilationUnit:
 
 
 def read(path: str) -> CompilationUnit | None:
-    """Loads a program and its manifest; reports what is wrong with them and gives None."""
+    """Load a program and its manifest, and print any diagnostics. Return None on errors."""
     from ..manifest import load_manifest
 
     loaded = load(path)
@@ -45,11 +45,11 @@ def read(path: str) -> CompilationUnit | None:
 
 
 def read_runnable(path: str) -> CompilationUnit | None:
-    """Loads a program and refuses `[native]` handlers that are not native (core §6), an `each` or a
-    `later` that cannot be carried out, times of the calendar that never come, and handlers that
-    would be open because what says who may call them is wrong.
+    """Load a program and apply the checks that are required to run it. Return None on errors.
 
-    Warns of handlers that are defined twice (core §2.2), and of misspelt properties of slots.
+    Rejects invalid `[native]` handlers, `each` loops, `later` statements and schedules, and invalid
+    access annotations that would leave a handler open. Warns about duplicate handlers and
+    misspelled slot properties.
     """
     from ..check.duplicate_declarations import duplicate_handlers
     from ..check.each_loops import step_errors
@@ -73,17 +73,17 @@ def read_runnable(path: str) -> CompilationUnit | None:
 
 
 def static_folder(unit: CompilationUnit) -> Path:
-    """The folder behind `/static/`: `[serve] static`, else `static`, beside the source."""
+    """Return the `/static/` folder: `[serve] static` or `static`, relative to the source."""
     return unit.path.parent / (unit.manifest.serve.static or "static")
 
 
 def compile_in_memory(unit: CompilationUnit) -> ProgramSpec:
-    """Generates a program's modules and imports them without writing a file."""
+    """Generate a program's modules and import them without writing any files."""
     return compile_modules(unit).load()
 
 
 def compile_modules(unit: CompilationUnit) -> CompiledModules:
-    """Generates them."""
+    """Generate a program's modules."""
     from ..codegen import generate, modules_of
     from ..codegen.templates import cache_templates_in
 

@@ -1,4 +1,4 @@
-"""What the checker has found out about a program that is served, for its dashboard (§8.5)."""
+"""The checker's results for a served program, as shown on its dashboard."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from ..resolve.name_resolution import Resolution, resolve
 
 
 def evidence_of(program: Program) -> dict[str, CellEvidence]:
-    """Per top-level cell: its memory peak, its budget and its promises."""
+    """Return the peak memory, budget and promises of each top-level cell."""
     return {cell.name: _evidence(cell, resolve(program)) for cell in program.live}
 
 

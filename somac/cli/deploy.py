@@ -1,4 +1,4 @@
-"""`deploy`: files to run a program in containers, on Kubernetes or under systemd."""
+"""`soma deploy`: generates files to run a program in containers, on Kubernetes or with systemd."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .terminal import print_error, print_stdout
 
 
 def deploy(kind: str, path: str, out: str | None, force: bool) -> int:
-    """Writes the files beside the program, or in `out`. Exits with 1 when it has to leave one."""
+    """Write the files to `out` or the program's folder. Return 1 if an edited file was kept."""
     from ..deploy import KINDS, WriteOutcome, deployment_spec, files_for, write_generated
 
     if kind not in KINDS:

@@ -1,4 +1,4 @@
-"""`doc`: the pages of a program."""
+"""`soma doc`: generates a program's HTML documentation."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .terminal import print_error, print_stdout
 
 
 def document_program(path: str, out: Path) -> int:
-    """`soma doc FILE -o DIR`: writes a page that a browser opens without a server."""
+    """Run `soma doc FILE -o DIR`: write a page that a browser can open without a server."""
     from ..docgen.program_page import program_page
     from ..docgen.static_site import write_site
 

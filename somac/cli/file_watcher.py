@@ -1,4 +1,4 @@
-"""Whether the files of a program have changed, for commands with `--watch`."""
+"""Change detection for the files of a program, used by `--watch`."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ POLL_SECONDS = 0.5
 
 
 class FileWatcher:
-    """The files of a program as they were when it was last read."""
+    """Polls the modification times of a program's files."""
 
     def __init__(self, path: str, unit: CompilationUnit | None) -> None:
-        """`unit` is None for a program that cannot be read: its main file alone is watched."""
+        """Watch the files of `unit`, or only `path` if the program could not be loaded."""
         self._times = {file: _modified(file) for file in _files_of(path, unit)}
 
     def changed(self) -> str:
-        """The names of files that have changed since the last call, after a pause; empty if none
-        has."""
+        """Sleep one poll interval, then return the names of the files changed since the
+        last call."""
         time.sleep(POLL_SECONDS)
         before, self._times = self._times, {file: _modified(file) for file in self._times}
         return ", ".join(str(file) for file in before if before[file] != self._times[file])

@@ -1,4 +1,4 @@
-"""`fix`: repairs in place of what needs no judgement, then a fresh check (spec 3 §10)."""
+"""`soma fix`: applies unambiguous fixes in place, then checks the program again."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .terminal import print_error, print_stdout, report_diagnostics
 
 
 def fix_program(path: str, as_json: bool) -> int:
-    """`soma fix FILE [--json]`: 0 even when errors remain, 1 when the file cannot be mended."""
+    """Run `soma fix FILE [--json]`. Return 1 if it cannot fix the file, 0 even if errors remain."""
     return with_deep_stack(partial(_fix, path, as_json))
 
 
@@ -59,7 +59,7 @@ def _print_fixes(fixes: tuple[Fix, ...], path: str) -> None:
 
 
 def json_report(fixes: tuple[Fix, ...], path: str) -> str:
-    """What was fixed and what is left, pretty, keys ascending."""
+    """Return the applied fixes and the remaining diagnostics as indented JSON."""
     from ..check import check
     from ..check.report import json_report as check_report
     from ..manifest import load_manifest

@@ -1,4 +1,4 @@
-"""`fmt`: programs in the one style, in place."""
+"""`soma fmt`: formats programs in place in the standard style."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ STDIN = "-"
 
 
 def format_paths(paths: list[str], check: bool) -> int:
-    """`soma fmt [PATH]... [--check]`: 1 when a file has an error, or would change in a check."""
+    """Run `soma fmt`. Return 1 if a file has an error or, with `--check`, is not formatted."""
     return with_deep_stack(partial(_format_paths, paths, check))
 
 
@@ -39,7 +39,7 @@ def _format_paths(paths: list[str], check: bool) -> int:
 
 
 def _files(path: Path) -> Iterator[Path]:
-    """The file, or the programs of a folder. Hidden folders hold what others have made."""
+    """Yield `path`, or the `.cell` files under it. Hidden folders hold third-party code."""
     if not path.is_dir():
         yield path
         return
@@ -50,7 +50,7 @@ def _files(path: Path) -> Iterator[Path]:
 
 
 def _format_file(path: Path, check: bool) -> bool:
-    """Formats one file; whether all is well with it."""
+    """Format or check one file, and return whether that succeeded."""
     try:
         text = read_source(path)
     except OSError as error:
@@ -72,7 +72,7 @@ def _format_file(path: Path, check: bool) -> bool:
 
 
 def _format_input(check: bool) -> bool:
-    """Formats standard input to standard output."""
+    """Format standard input to standard output."""
     data = sys.stdin.buffer.read()
     try:
         text = decode_source(data)
@@ -93,7 +93,7 @@ def _format_input(check: bool) -> bool:
 
 
 def _formatted(text: str, path: str) -> str | None:
-    """The formatted text; None, with a message, when it is no program."""
+    """Return the formatted source. Print errors and return None if it does not parse."""
     result = format_text(text, path)
     report_diagnostics(result.diagnostics)
     return result.text

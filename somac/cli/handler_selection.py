@@ -1,5 +1,7 @@
-"""What `soma run` calls. Only what was asked for may change anything: a handler that is named, or
-`run`. Where neither is there, a handler is called that provably changes nothing, or none at all.
+"""Selection of the handler that `soma run` calls.
+
+Only an explicitly named handler or `run` may have side effects. Otherwise, a handler is called only
+if it provably has none.
 """
 
 from __future__ import annotations
@@ -30,7 +32,7 @@ MISUSE = 2
 
 @dataclass(frozen=True, slots=True)
 class CallRejection:
-    """Why nothing is called, the ways out, and the exit code."""
+    """The reason why no handler is called, with hints and the exit code."""
 
     message: str
     hints: tuple[str, ...] = ()
@@ -39,8 +41,11 @@ class CallRejection:
 
 @dataclass(frozen=True, slots=True)
 class InteriorRun:
-    """`run` of a program with an interior (core §5.2): its slots, its `runtime`, and then, if there
-    are arguments, the first handler inside."""
+    """A run of a program with an interior.
+
+    It initializes the slots, runs the `runtime` section and then, if there are arguments, calls the
+    first interior handler.
+    """
 
     args: tuple[Value, ...]
 
@@ -51,18 +56,18 @@ Call = EntryCall | InteriorRun | CallRejection
 def choose_call(
     program: Program, spec: ProgramSpec, words: Sequence[str], signal: str | None
 ) -> Call:
-    """What a command line asks for: `words` stand behind the file, `signal` is that of --signal."""
+    """Choose the call for a command line. `words` follow the file; `signal` is from --signal."""
     choose = _choose_inside if spec.has_interior else _choose
     return choose(program, spec, words, signal)
 
 
 def is_recorded(program: Program, entry: EntryCall) -> bool:
-    """Whether the handler asks for each of its calls to be logged."""
+    """Return whether the handler has the `[record]` annotation."""
     found = _find(program, entry)
     return found is not None and "record" in found[1].annotations
 
 
-# --- choosing ------------------------------------------------------------------------------------
+# --- handler selection ----------------------------------------------------------------------------
 
 
 def _choose(program: Program, spec: ProgramSpec, words: Sequence[str], signal: str | None) -> Call:
@@ -83,7 +88,7 @@ def _choose(program: Program, spec: ProgramSpec, words: Sequence[str], signal: s
 def _choose_inside(
     program: Program, spec: ProgramSpec, words: Sequence[str], signal: str | None
 ) -> Call:
-    """With an interior in the program a handler is called when it is named, wherever it is."""
+    """Choose the call in a program with an interior, where any cell's handler can be named."""
     wanted = signal if signal is not None else words[0] if words else None
     for path, cell in _live(program):
         if wanted in handlers_of(cell):
@@ -110,10 +115,10 @@ def _may_change(program: Program, entry: EntryCall) -> bool:
 
 
 def _rejection(program: Program, words: Sequence[str], nameless: int) -> CallRejection:
-    """The answer to a command line that names no handler where only a named one may be called.
+    """Return the rejection for a command line that must name a handler and does not.
 
-    `nameless` is the exit code without a word that could be a name: FAILED where no handler takes
-    so many arguments, for a program that cannot be called like that has always ended so.
+    `nameless` is the exit code if no word could be a name. For compatibility, it is FAILED if no
+    handler takes that many arguments.
     """
     known = _known_handlers(program)
     if not _starts_with_name(words):
@@ -130,7 +135,7 @@ def _rejection(program: Program, words: Sequence[str], nameless: int) -> CallRej
 def _checked(
     program: Program, spec: ProgramSpec, entry: EntryCall, words: Sequence[str]
 ) -> EntryCall | CallRejection:
-    """The call with its arguments, the last of the words, as the parameters declare them."""
+    """Parse and validate the arguments (the trailing `words`) against the declared types."""
     own = words[len(words) - len(entry.args) :]
     found = _find(program, entry)
     if found is None:
@@ -160,35 +165,38 @@ def _checked(
 
 
 def _has_untyped_arguments(program: Program, entry: EntryCall, handler: n.Handler) -> bool:
-    """Whether the types of a handler stay documentation on the command line, as core §4.1 has it:
-    scripts live from that. Where something may be stored or sent, what comes has to fit."""
+    """Return whether the handler's parameter types go unenforced on the command line.
+
+    Existing scripts rely on that. Types are always enforced for a handler that may store or send
+    data, or that has optional or record parameters.
+    """
     declares = (p.may_be_missing or p.type.name in program.records for p in handler.params)
     return not any(declares) and not _may_change(program, entry)
 
 
 def _wrong_call(program: Program, error: SomaError, word: str) -> CallRejection:
-    """What the program itself would say, had it been started; and what can be called."""
+    """Return the error that the program would raise at run time, with the available handlers."""
     near = _misspelt(program, word)
     meant = (f"did you mean '{near}'?",) if near else ()
     return CallRejection(str(error), (*meant, *_known_handlers(program)), FAILED)
 
 
-# --- looking around ------------------------------------------------------------------------------
+# --- lookup helpers -------------------------------------------------------------------------------
 
 
 def _starts_with_name(words: Sequence[str]) -> bool:
-    """Whether the first word can be a name: it is there, and neither a number nor a Bool."""
+    """Return whether there is a first word and it is neither a number nor a Bool."""
     return bool(words) and isinstance(parse_argument(words[0]), str)
 
 
 def _misspelt(program: Program, word: str) -> str | None:
-    """The handler whose name is nearly this word."""
+    """Return the handler name closest to `word`, or None if there is none or `word` is one."""
     names = {name for _, cell in _live(program) for name in handlers_of(cell)}
     return None if word in names else nearest(word, names)
 
 
 def _known_handlers(program: Program) -> tuple[str, ...]:
-    """A line for each cell that has handlers, with their parameters."""
+    """Return one line for each cell that has handlers, listing their signatures."""
     return tuple(
         f"cell '{path}' handles "
         f"{', '.join(_format_signature(program, one) for one in handlers_of(cell).values())}"
@@ -206,7 +214,7 @@ def _children(cell: n.Cell) -> tuple[n.Cell, ...]:
 
 
 def _live(program: Program) -> Iterator[tuple[str, n.Cell]]:
-    """The cells that own memory, each before its interior, with their paths."""
+    """Yield the path and declaration of each cell that owns memory, parents first."""
 
     def inside(path: str, cell: n.Cell) -> Iterator[tuple[str, n.Cell]]:
         yield path, cell
@@ -218,13 +226,13 @@ def _live(program: Program) -> Iterator[tuple[str, n.Cell]]:
 
 
 def _accepts_arguments(program: Program, entry: EntryCall) -> bool:
-    """Whether there is such a handler, for so many arguments."""
+    """Return whether the entry's handler exists and accepts its number of arguments."""
     found = _find(program, entry)
     return found is not None and program.given(found[1]).takes(len(entry.args))
 
 
 def _find(program: Program, entry: EntryCall) -> tuple[n.Cell, n.Handler] | None:
-    """The handler of an entry; of cells with the same name the first that has it, as in an app."""
+    """Return the entry's cell and handler. As at run time, the first matching cell wins."""
     return next(
         (
             (cell, handlers_of(cell)[entry.handler])

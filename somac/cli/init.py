@@ -1,4 +1,4 @@
-"""`init`: the first files of a project."""
+"""`soma init`: creates the initial files of a project."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ cell test MainTests {
 
 
 def init_project(name: str | None) -> int:
-    """`soma init [NAME]`: in a new folder, or here. Refuses to touch what exists."""
+    """Run `soma init [NAME]` in a new or the current folder. Existing files are never changed."""
     if name is not None and not name.strip():
         print_error("a project needs a name")
         return 1

@@ -1,4 +1,4 @@
-"""Commands that only show: `ast tokens describe props explain`."""
+"""The read-only commands `ast`, `tokens`, `describe`, `props` and `explain`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _PLACE = re.compile(r"(?P<path>.+\.cell)(?::(?P<line>[0-9]+))?", re.IGNORECASE)
 
 
 def show_tree(path: str) -> int:
-    """`soma ast FILE`: the syntax tree, as indented text."""
+    """Run `soma ast FILE`: print the syntax tree as indented text."""
     from ..frontend.ast_dump import dump
     from ..frontend.load import load
 
@@ -26,7 +26,7 @@ def show_tree(path: str) -> int:
 
 
 def show_description(path: str) -> int:
-    """`soma describe FILE`: cells, handlers, slots and machines as JSON (spec 3 §10)."""
+    """Run `soma describe FILE`: print cells, handlers, slots and state machines as JSON."""
     from ..describe import describe
 
     unit = read(path)
@@ -37,7 +37,7 @@ def show_description(path: str) -> int:
 
 
 def show_properties() -> int:
-    """`soma props`: the memory properties and their rules (spec 3 §1.2)."""
+    """Run `soma props`: print the slot properties and their rules."""
     from ..describe import props_text
 
     print_stdout(props_text())
@@ -45,8 +45,7 @@ def show_properties() -> int:
 
 
 def explain_code(code: str) -> int:
-    """`soma explain E012`: what a diagnostic means, with a wrong and a right example; `soma explain
-    split`: what a builtin does; `soma explain app.cell:41`: how that line reads memory."""
+    """Run `soma explain` on a diagnostic (`E012`), builtin (`split`) or line (`app.cell:41`)."""
     from ..check.codes import CODES as CHECK_CODES
     from ..frontend.codes import CODES
     from ..frontend.spelling import nearest
@@ -74,7 +73,7 @@ def explain_code(code: str) -> int:
 
 
 def _explain_reads(path: str, line: str | None) -> int:
-    """`soma explain app.cell:41`: how a line, or the whole file, reads the slots."""
+    """Print the query plans of one line, or of the whole file if `line` is None."""
     from ..query_plans import plans_text
 
     unit = read(path)
@@ -86,7 +85,7 @@ def _explain_reads(path: str, line: str | None) -> int:
 
 
 def show_tokens(path: str) -> int:
-    """`soma tokens FILE`: one token per line with its place and kind; for debugging."""
+    """Run `soma tokens FILE`: print each token with its position and kind, for debugging."""
     from ..frontend.lexer import scan
     from ..frontend.load import os_message, read_source
     from ..frontend.source import Source

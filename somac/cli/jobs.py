@@ -1,4 +1,4 @@
-"""`calls list`, `calls retry` and `calls drop`: what a person does about stored calls."""
+"""The job administration commands `calls list`, `calls retry` and `calls drop`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def show_jobs(door: NodeEndpoint, as_json: bool) -> int:
-    """Prints the stored calls of the node at that bus or HTTP address."""
+    """Print the jobs of a running node."""
     from somart.jobs.job_admin import LIST
     from somart.protocols.wire.messages import Command, Status
 
@@ -41,7 +41,7 @@ def show_jobs(door: NodeEndpoint, as_json: bool) -> int:
 
 
 def retry_or_drop(door: NodeEndpoint, action: str, key: str | None, all_of_them: bool) -> int:
-    """Has one call tried again or dropped, or all that wait for a person."""
+    """Retry or drop one job, or all jobs in the dead-letter queue."""
     from somart.jobs.job_admin import DROP, RETRY
 
     if (key is None) != all_of_them:
