@@ -97,7 +97,7 @@ def skips_gaps(patch: Patch) -> None:
 @mutant("registers logs")
 def never_sends_again(patch: Patch) -> None:
     """What was lost on the way is not repeated, and there is no anti-entropy."""
-    patch.setattr(BatchOutbox, "_arm", lambda self, stream: None)
+    patch.setattr(BatchOutbox, "_arm_timer", lambda self, stream: None)
     _no_anti_entropy(patch)
     patch.setattr(BatchInbox, "ask", lambda self, origin: None)
 
@@ -307,7 +307,7 @@ def newcomers_fetch_nothing(patch: Patch) -> None:
 @mutant("sharded")
 def keeps_what_is_not_its_own(patch: Patch) -> None:
     """Nothing is ever handed over."""
-    patch.setattr(SegmentHandoff, "_later", lambda self: None)
+    patch.setattr(SegmentHandoff, "_schedule_step", lambda self: None)
 
 
 @mutant("sharded")
