@@ -1,4 +1,4 @@
-"""Generation of Python code."""
+"""Code generation: lowers a checked program to Python."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lines of Python under construction, each with the place in the source that it came from."""
+"""A buffer of generated Python lines, each with the source span that it was lowered from."""
 
 from __future__ import annotations
 
@@ -28,20 +28,20 @@ class Method(NamedTuple):
 
 
 class CodeWriter:
-    """Collects lines; `suite` indents, `capture` sets lines aside."""
+    """Collects generated lines and tracks their indentation and span."""
 
     def __init__(self, span: Span) -> None:
         self.lines: list[CodeLine] = []
         self.depth = 0
-        self.span = span  # of the statement being written
+        self.span = span  # the span of the statement being lowered
 
     def add(self, text: str) -> None:
-        """One line at the current depth, on account of the current statement."""
+        """Append a line with the current indentation and span."""
         self.lines.append(CodeLine(self.depth, text, self.span))
 
     @contextmanager
     def suite(self, head: str) -> Iterator[None]:
-        """A compound statement; an empty body becomes `pass`."""
+        """Write `head` and indent the lines of the `with` block. An empty body becomes `pass`."""
         self.add(head)
         start = len(self.lines)
         self.depth += 1
@@ -52,7 +52,7 @@ class CodeWriter:
 
     @contextmanager
     def capture(self) -> Iterator[list[CodeLine]]:
-        """Sets the lines written inside aside; the caller decides where they go."""
+        """Divert the lines written in the `with` block to a list, for the caller to place."""
         outer, self.lines = self.lines, []
         try:
             yield self.lines
@@ -60,5 +60,5 @@ class CodeWriter:
             self.lines = outer
 
     def replay(self, lines: list[CodeLine]) -> None:
-        """Writes captured lines one level deeper than they were captured at."""
+        """Append captured lines, indented by one more level."""
         self.lines.extend(CodeLine(line.depth + 1, line.text, line.span) for line in lines)

@@ -1,8 +1,8 @@
-"""Kinds of which more is known: Lists with the kind of their items, Maps with that of some fields.
+"""Inferred types, including the item type of a List and the known fields of a Map.
 
-A `CollectionType` is the kind `List` or `Map` to everybody who does not ask for more, so it
-compares and hashes as that text. A Map of a shape has at least those fields. Shapes are joined like
-kinds: what only one side knows is forgotten. How deep they go is limited, so that fixpoints end.
+A type is a string. `CollectionType` compares and hashes as `List` or `Map`, so code that needs no
+detail can ignore it. A Map has at least the fields that its type lists. A join keeps only what
+holds for both sides. Nesting depth is limited so that fixpoint iteration terminates.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from ..frontend import nodes as n
 from ..frontend.slot_operations import HIDDEN_FIELDS
 
-NONE = ""  # nothing yet: the start of the fixpoint
+NONE = ""  # the bottom type, from which fixpoint iteration starts
 ANY = "Any"
 INT, NAT, FLOAT, STRING, BOOL = "Int", "Nat", "Float", "String", "Bool"
 LIST, MAP, UNIT, LAMBDA, VARIANT = "List", "Map", "Unit", "Lambda", "Variant"
@@ -33,7 +33,7 @@ _DEPTH = 4
 
 
 class CollectionType(str):
-    """A List or a Map of which more is known. `item` is for Lists, `fields` for Maps."""
+    """A List type with a known `item` type, or a Map type with known `fields`."""
 
     item: str
     fields: Mapping[str, str]
@@ -52,14 +52,14 @@ def depth_of(kind: str) -> int:
 
 
 def list_of(item: str) -> str:
-    """A List whose items have this kind; NONE when it is empty."""
+    """Return the type of a List of `item`, which is NONE for an empty List."""
     if item == ANY or depth_of(item) >= _DEPTH:
         return LIST
     return CollectionType(LIST, item, {})
 
 
 def map_with(fields: Iterable[tuple[str, str]]) -> str:
-    """A Map that has these fields; of equal names the last one counts."""
+    """Return the type of a Map with these fields. If a name repeats, the last one wins."""
     known = {name: kind for name, kind in fields if name not in HIDDEN_FIELDS}
     if any(depth_of(kind) >= _DEPTH for kind in known.values()):
         return MAP
@@ -67,17 +67,17 @@ def map_with(fields: Iterable[tuple[str, str]]) -> str:
 
 
 def item_of(kind: str) -> str:
-    """The kind of a List's items."""
+    """Return the item type of a List, or ANY if it is unknown."""
     return kind.item if isinstance(kind, CollectionType) and kind == LIST else ANY
 
 
 def fields_of(kind: str) -> Mapping[str, str]:
-    """The fields that a Map is known to have, with their kinds."""
+    """Return the fields that a Map is known to have, with their types."""
     return kind.fields if isinstance(kind, CollectionType) and kind == MAP else {}
 
 
 def same(a: str, b: str) -> bool:
-    """Whether two kinds say the same in all depth."""
+    """Return whether two types are equal, including their item and field types."""
     if a != b or isinstance(a, CollectionType) is not isinstance(b, CollectionType):
         return False
     if isinstance(a, CollectionType) and isinstance(b, CollectionType):
@@ -90,7 +90,7 @@ def same(a: str, b: str) -> bool:
 
 
 def join(a: str, b: str) -> str:
-    """The kind that covers both."""
+    """Return the most specific type that covers both `a` and `b`."""
     if a == b:
         return _join_shapes(a, b)
     if b == NONE:
@@ -111,26 +111,26 @@ def _join_shapes(a: str, b: str) -> str:
     return map_with((name, join(a.fields[name], b.fields[name])) for name in common)
 
 
-# --- what builtins make ---
+# --- result types of builtins ---------------------------------------------------------------------
 
 
 def _key(node: n.Expr) -> str | None:
-    """The text of a key that is written as a plain string."""
+    """Return the value of a string literal without interpolations, or None."""
     if not isinstance(node, n.Str) or any(not isinstance(part, str) for part in node.parts):
         return None
     return "".join([str(part) for part in node.parts]) if node.parts else node.value
 
 
 def map_shape(args: tuple[n.Expr, ...], kinds: list[str]) -> str:
-    """`map("a", x, "b", y)`"""
+    """Return the type of a call such as `map("a", x, "b", y)`."""
     keys = [_key(node) for node in args[::2]]
     if len(args) % 2 or None in keys:
-        return MAP  # another key may be the same as a known one
+        return MAP  # a computed key could overwrite a known field
     return map_with((key or "", kind) for key, kind in zip(keys, kinds[1::2], strict=True))
 
 
 def with_shape(args: tuple[n.Expr, ...], kinds: list[str]) -> str:
-    """`with(m, "a", x)`"""
+    """Return the type of a call such as `with(m, "a", x)`."""
     if not args:
         return MAP
     keys = [_key(node) for node in args[1::2]]
@@ -143,7 +143,7 @@ def with_shape(args: tuple[n.Expr, ...], kinds: list[str]) -> str:
 
 
 def list_shape(name: str, args: tuple[n.Expr, ...], kinds: list[str]) -> str:
-    """`list(a, b)` and `push(xs, a)`, which append to a List in the first place (mend 8)."""
+    """Return the type of `list(a, b)` or `push(xs, a)`, which append if given a List first."""
     items = NONE
     for kind in kinds[1:]:
         items = join(items, kind)
@@ -162,7 +162,7 @@ def list_shape(name: str, args: tuple[n.Expr, ...], kinds: list[str]) -> str:
 
 
 def map_call_type(args: tuple[n.Expr, ...], kinds: list[str]) -> str:
-    """`map(…)` is a Map unless it may be given a list and a lambda."""
+    """Return the type of `map(…)`: a Map, unless the arguments may be a List and a lambda."""
     if not args:
         return MAP
     written = len(args) > 1 and isinstance(args[1], n.Lambda)  # surplus arguments are ignored

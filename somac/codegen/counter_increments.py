@@ -1,10 +1,9 @@
-"""Additions to an Int in eventual and causal memory, found in what programs write.
+"""Recognizes counter increments on Int slots in eventual and causal memory.
 
-`s.set(k, (s.get(k) ?? 0) + e)` reads and overwrites: of two nodes that do it at the same time one
-would be forgotten. It becomes `s.add(k, e, 0)`, which does the same on one node and keeps both
-additions in a cluster (docs/reference/replication.md). So does the form in statements, `let v =
-s.get(k) ??
-0` and later `s.set(k, v + e)`, as long as nothing can have written in between.
+`s.set(k, (s.get(k) ?? 0) + e)` is a read-modify-write, which loses an update if two nodes run it
+concurrently. It is lowered to `s.add(k, e, 0)`, which is equivalent on one node and keeps both
+increments in a cluster (docs/reference/replication.md). The two-statement form, `let v = s.get(k)
+?? 0` followed by `s.set(k, v + e)`, is also recognized if no write can occur in between.
 """
 
 from __future__ import annotations
@@ -21,12 +20,12 @@ from .routines import Routine, Routines
 _AMOUNTS = frozenset({"+", "-", "*"})
 _CONVERGING = frozenset({"eventual", "causal"})
 _OTHERWISE = frozenset({"ttl", "retain", "immutable", "evict"})
-"""Properties that make a write depend on more than the value, or on how often a key was read."""
+"""Slot properties under which a write depends on more than the value, such as earlier reads."""
 NAMES = {"+": "add", "-": "subtract"}
 
 
 class Increment(NamedTuple):
-    """`s.set(key, …)` as an addition; `default` is what `??` gives an absent key."""
+    """A `set` call rewritten as an increment. `default` is the `??` value for an absent key."""
 
     method: str
     amount: n.Expr
@@ -34,7 +33,7 @@ class Increment(NamedTuple):
 
 
 class _Lookup(NamedTuple):
-    """`s.get(key) ?? default`"""
+    """A read of the form `s.get(key) ?? default`."""
 
     slot: n.Slot
     key: n.Expr
@@ -44,7 +43,7 @@ class _Lookup(NamedTuple):
 def increments_of(
     routines: Routines, effects: EffectAnalysis, routine: Routine
 ) -> Mapping[int, Increment]:
-    """The additions of a routine, by the id of the node of `set`."""
+    """Return the increments in a routine, keyed by the id of their `set` node."""
     if not any(_converges(cell) for cell in routines.program.all_cells):
         return {}
     return _IncrementFinder(routines, effects, routine).find()
@@ -55,7 +54,7 @@ def _converges(cell: n.Cell) -> bool:
 
 
 class _IncrementFinder:
-    """The search in one routine."""
+    """Finds the increments in one routine."""
 
     def __init__(self, routines: Routines, effects: EffectAnalysis, routine: Routine) -> None:
         self.routines = routines
@@ -78,7 +77,7 @@ class _IncrementFinder:
             self._in_block(self.routine.body)
         return self.found
 
-    # --- in one expression -----------------------------------------------------------------------
+    # --- single-expression form -------------------------------------------------------------------
 
     def _match_inline(self, node: n.Method) -> None:
         target = self._set(node)
@@ -89,7 +88,7 @@ class _IncrementFinder:
         if lookup is not None and lookup.slot is slot and self._same(lookup.key, key):
             self._record_increment(node, node.args[1], lookup.default)
 
-    # --- in several statements -------------------------------------------------------------------
+    # --- multi-statement form ---------------------------------------------------------------------
 
     def _in_block(self, statements: Sequence[n.Stmt]) -> None:
         for index, statement in enumerate(statements):
@@ -106,7 +105,7 @@ class _IncrementFinder:
         read: Var,
         sums: Mapping[Var, n.Binary],
     ) -> None:
-        """Up to the first statement that may write: what was read is still what is there."""
+        """Match `set` calls up to the first statement that may write and so make `read` stale."""
         sums = dict(sums)
         for statement in statements:
             if isinstance(statement, n.Let):
@@ -129,7 +128,7 @@ class _IncrementFinder:
             yield statement.otherwise.statements
 
     def _remember(self, statement: n.Let, read: Var, sums: dict[Var, n.Binary]) -> None:
-        """`let w = v + e`"""
+        """Record the statement in `sums` if it has the form `let w = read + e`."""
         var, value = self.routine.scopes.var(statement), statement.value
         if var is not None and self._is_constant(var) and self._adds_to(value, read):
             assert isinstance(value, n.Binary)
@@ -156,21 +155,21 @@ class _IncrementFinder:
             and self.routine.scopes.var(value.left) is read
         )
 
-    # --- parts -----------------------------------------------------------------------------------
+    # --- helpers ----------------------------------------------------------------------------------
 
     def _record_increment(self, node: n.Method, value: n.Binary, default: n.Int | None) -> None:
         if value.op in NAMES and self._is_pure_amount(value.right):
             self.found[id(node)] = Increment(NAMES[value.op], value.right, default)
 
     def _set(self, node: n.Method) -> tuple[n.Slot, n.Expr] | None:
-        """The slot and the key of `s.set(k, v)`."""
+        """Return the slot and key if `node` is `s.set(k, v)` on an eligible slot."""
         if node.name not in ("set", "put") or len(node.args) != 2:
             return None
         slot = self._slot(node.target)
         return None if slot is None else (slot, node.args[0])
 
     def _slot(self, target: n.Expr) -> n.Slot | None:
-        """A slot whose additions can be told from its writes."""
+        """Return the slot that `target` names, if its writes may be rewritten as increments."""
         found = self.routines.slot(self.routine, target)
         if found is None or not _converges(found[0]) or not self.routines.shares(*found):
             return None
@@ -194,7 +193,7 @@ class _IncrementFinder:
         return _Lookup(slot, read.args[0], default)
 
     def _is_key(self, node: n.Expr) -> bool:
-        """A key that is the same wherever it is written."""
+        """Return whether `node` has the same value everywhere in the routine."""
         if isinstance(node, n.Name):
             var = self.routine.scopes.var(node)
             return var is not None and var not in self._changing
@@ -206,7 +205,7 @@ class _IncrementFinder:
         return isinstance(one, n.Str) and isinstance(other, n.Str) and one.value == other.value
 
     def _is_pure_amount(self, node: n.Expr) -> bool:
-        """An amount without effects, the same before and after the slot is read."""
+        """Return whether `node` has no side effects and does not depend on the slot's contents."""
         if isinstance(node, n.Binary):
             return (
                 node.op in _AMOUNTS

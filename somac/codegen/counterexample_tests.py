@@ -1,5 +1,4 @@
-"""Counter-examples as tests: one pytest file for each, which builds the program's package and walks
-the path in it."""
+"""Generates a pytest file for each counterexample, which builds the package and replays the trace."""
 
 from __future__ import annotations
 
@@ -14,17 +13,17 @@ from ..verify.trace_steps import TraceStep
 from .templates import render
 
 if TYPE_CHECKING:
-    # These import the runtime, which most reports do without.
+    # These import the runtime, which most reports do not need.
     from ..verify.replica_counterexamples import ReplicaCounterexample
 
 MARK = "Written by `soma verify --emit-tests`"
-NAME_CHARACTERS = 80  # of a file's name; some file systems stop at 255 bytes
+NAME_CHARACTERS = 80  # limit for a file name; some file systems allow only 255 bytes
 
 
 def emitted_tests(report: VerifyReport, source: str) -> dict[str, str]:
-    """The texts of the tests by file name, for every counter-example that is a path.
+    """Return the source of a test for each counterexample that has a trace, keyed by file name.
 
-    `source` is the program's path as seen from the folder that the tests are written into.
+    `source` is the program's path relative to the directory that will hold the tests.
     """
     files: dict[str, str] = {}
     for machine in report.temporal:
@@ -40,7 +39,7 @@ def emitted_tests(report: VerifyReport, source: str) -> dict[str, str]:
 
 
 def skipped_counterexamples(report: VerifyReport) -> list[str]:
-    """The counter-examples that no test walks, each with the reason."""
+    """Return the counterexamples that cannot be replayed by a test, each with the reason."""
     found = [
         f"{verdict.property}: there is no path to walk"
         for verdict in report.verdicts
@@ -70,7 +69,7 @@ def _name(wanted: str, taken: dict[str, str]) -> str:
 
 def _test_source(source: str, machine: str, name: str, verdict: PropertyVerdict) -> str:
     steps = verdict.steps
-    if verdict.loop is not None:  # twice, to show that it begins again
+    if verdict.loop is not None:  # run the loop twice to show that it repeats
         steps += steps[verdict.loop :]
     entity = _entity(map(candidate_calls, steps))
     return _render(
@@ -79,7 +78,7 @@ def _test_source(source: str, machine: str, name: str, verdict: PropertyVerdict)
 
 
 def _replica_test_source(source: str, machine: str, name: str, story: ReplicaCounterexample) -> str:
-    """Return the test that replays what the replicas do; a skipped one if that is impossible."""
+    """Return a test that replays the replicas' trace, or a skipped test if that is impossible."""
     from ..verify.replica_counterexamples import events, prefix_steps
 
     rendered = partial(_render, "replicas", source, machine, name, story=story)
@@ -107,7 +106,7 @@ def _render(template: str, source: str, machine: str, name: str, **values: objec
 
 
 def candidate_calls(step: TraceStep) -> Iterator[CandidateCall]:
-    """How its takers may be made to take a step, each once."""
+    """Yield the distinct handler calls that may trigger the transition of `step`."""
     seen = set()
     for name, move in step.moves:
         found = candidate_call(name, move, step.target)
@@ -117,7 +116,7 @@ def candidate_calls(step: TraceStep) -> Iterator[CandidateCall]:
 
 
 def _entity(attempts: Iterable[Iterable[CandidateCall]]) -> str:
-    """The id of the entity to lead: one that handlers fix, else one that all can take."""
+    """Return the entity id for a replay: one that a handler hard-codes, else one valid for all."""
     found = [attempt for step in attempts for attempt in step]
     fixed = [attempt.entity for attempt in found if attempt.entity is not None]
     if fixed:

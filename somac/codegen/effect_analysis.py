@@ -1,7 +1,8 @@
-"""What a routine may do: wait (then it is `async def`), write (then `try` needs a savepoint), reach
-outside (then it may wait for more than memory), change something (then nobody calls it by a guess).
+"""Effect analysis: finds out whether each routine may wait, write, do I/O or have side effects.
 
-A fixpoint over the call graph; each answer holds for a whole subtree, lambdas included.
+A routine that waits becomes `async def`. A `try` that writes needs a savepoint. A routine that does
+I/O may wait for more than memory, and one with side effects is never called speculatively. The
+analysis is a fixpoint over the call graph. Each result covers a whole subtree, including lambdas.
 """
 
 from __future__ import annotations
@@ -21,15 +22,16 @@ from .routines import Routine, Routines
 
 
 class Effect(NamedTuple):
-    """What evaluating something may do."""
+    """The possible effects of evaluating an expression or statement."""
 
     waits: bool
     writes: bool
     outside: bool = False
-    """It may wait for time, the network or another program."""
+    """Whether it may wait for a timer, the network or another program."""
     changes: bool = False
-    """It may leave something behind: memory, a state, an id, a file, or what it sent. Asking a
-    server counts, too: nobody knows what it does. Printing does not."""
+    """Whether it may change a slot, a state, an id counter or a file, or send a message. Any
+    request to a server counts, because its effect is unknown. Printing does not.
+    """
 
 
 NOTHING = Effect(False, False)
@@ -38,7 +40,7 @@ _ONLY_WAIT = frozenset({"sleep", "hash_password", "check_password"})
 
 
 def union(effects: Iterable[Effect]) -> Effect:
-    """The effect of all of them together."""
+    """Return the combined effect of all `effects`."""
     waits = writes = outside = changes = False
     for one in effects:
         if one is NOTHING:
@@ -49,7 +51,7 @@ def union(effects: Iterable[Effect]) -> Effect:
 
 
 def effect_of(routine: Routine) -> Effect:
-    """What calling a routine may do, as far as it is known by now."""
+    """Return the effect of calling a routine, as inferred so far."""
     return Effect(routine.is_async, routine.writes, routine.outside, routine.changes)
 
 
@@ -58,7 +60,7 @@ class EffectAnalysis:
 
     def __init__(self, routines: Routines) -> None:
         self.routines = routines
-        self.lambdas = NOTHING  # what the lambdas that are kept as values may do
+        self.lambdas = NOTHING  # the combined effect of all lambdas that are used as values
         self._known: dict[int, Effect] = {}
         changed = True
         while changed:
@@ -80,7 +82,7 @@ class EffectAnalysis:
         return changed
 
     def _stored_lambdas(self, routine: Routine) -> Effect:
-        """What the lambdas of a routine that are kept as values may do."""
+        """Return the combined effect of the routine's lambdas that are used as values."""
         if n.Lambda not in map(type, routine.nodes):
             return NOTHING
         direct = self._direct(routine)
@@ -91,7 +93,7 @@ class EffectAnalysis:
         )
 
     def _direct(self, routine: Routine) -> set[int]:
-        """Lambdas written as arguments of a call: the builtin knows that they wait."""
+        """Return the ids of the nodes that are passed directly to a higher-order builtin."""
         return {
             id(argument)
             for node in routine.nodes
@@ -100,7 +102,7 @@ class EffectAnalysis:
         }
 
     def of(self, routine: Routine, node: n.Node) -> Effect:
-        """The effect of evaluating a subtree."""
+        """Return the effect of evaluating the subtree at `node`."""
         found = self._known.get(id(node))
         if found is None:
             nodes = walk(node, routine.scopes.runs)
@@ -108,10 +110,11 @@ class EffectAnalysis:
         return found
 
     def single(self, routine: Routine, node: n.Node) -> Effect:
-        """The effect of one node's own operation, without its operands."""
+        """Return the effect of the node's own operation, excluding its operands."""
         if type(node) not in _ACTING:
             return NOTHING
-        if isinstance(node, n.Call):  # one after a pipe has one argument more than it knows of
+        # a piped call lacks its first argument; the Pipe node covers it
+        if isinstance(node, n.Call):
             piped = id(node) in routine.scopes.piped
             return NOTHING if piped else self._call(routine, node, node.name, node.args)
         if isinstance(node, n.Pipe):
@@ -131,7 +134,7 @@ class EffectAnalysis:
         return NOTHING
 
     def _uses_replicated_jobs(self, routine: Routine, node: n.Later) -> bool:
-        """Whether stored calls lie in memory that nodes share. `cancel` looks into all of them."""
+        """Return whether `node` touches a replicated job queue. `cancel` searches every cell's."""
         if isinstance(node, n.Cancel):
             return any(sections(cell, n.Scale) for cell in self.routines.program.all_cells)
         return bool(sections(routine.cell, n.Scale))
@@ -154,7 +157,7 @@ class EffectAnalysis:
         return NOTHING
 
     def _of_bodies(self, bodies: Iterable[Body]) -> Effect:
-        """What running some bodies may do, as far as it is known by now."""
+        """Return the combined effect of running `bodies`, as inferred so far."""
         return union(effect_of(self.routines.of(body.root)) for body in bodies)
 
     def _builtin(
@@ -178,15 +181,15 @@ class EffectAnalysis:
     def single_builtin(
         self, routine: Routine, target: BuiltinCall, name: str, args: tuple[n.Expr, ...]
     ) -> bool:
-        """Whether a higher-order builtin has to await its lambda."""
+        """Return whether a higher-order builtin must await its lambda."""
         if any(isinstance(a, n.Lambda) and self.of(routine, a.body)[0] for a in args):
             return True
         return self._builtin(routine, target, name, args)[0]
 
-    # --- operations of the cell ---
+    # --- cell operations --------------------------------------------------------------------------
 
     def context(self, routine: Routine, name: str, args: tuple[n.Expr, ...]) -> Effect:
-        """`transition`, `get_status`, `next_id`, `publish`, `delegate` …"""
+        """Return the effect of a builtin that acts on the cell, such as `transition`."""
         reached = self._of_bodies(self.routines.graph.run_by_builtin(routine.source, name, args))
         if name in ("transition", "get_status", "valid_transitions"):
             owner = self.routines.resolution.machine_cell(routine.cell)
@@ -196,13 +199,13 @@ class EffectAnalysis:
         return reached._replace(writes=True, changes=reached.changes or name != "delegate")
 
     def emit(self, routine: Routine, signal: str) -> Effect:
-        """Every other cell that has the handler takes part."""
+        """Return the effect of emitting a signal, including that of every receiving handler."""
         receivers = self.routines.resolution.receivers(routine.cell, signal)
         return self._of_bodies(receivers)._replace(writes=True, changes=True)
 
 
 def may_change(program: Program, handler: n.Handler) -> bool:
-    """Whether a handler may leave something behind; False is a proof that it does not."""
+    """Return whether a handler may have side effects. False is a proof that it has none."""
     routines = Routines(program)
     EffectAnalysis(routines)
     return routines.of(handler.body).changes

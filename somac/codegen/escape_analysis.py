@@ -1,7 +1,7 @@
-"""Which lists and maps are seen by nobody else, so that `xs = push(xs, a)` may append in place.
+"""Escape analysis: finds unaliased Lists and Maps, so that `xs = push(xs, a)` can append in place.
 
-A variable qualifies for an update when every value it gets is made on the spot, and no use that
-lets the value out (returning ends the handler, so it counts as none) can come before the update.
+An update may be done in place if every value assigned to the variable is freshly allocated and no
+escaping use can run before the update. A `return` is not an escape, because it ends the handler.
 """
 
 from __future__ import annotations
@@ -44,20 +44,20 @@ _READERS = frozenset(
 
 
 class EscapeAnalysis:
-    """Answers for one routine."""
+    """The escape analysis of one routine."""
 
     def __init__(self, routines: Routines, routine: Routine) -> None:
         self.routines = routines
         self.routine = routine
         self.escapes: dict[Var, list[n.Node]] = {}
-        self.shared: set[Var] = set()  # some value of it may be seen by others
+        self.shared: set[Var] = set()  # variables that may hold an aliased value
         self.updates: dict[Var, list[n.Assign]] = {}
         self.starts_empty: set[Var] = set()
         self._visit(routine.body, None)
         self._find_empty_starts()
 
     def allows(self, node: n.Assign) -> bool:
-        """Whether this update may be done in place."""
+        """Return whether this update may be done in place."""
         var = self.routine.scopes.var(node)
         if var is None or var in self.shared or var.origin not in ("let", "assigned"):
             return False
@@ -71,7 +71,7 @@ class EscapeAnalysis:
         return scopes.order[id(escape)] < scopes.order[id(update)]
 
     def _find_empty_starts(self) -> None:
-        """Variables that only ever grow: `x = push(x, a)` on an unknown name starts as `[]`."""
+        """Find variables that are assigned only by `x = push(x, a)`. These start as `[]`."""
         writes: dict[Var, list[n.Node]] = {}
         for node in self.routine.nodes:
             var = self.routine.scopes.var(node)
@@ -85,7 +85,7 @@ class EscapeAnalysis:
             if var.origin == "assigned" and grows:
                 self.starts_empty.add(var)
 
-    # --- the walk: `parent` is what a name's value goes to ---
+    # --- traversal: `parent` is the node that consumes a name's value -----------------------------
 
     def _visit(self, node: n.Node, parent: n.Node | None) -> None:
         scopes = self.routine.scopes
@@ -97,7 +97,7 @@ class EscapeAnalysis:
         if isinstance(node, n.Lambda):
             function = scopes.functions.get(id(node))
             if function is None:
-                return  # in a hole that stays text
+                return  # inside an interpolation that is treated as literal text
             self.shared.update(function.captures)
             self.shared.update(function.copies)
         if isinstance(node, n.Let | n.Assign):
@@ -126,7 +126,7 @@ class EscapeAnalysis:
         return self.routines.resolution.update(self.routine.source, node)
 
     def _is_allocation(self, value: n.Expr) -> bool:
-        """Whether an expression gives a new list or map that nobody else holds."""
+        """Return whether an expression evaluates to a new, unaliased List or Map."""
         if isinstance(value, n.ListLit):
             return True
         name, args = self._builtin(value)
@@ -135,10 +135,10 @@ class EscapeAnalysis:
         return name in _MAKERS
 
     def _is_non_escaping(self, node: n.Name, parent: n.Node | None) -> bool:
-        """Whether this use of a variable cannot let its list or map be held by others."""
+        """Return whether this use of a variable cannot create an alias of its value."""
         if isinstance(parent, n.Call | n.Pipe):
             if id(parent) in self.routine.scopes.piped:
-                return False  # what the pipe gives it comes first
+                return False  # the piped value is the first argument, so the positions differ
             name, args = self._builtin(parent)
             return name in _READERS and (args[0] is node or name in ("print", "join"))
         if isinstance(parent, n.Field | n.Method):
@@ -148,8 +148,11 @@ class EscapeAnalysis:
         return isinstance(parent, n.Hole | n.Return | n.Unary | n.If | n.While)
 
     def _builtin(self, node: n.Expr) -> tuple[str, tuple[n.Node, ...]]:
-        """The builtin that an expression calls, with its arguments; no name for anything else: a
-        handler may keep what it is given."""
+        """Return the name and arguments of the builtin that `node` calls.
+
+        The name is empty for any other expression, including a handler call, which may retain its
+        arguments.
+        """
         found = next(calls((node,)), None)
         if found is None:
             return "", ()

@@ -1,4 +1,4 @@
-"""From a program to the modules of a Python package, as text with line tables."""
+"""The entry point of code generation: turns a program into Python modules with line tables."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _OPS_BEFORE_ANY_QUOTE = re.compile(r"^ [^'\"\n]*\bops\.", re.MULTILINE)
 
 
 class GeneratedModule(Frozen):
-    """One Python file; `lines` gives the place in the source of each line that has one."""
+    """A generated Python file. `lines` maps its lines to source spans, where they have one."""
 
     filename: str
     text: str
@@ -36,7 +36,7 @@ class GeneratedModule(Frozen):
 
 
 class GeneratedProgram(Frozen):
-    """All modules of a program, `program.py` last; `runtime` is what they import."""
+    """The modules of a program, with `program.py` last. `runtime` is the package they import."""
 
     name: str
     modules: tuple[GeneratedModule, ...]
@@ -46,14 +46,14 @@ class GeneratedProgram(Frozen):
 
     @property
     def client(self) -> GeneratedModule:
-        """No part of the program: those who call it import that. Who only runs it does without."""
+        """The typed client, generated on demand because running the program does not need it."""
         return GeneratedModule("client.py", self.write_client())
 
 
 def generate(
     program: Program, manifest: Manifest, *, runtime: str = "._somart"
 ) -> GeneratedProgram:
-    """Python for a program that was loaded without errors."""
+    """Generate the Python modules of a program that was loaded without errors."""
     routines = Routines(program)
     effects = EffectAnalysis(routines)
     kinds = TypeInference(routines, effects)
@@ -94,7 +94,7 @@ def _cell_module(cell: n.Cell, context: ModuleContext, runtime: str) -> Generate
 
 
 def _cells_postorder(cell: n.Cell) -> Iterable[n.Cell]:
-    """Interior cells before the cells that list them."""
+    """Yield a cell and its interior cells, children before their parents."""
     for interior in sections(cell, n.Interior):
         for child in interior.cells:
             yield from _cells_postorder(child)

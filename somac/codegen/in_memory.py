@@ -1,4 +1,4 @@
-"""Programs that run without files: modules compiled into a made-up package."""
+"""Loads generated modules into a synthetic package, to run a program without writing files."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ if TYPE_CHECKING:
 
 
 def load_in_memory(generated: GeneratedProgram) -> ProgramSpec:
-    """Compiles and runs the modules under a unique package name; the modules stay importable."""
+    """Compile and execute the modules under a unique package name. They remain importable."""
     return modules_of(generated).load()
 
 
 def modules_of(generated: GeneratedProgram) -> CompiledModules:
-    """What is needed for that, as plain data."""
+    """Return the modules, line tables and sources of a generated program as plain data."""
     lines = {
         module.filename: [
             (line, span.source.path, span.line, span.column) for line, span in module.lines

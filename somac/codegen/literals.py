@@ -1,4 +1,4 @@
-"""The one way for data of a program to become Python source text."""
+"""Renders values as Python literals. All program data enters generated code through this module."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from ..frontend import nodes as n
 
 
 def string(text: str) -> str:
-    """A Python literal of exactly this text, on one line."""
+    """Return a single-line Python string literal for `text`."""
     body = "".join(_escaped(char) for char in text)
     if '"' in text and "'" not in text:
         return f"'{body}'"
@@ -17,7 +17,7 @@ def string(text: str) -> str:
 
 
 def format_text(text: str) -> str:
-    """The text as it stands between the double quotes of an f-string."""
+    """Escape `text` for use inside a double-quoted f-string."""
     body = "".join(_escaped(char) for char in text).replace('"', '\\"')
     return body.replace("{", "{{").replace("}", "}}")
 
@@ -37,7 +37,7 @@ def _escaped(char: str) -> str:
 
 
 def float_literal(value: float) -> str:
-    """A Python expression of exactly this Float."""
+    """Return a Python expression that evaluates to exactly `value`, including NaN and infinity."""
     if math.isnan(value):
         return 'float("nan")'
     if math.isinf(value):
@@ -46,12 +46,12 @@ def float_literal(value: float) -> str:
 
 
 def integer(value: int) -> str:
-    """A Python literal of an Int; hexadecimal beyond the digits that Python converts."""
+    """Return an integer literal, in hexadecimal if it nears Python's limit on decimal digits."""
     return str(value) if abs(value) < 10**4000 else hex(value)
 
 
 def tuple_of(items: list[str]) -> str:
-    """A Python tuple display of these expressions."""
+    """Return a Python tuple display of these expressions."""
     return f"({items[0]},)" if len(items) == 1 else f"({', '.join(items)})"
 
 

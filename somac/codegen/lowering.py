@@ -66,14 +66,14 @@ from .type_inference import INTS, SpecializedTypes, TypeInference
 
 @dataclass(eq=False, repr=False)
 class ModuleContext:
-    """What the routines of one module share."""
+    """The analyses and imports that all routines of a generated module share."""
 
     routines: Routines
     effects: EffectAnalysis
     kinds: TypeInference
     parameters: ParameterWriter
     answers: ResponseAnalysis
-    imports: set[str] = field(default_factory=set)  # names of the runtime that are used
+    imports: set[str] = field(default_factory=set)  # the runtime names used so far
 
 
 _NAMES = {
@@ -91,7 +91,7 @@ _NAMES = {
 }
 
 _OPPOSITES = {"==": "!=", "!=": "==", "<": ">=", ">": "<=", "<=": ">", ">=": "<"}
-_SMALL = 2**53  # Ints below are exact as Floats
+_SMALL = 2**53  # Ints below this convert to Float exactly
 _PROPERTIES = HIDDEN_FIELDS | {"first", "last"}
 _BAD_PIPE = "pipe (|>) right side must be a function call"
 
@@ -104,7 +104,7 @@ _COUNTS = {
     "delegate": (2, "delegate(cell_name, signal_name, ...args) requires at least 2 args"),
 }
 
-Binding = tuple[str, str]  # variable and what it is bound to
+Binding = tuple[str, str]  # a variable name and the expression bound to it
 
 
 class RoutineLowering:
@@ -127,7 +127,8 @@ class RoutineLowering:
         parts = paged_reads(self.routines.resolution, routine.source)
         self.pages = {id(one.read): one for one in parts}
         self.annotated: set[Var] = set()
-        self.filtered: dict[str, tuple[str, str]] = {}  # comprehensions that only filter
+        # comprehensions that only filter, for loop fusion
+        self.filtered: dict[str, tuple[str, str]] = {}
         self.loops = 0
         self.in_async = routine.is_async
 
@@ -138,16 +139,16 @@ class RoutineLowering:
         return self.routine.names.namers[self.function]
 
     def py(self, var: Var) -> str:
-        """The Python name of a variable."""
+        """Return the Python name of a variable."""
         return self.routine.names.of(var)
 
     def use(self, name: str) -> str:
-        """A name of the runtime; the module will import it."""
+        """Record that the module must import this runtime name, and return the name."""
         self.module.imports.add(name.split(".")[0])
         return name
 
     def temp(self, hint: str) -> str:
-        """A new local name that no variable has."""
+        """Allocate a temporary whose name clashes with no variable."""
         inner, outer = self.namer, self.routine.names.namers[self.routine.scopes.function]
         name = inner.fresh(f"_{hint}")
         while inner is not outer and name in outer.taken:
@@ -161,7 +162,7 @@ class RoutineLowering:
         return self.kinds.expr(self.routine, node)
 
     def fail(self, error: str) -> PyExpr:
-        """An expression that raises."""
+        """Return an expression that raises `error`."""
         self.use(error.split("(")[0])
         return PyExpr(f"{self.use('ops')}.fail({error})", error=error)
 
@@ -172,7 +173,7 @@ class RoutineLowering:
         return PyExpr(f"await {text}", kind, AWAIT) if waits else PyExpr(text, kind)
 
     def deliver(self, ex: PyExpr, dest: Dest) -> bool:
-        """Writes what brings a value to its destination; True when control does not go on."""
+        """Emit code that sends a value to `dest`. Return True if that code diverges."""
         if ex.error:
             self.out.add(f"raise {ex.error}")
             return True
@@ -190,7 +191,7 @@ class RoutineLowering:
         return False
 
     def spill(self, ex: PyExpr, hint: str) -> PyExpr:
-        """The value in a temporary, so that what follows cannot change it."""
+        """Store a value in a temporary so that later statements cannot change it."""
         if ex.constant or ex.text in ("[]", "{}"):
             return ex
         if ex.kind == k.UNIT:
@@ -201,7 +202,7 @@ class RoutineLowering:
         return PyExpr(name, ex.kind, constant=True, pure=True)
 
     def operands(self, nodes: Sequence[n.Node]) -> list[PyExpr]:
-        """Lowers operands in order: those before one that needs statements are kept first."""
+        """Lower operands left to right, spilling those that precede one that emits statements."""
         lowered: list[tuple[list[CodeLine], PyExpr]] = []
         for node in nodes:
             with self.out.capture() as lines:
@@ -243,7 +244,7 @@ class RoutineLowering:
     # --- blocks ---
 
     def begin(self) -> None:
-        """What stands before the first statement: variables that only ever grow start empty."""
+        """Emit the prologue, which initializes append-only variables to empty lists."""
         for var in self.function.variables:
             if var in self.fresh.starts_empty and self.kinds.variable(var) == k.LIST:
                 self.annotated.add(var)
@@ -259,13 +260,13 @@ class RoutineLowering:
         return self.statement(statements[-1], dest)
 
     def _has_failed(self) -> bool:
-        """Whether the last line can only raise: what follows would be dead code."""
+        """Return whether the last line is an unconditional `raise`, making the rest unreachable."""
         last = self.out.lines[-1] if self.out.lines else None
         depth = self.out.depth
         return last is not None and last.depth == depth and last.text.startswith("raise ")
 
     def statement(self, node: n.Stmt, dest: Dest) -> bool:
-        """Lowers a statement; True when control does not go on after it."""
+        """Lower a statement. Return True if it diverges."""
         self.out.span = _error_span(node)
         ends: bool = getattr(self, _STATEMENTS[type(node)])(node, dest)
         if ends or isinstance(node, n.If | n.For | n.Each | n.ExprStmt | n.Return):
@@ -300,7 +301,7 @@ class RoutineLowering:
         return False
 
     def _declare_type(self, var: Var) -> None:
-        """Declares the type of a variable that branches are going to set."""
+        """Emit a type annotation for a variable that is about to be assigned in branches."""
         if var not in self.annotated and var.origin != "param":
             self.annotated.add(var)
             self.out.add(f"{self.py(var)}: {self._type(var)}")
@@ -313,7 +314,7 @@ class RoutineLowering:
         return text
 
     def annotation(self, var: Var, ex: PyExpr) -> str:
-        """The annotation that a variable's first assignment needs for mypy."""
+        """Return the annotation that mypy needs on a variable's first assignment, or ""."""
         if var in self.annotated or var.origin in ("param", "lambda", "copy", "for"):
             return ""
         self.annotated.add(var)
@@ -349,7 +350,7 @@ class RoutineLowering:
         return False
 
     def _quotient(self, left: PyExpr, right: PyExpr) -> PyExpr:
-        """`x = x / e` truncates (mend 13)."""
+        """Lower the division in `x = x / e` or `x /= e`, which truncates for Ints."""
         self.use("ops")
         if left.kind in INTS and right.kind in INTS:
             return PyExpr(f"ops.trunc_div({left.text}, {right.text})", k.INT)
@@ -362,7 +363,7 @@ class RoutineLowering:
         return ex
 
     def _update(self, node: n.Assign, var: Var, name: str, args: tuple[n.Expr, ...]) -> None:
-        """The statement forms of builtins §1.6, in place where nobody else can see it."""
+        """Lower an update such as `x = push(x, a)`, in place if the value has no aliases."""
         kind = self.kinds.variable(var)
         in_place = self.fresh.allows(node)
         if name == "with":
@@ -389,7 +390,7 @@ class RoutineLowering:
             text = f"{self.use('std')}.with_({self.py(var)}, {key.text}, {value.text})"
             self.out.add(f"{self.py(var)} = {text}")
 
-    # --- decisions and loops ---
+    # --- conditionals and loops -------------------------------------------------------------------
 
     def _if(self, node: n.If, dest: Dest, word: str = "if") -> bool:
         condition = self.truth(self.expr(node.condition))
@@ -433,7 +434,7 @@ class RoutineLowering:
             self.out.add(f"{self.py(var)}: {self._type(var)}")
 
     def _loop_result(self, node: n.For, dest: Dest) -> Dest:
-        """Where the value of the last iteration goes, when anybody wants it."""
+        """Return the destination for the value of the last iteration, or DROP if it is unused."""
         kind = self.kinds.block(self.routine, node.body)
         if dest.kind == "drop" or kind in (k.UNIT, k.NONE):
             return DROP
@@ -453,7 +454,7 @@ class RoutineLowering:
                     return f"range({bounds})"
                 return f"{self.use('std')}.range({low.text}, {high.text})"
         ex = self.expr(node)
-        if ex.text == "[]":  # mypy would ask for the type of its items
+        if ex.text == "[]":  # mypy would require an item type
             return f"list[{self.use('Value')}]()"
         return ex.text if ex.kind == k.LIST else f"{self.use('ops')}.iterate({ex.text})"
 
@@ -474,8 +475,10 @@ class RoutineLowering:
         return False
 
     def _each(self, node: n.Each, dest: Dest) -> bool:
-        """The handler ends with a plan of what is still to be done
-        (`somart/values/each_steps.py`)."""
+        """Lower `each`: the handler returns a plan of the remaining steps.
+
+        See `somart/values/each_steps.py`.
+        """
         items = self._iterable(node.iterable)
         step = self._part(
             node.step, "_step", [self.py(self.routine.scopes.variables[id(node.step)])], DROP
@@ -487,7 +490,7 @@ class RoutineLowering:
         return True
 
     def _part(self, node: n.Lambda, hint: str, params: list[str], dest: Dest) -> str:
-        """A part of the handler as a function, so that it can run again; its name."""
+        """Emit part of the handler as a nested function that can be rerun, and return its name."""
         inner = self.routine.scopes.functions[id(node)]
         waits = self.effects.of(self.routine, node.body).waits
         defaults = [d.replace("=", ": Value = ", 1) for d in self._defaults(inner)]
@@ -531,7 +534,7 @@ class RoutineLowering:
         return False
 
     def _constraint(self, node: n.Constraint) -> PyExpr:
-        """Constraints of `require`: a variable must be true by itself, all else `== true`."""
+        """Lower a `require` constraint. A variable must be truthy; other operands `== true`."""
         if isinstance(node, n.Not):
             return self.negated(self._constraint(node.operand))
         if isinstance(node, n.AllOf | n.AnyOf):
@@ -557,7 +560,7 @@ class RoutineLowering:
         return False
 
     def _later(self, node: n.Later, dest: Dest) -> bool:
-        """Stores a call, or takes some back: `somart/txn/job_outbox.py`."""
+        """Lower `later` or `cancel`, which enqueue or cancel jobs (`somart/txn/job_outbox.py`)."""
         values = self.operands([*node.args, *(o.value for o in node.options if o.word in _WHEN)])
         callee = self.routines.resolution.handler(self.routine.cell, node.name)
         if callee is None:
@@ -585,7 +588,7 @@ class RoutineLowering:
     def arithmetic(
         self, op: str, left: PyExpr, right: PyExpr, node: n.Binary | None = None
     ) -> PyExpr:
-        """A sum, difference, product, quotient or remainder of two lowered operands."""
+        """Apply `+`, `-`, `*`, `/` or `%` to two lowered operands."""
         kind = k.arithmetic(op, left.kind, right.kind)
         if self._native(op, left, right, node):
             level = SUM if op in "+-" else PRODUCT
@@ -612,18 +615,18 @@ class RoutineLowering:
         return op in "+-*" or (op == "/" and nonzero)
 
     def _exact(self, node: n.Binary | None) -> bool:
-        """Whether the Int of a mixed operation is a literal that a Float holds exactly."""
+        """Return whether one operand is an Int literal that converts to Float exactly."""
         sides = (node.left, node.right) if node is not None else ()
         return any(isinstance(s, n.Int) and abs(s.value) < _SMALL for s in sides)
 
     def compare(self, op: str, left: PyExpr, right: PyExpr, node: n.Binary) -> PyExpr:
-        """A comparison of two lowered operands."""
+        """Compare two lowered operands."""
         kinds = {left.kind, right.kind}
         numbers = INTS | {k.FLOAT}
         same = kinds <= numbers or kinds == {k.STRING} or (kinds == {k.BOOL} and op in "== !=")
         literals = n.Str | n.Int | n.Bool
         if isinstance(node.left, literals) and isinstance(node.right, literals):
-            same = False  # mypy refuses a comparison of two unequal literals
+            same = False  # mypy rejects a comparison of two unequal literals
         if self._unit_test(op, left, right):
             other = left if right.kind == k.UNIT else right
             value = other.at(COMPARE + 1)
@@ -643,7 +646,7 @@ class RoutineLowering:
         return PyExpr(f"{call}({left.text}, {right.text})", k.BOOL, inverse=inverse)
 
     def _compared(self, op: str, left: PyExpr, right: PyExpr) -> PyExpr:
-        """A comparison by Python's operator. An order of Floats has no opposite: NaN."""
+        """Compare with Python's operator. Float orderings have no inverse, because of NaN."""
         if right.text in ("True", "False") and left.kind == k.BOOL:
             return left if (right.text == "True") == (op == "==") else self.negated(left)
         first, second = left.at(COMPARE + 1), right.at(COMPARE + 1)
@@ -653,7 +656,7 @@ class RoutineLowering:
         return PyExpr(f"{first} {op} {second}", k.BOOL, COMPARE, pure=pure, inverse=inverse)
 
     def negated(self, ex: PyExpr) -> PyExpr:
-        """The opposite of a condition, in its plainest form."""
+        """Return the simplest negation of a condition."""
         if ex.inverse:
             text, level = ex.inverse, ex.inverse_level
         else:
@@ -662,9 +665,10 @@ class RoutineLowering:
         return PyExpr(text, k.BOOL, level, pure=ex.pure, inverse=back, inverse_level=ex.level)
 
     def _unit_test(self, op: str, left: PyExpr, right: PyExpr) -> bool:
-        """`x == ()`: no other kind equals unit, and unit compares with all.
+        """Return whether `x == ()` or `x != ()` can be lowered to a test with `is`.
 
-        Not with numbers and texts: Python folds those of literals, and warns about `is`.
+        Unit is comparable with every type and equal only to itself. Numbers and strings are
+        excluded because Python folds literal ones and then warns about `is`.
         """
         return (
             op in ("==", "!=")
@@ -678,7 +682,7 @@ class RoutineLowering:
         )
 
     def _even_test(self, node: n.Binary, left: PyExpr) -> PyExpr:
-        """`n % 2 == 0` does not depend on the sign, so Python's remainder will do."""
+        """Use Python's `%` for the left side of `n % 2 == 0`, where the sign does not matter."""
         inner = node.left
         zero = isinstance(node.right, n.Int) and node.right.value == 0 and node.op in ("==", "!=")
         if not (zero and isinstance(inner, n.Binary) and inner.op == "%"):
@@ -700,21 +704,21 @@ class RoutineLowering:
             return PyExpr(f"-{operand.at(SIGN)}", k.INT, SIGN, pure=operand.pure)
         return PyExpr(f"{self.use('ops')}.neg({operand.text})", self.kind(node))
 
-    # --- truth ---
+    # --- truthiness -------------------------------------------------------------------------------
 
     def truth(self, ex: PyExpr) -> PyExpr:
-        """As a condition of Python's `if`."""
+        """Convert a value to a condition for Python's `if`."""
         if ex.kind == k.BOOL or ex.kind in INTS or ex.kind in (k.STRING, k.LIST):
             return ex
         return PyExpr(f"{self.use('ops')}.truthy({ex.text})", k.BOOL)
 
     def bool_of(self, ex: PyExpr) -> PyExpr:
-        """As a Bool."""
+        """Convert a value to a Bool by its truthiness."""
         truth = self.truth(ex)
         return truth if truth.kind == k.BOOL else PyExpr(f"bool({truth.text})", k.BOOL)
 
     def logic(self, node: n.Binary) -> PyExpr:
-        """`&&` and `||`: a Bool, the right side only when it matters."""
+        """Lower `&&` or `||` to a short-circuiting expression of type Bool."""
         left = self.bool_of(self.expr(node.left))
         with self.out.capture() as lines:
             right = self.bool_of(self.expr(node.right))
@@ -732,17 +736,17 @@ class RoutineLowering:
         return PyExpr(name, k.BOOL, constant=True, pure=True)
 
     def _inverse_of_both(self, word: str, left: PyExpr, right: PyExpr) -> tuple[str, int]:
-        """De Morgan's law, where both sides have opposites of their own."""
+        """Negate `and` or `or` by De Morgan's law, if both operands have a direct inverse."""
         if not (left.inverse and right.inverse):
             return "", COMPARE
         other, level = ("or", OR) if word == "and" else ("and", AND)
         first, second = self.negated(left), self.negated(right)
         return f"{first.at(level)} {other} {second.at(level + 1)}", level
 
-    # --- text ---
+    # --- string conversion ------------------------------------------------------------------------
 
     def string_of(self, ex: PyExpr) -> str:
-        """The text form, as an expression."""
+        """Return a Python expression that converts a value to a string."""
         if ex.kind == k.STRING:
             return ex.text
         if ex.kind in INTS:
@@ -789,14 +793,14 @@ class RoutineLowering:
     # --- strings ---
 
     def string(self, node: n.Str) -> PyExpr:
-        """An f-string when there are holes; unknown holes stay text (mend 2)."""
+        """Lower a string literal. Interpolations that do not resolve remain literal text."""
         if self.routine.native:
             return PyExpr(string(node.value), k.STRING, constant=True, pure=True)
         parts = self.routine.scopes.parts(node)
         return self._interpolate(parts, [self._interpolation_text] * len(parts))
 
     def markup(self, node: n.Expr) -> PyExpr:
-        """`markup("…")`: a text whose values are put in as their places demand."""
+        """Lower `markup("…")`, escaping each interpolated value for its HTML context."""
         if not isinstance(node, n.Str):
             return self.after(self.operands((node,)), self.type_error(UNWRITTEN))
         parts = self.routine.scopes.parts(node)
@@ -812,7 +816,7 @@ class RoutineLowering:
     def _interpolate(
         self, parts: Sequence[str | n.Hole], texts: Sequence[Callable[[PyExpr], str]]
     ) -> PyExpr:
-        """A string with the texts that these functions make of the values of its holes."""
+        """Build a string from `parts`, converting each interpolation with its entry in `texts`."""
         holes = [part.expr for part in parts if not isinstance(part, str) and part.expr is not None]
         if not holes:
             whole = "".join(part for part in parts if isinstance(part, str))
@@ -833,7 +837,10 @@ class RoutineLowering:
         return f"{self.use('ops')}.text({ex.text})"
 
     def _formatted(self, pieces: Sequence[tuple[str, bool]]) -> PyExpr:
-        """Python 3.11 allows neither quotes of the string nor backslashes inside a hole."""
+        """Return an f-string if possible, otherwise a call to `"".join`.
+
+        Python 3.11 allows neither the enclosing quote nor a backslash in a replacement field.
+        """
         if all(not hole or not set(text) & set("\"'\\#{}!:\n") for text, hole in pieces):
             body = "".join("{" + t + "}" if hole else format_text(t) for t, hole in pieces)
             return PyExpr(f'f"{body}"', k.STRING)
@@ -893,7 +900,7 @@ class RoutineLowering:
     # --- slots ---
 
     def cell_path(self, cell: n.Cell) -> str:
-        """The expression of a cell's object."""
+        """Return the Python expression for a cell's instance."""
         if cell is self.routine.cell and cell.kind != "test":
             return "self"
         return f"self.app.{self.routines.names.of(cell).class_name}"
@@ -904,7 +911,7 @@ class RoutineLowering:
     def slot_operation(
         self, found: tuple[n.Cell, n.Slot], name: str, args: Sequence[n.Expr]
     ) -> PyExpr:
-        """`slot.op(args)`; the number of arguments is known here."""
+        """Lower `slot.op(args)`, checking the number of arguments at compile time."""
         values = self.operands(args)
         operation = OPERATIONS.get(name)
         if operation is None:
@@ -915,16 +922,16 @@ class RoutineLowering:
             return self.after(values, self.type_error(operation.missing))
         listed = [v.text for v in values[:needed]]
         if operation.name == "set" and isinstance(args[0], n.Unit):
-            listed[0] = string("null")  # meant as a key; `set` rejects a `()` that was computed
+            listed[0] = string("null")  # a literal `()` is intended; `set` rejects a computed one
         text = f"{self.slot_path(*found)}.{operation.name}({', '.join(listed)})"
         ex = self.awaited(text, self.routines.shares(*found), operation.result or k.ANY)
         surplus = [v for v in values[needed:] if not v.pure]
         return self.before(ex, surplus) if surplus else ex
 
-    # --- parts of slots ---
+    # --- partial reads of slots -------------------------------------------------------------------
 
     def _partial_read(self, node: n.Field | n.Method) -> PyExpr | None:
-        """What reads a slot where some of its rows are enough."""
+        """Lower a slot read that needs only some rows. Return None if it needs all of them."""
         asked, page = self.asked.get(id(node)), self.pages.get(id(node))
         if asked is not None:
             return self.among(asked)
@@ -941,7 +948,7 @@ class RoutineLowering:
         return self.awaited(text, self.routines.shares(*page.slot), k.LIST)
 
     def among(self, question: SlotQuery) -> PyExpr:
-        """`slot.values`, of which an index may leave out what the conditions refuse."""
+        """Lower `slot.values` so that an index can skip the rows that fail the predicates."""
         listed = self._conditions(question.conditions)
         if question.few:
             listed.append("few=True")
@@ -949,7 +956,7 @@ class RoutineLowering:
         return self.awaited(text, self.routines.shares(*question.slot), k.LIST)
 
     def first(self, question: TopNQuery) -> PyExpr:
-        """The first rows of a slot in some order, as one question to its indexes."""
+        """Lower a top-N query to a single call that can use the slot's indexes."""
         most = "1" if question.most is None else self.expr(question.most).text
         test = "None" if question.test is None else self.expr(question.test).text
         listed = [most, test, *self._conditions(question.conditions)]
@@ -962,15 +969,18 @@ class RoutineLowering:
         return found if question.most else PyExpr(f"{self.use('std')}.first({found.text})")
 
     def tally(self, question: GroupCountQuery, plain: PyExpr) -> PyExpr:
-        """Counts of rows, which an index may know; if not, or if there are none, all are read."""
+        """Lower a grouped count to an index lookup, with `plain` as the fallback if it is empty."""
         if self.routines.shares(*question.slot):
             return plain
         counted = f"{self.slot_path(*question.slot)}.counted({string(question.column)})"
         return PyExpr(f"({counted} or {plain.text})", k.LIST)
 
     def _conditions(self, asked: Sequence[ColumnPredicate]) -> list[str]:
-        """Conditions as data. What might fail, or takes a value from outside, is a function: it is
-        called when there is an index to ask."""
+        """Lower predicates to `(column, operator, value)` tuples.
+
+        A value that is not a constant or a plain variable may fail, so it is wrapped in a lambda,
+        which is called only if there is an index to use.
+        """
         listed = []
         for one in asked:
             value = self.expr(one.value)
@@ -987,14 +997,14 @@ class RoutineLowering:
         return self.awaited(f"{self.slot_path(*found)}.{increment.method}({listed})", True, k.UNIT)
 
     def after(self, values: Sequence[PyExpr], ex: PyExpr) -> PyExpr:
-        """The expression, once the values were evaluated for their effects."""
+        """Evaluate `values` for their side effects, then return `ex`."""
         for value in values:
             if not (value.pure or value.constant or _is_display(value.text)):
                 self.out.add(value.text)
         return ex
 
     def before(self, ex: PyExpr, values: Sequence[PyExpr]) -> PyExpr:
-        """The expression first, then the values for their effects."""
+        """Evaluate `ex`, then `values` for their side effects, and return the result of `ex`."""
         if ex.kind == k.UNIT:
             self.out.add(ex.text)
             kept = UNIT
@@ -1023,7 +1033,7 @@ class RoutineLowering:
         return self.after(self.operands((node.left,)), self.type_error(_BAD_PIPE))
 
     def call_of(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> PyExpr:
-        """A call by name; `node` is the one that carries the name."""
+        """Lower a call by name. `node` is the AST node that holds the name."""
         if (first := self.firsts.get(id(node))) is not None:
             return self.first(first)
         target = self.routines.call(self.routine, node, name, args)
@@ -1059,7 +1069,7 @@ class RoutineLowering:
         return self.awaited(text, self.effects.lambdas.waits)
 
     def _suggestion_argument(self, name: str, piped: bool) -> str:
-        """The argument with what the error of an unknown function suggests; none after a pipe."""
+        """Return the `meant=` argument with a suggestion for an undefined function, or ""."""
         near = self._suggestion(name, piped)
         return f", meant={string(near)}" if near is not None else ""
 
@@ -1091,7 +1101,10 @@ class RoutineLowering:
         return self.awaited(text, routine.is_async, k.ANY if kind == k.UNIT else kind)
 
     def _call_in_steps(self, routine: Routine, name: str, values: Sequence[PyExpr]) -> PyExpr:
-        """An assertion carries out all steps in its own transaction; handlers cannot call these."""
+        """Lower a call to a handler that contains `each`.
+
+        A test runs all steps in its own transaction. From anywhere else the call is an error.
+        """
         if self.routine.source.kind not in ("assert", "property"):
             return self.after(values, self.type_error(several_transactions(name).message))
         method = self.routines.names.of(routine.cell).handlers[name]
@@ -1101,7 +1114,7 @@ class RoutineLowering:
         return self.awaited(f"{self.use('ops')}.within_async(await {text})", True)
 
     def python_call(self, node: n.PythonCall) -> PyExpr:
-        """The whole body of a handler that is a function of Python."""
+        """Lower the body of a handler that is implemented by a Python function."""
         own = [string(self.routine.name), string(node.target)]
         options = [f"{word}=True" for word in ("pure", "process") if getattr(node, word)]
         if node.timeout is not None:
@@ -1123,7 +1136,7 @@ class RoutineLowering:
         return PyExpr(f"{head}, ({listed}))", k.VARIANT)
 
     def record(self, node: n.Record) -> PyExpr:
-        """A record is a Map that begins with `_type`; a struct variant's name makes a variant."""
+        """Lower a record literal to a Map whose first key is `_type`, or to a struct variant."""
         info = self.routines.program.variants.get(node.name)
         values = self.operands([value for _, value in node.fields])
         names = [name for name, _ in node.fields]
@@ -1167,7 +1180,7 @@ class RoutineLowering:
         )
 
     def _list(self, args: tuple[n.Expr, ...]) -> PyExpr:
-        """`list(xs, a)` appends to a List, unless its first argument is written as one."""
+        """Lower `list(…)`. A List as first argument is extended, unless it is written inline."""
         values = self.operands(args)
         listed = ", ".join(v.text for v in values)
         written = args and (
@@ -1181,7 +1194,7 @@ class RoutineLowering:
         return PyExpr(f"{self.use('std')}.list({listed})", k.LIST)
 
     def _may_map(self, args: Sequence[n.Expr]) -> bool:
-        """Whether `map(…)` may be the higher-order one, or must fail for an odd count."""
+        """Return whether `map(…)` may be the higher-order builtin or has an odd argument count."""
         if not args or len(args) % 2:
             return bool(args)
         if self.kind(args[0]) not in (k.ANY, k.NONE, k.LIST):
@@ -1217,10 +1230,10 @@ class RoutineLowering:
     def _comprehension(
         self, name: str, items: n.Expr, body: n.Lambda, piped: bool
     ) -> PyExpr | None:
-        """`[e for x in xs]` and its like, when the lambda is one expression.
+        """Lower a higher-order builtin to a comprehension if its lambda is one expression.
 
-        What may be no List is looked at first; for `map` it must be one, since other operands make
-        a Map.
+        An operand that may not be a List is checked at run time. For `map` it must be a proven
+        List, because `map` builds a Map from other operands.
         """
         proven = self.kind(items) == k.LIST
         if not proven and (name == "map" or self.kind(items) not in (k.ANY, k.NONE)):
@@ -1229,11 +1242,11 @@ class RoutineLowering:
             return None
         inner = self.routine.scopes.functions[id(body)]
         if inner.copies or any(isinstance(i, n.Lambda) for i in walk(body.body)):
-            return None  # a lambda inside must see its own item
+            return None  # a nested lambda must capture the item of its own iteration
         if name not in ("map", "filter") and self.routines.graph.returns(self.routine.source, body):
-            return None  # each level of the recursion would go through a C function of Python
+            return None  # each level of the recursion would pass through a C function
         source = self.expr(items)
-        if ":=" in source.text:  # which Python forbids in what a comprehension goes over
+        if ":=" in source.text:  # Python forbids `:=` in a comprehension's iterable
             source = self.spill(source, "items")
         with self.out.capture() as lines:
             outer, self.function = self.function, inner
@@ -1242,7 +1255,7 @@ class RoutineLowering:
         if lines or "await " in value.text:
             return self._mapped(name, source, body, piped)
         over = source.at(1)
-        if over == "[]":  # mypy would ask for the type of its items
+        if over == "[]":  # mypy would require an item type
             over = f"list[{self.use('Value')}]()"
         if not proven:
             meant = self._suggestion_argument(name, piped)
@@ -1251,11 +1264,11 @@ class RoutineLowering:
         return self._generated(name, param, over, value, self.kind(items))
 
     def _generated(self, name: str, param: str, over: str, value: PyExpr, kind: str) -> PyExpr:
-        """The comprehension or generator expression of a higher-order builtin."""
+        """Return the comprehension or generator expression for a higher-order builtin."""
         loop = f"for {param} in {over}"
         before = self.filtered.get(over)
         if before is not None and before[0] == param:
-            loop = before[1]  # its condition has no effect: no list in between
+            loop = before[1]  # the filter is pure, so fuse the loops
         if name == "map":
             if value.text == param and before is None:
                 return PyExpr(f"list({over})", kind if kind == k.LIST else k.LIST)
@@ -1281,7 +1294,7 @@ class RoutineLowering:
         called = f"{self.use('std')}.{name}"
         return PyExpr(f"{called}({source.text}, {self.expr(body).text}{meant})", kind)
 
-    # --- the cell's own operations ---
+    # --- cell operations --------------------------------------------------------------------------
 
     def _context_call(self, name: str, args: tuple[n.Expr, ...]) -> PyExpr:
         values = self.operands(args)
@@ -1301,7 +1314,7 @@ class RoutineLowering:
         return self.before(ex, values[needed:]) if len(kept) < len(values) else ex
 
     def cell_object(self) -> str:
-        """Test cells have no machines of their own: they use the program's only one."""
+        """Return the instance for cell operations. Test cells use the only state machine's cell."""
         if self.routine.cell.kind != "test":
             return "self"
         owner = self.routines.resolution.machine_cell(self.routine.cell)
@@ -1313,7 +1326,7 @@ class RoutineLowering:
     # --- if ---
 
     def if_value(self, node: n.IfExpr) -> PyExpr:
-        """A conditional expression when both branches are expressions, else statements."""
+        """Lower `if` to a conditional expression if both branches allow it, else to statements."""
         condition = self.truth(self.expr(node.condition))
         kind = self.kind(node) or k.ANY
         branches = self._single(node.then), self._single(node.otherwise)
@@ -1340,7 +1353,7 @@ class RoutineLowering:
         return PyExpr(name, kind, constant=True, pure=True)
 
     def _single(self, block: n.Block | n.IfExpr) -> n.Expr | None:
-        """The one expression that a branch consists of."""
+        """Return the expression of a branch that consists of exactly one, or None."""
         if isinstance(block, n.IfExpr):
             return None
         if len(block.statements) == 1 and isinstance(block.statements[0], n.ExprStmt):
@@ -1361,7 +1374,7 @@ class RoutineLowering:
     # --- ?? ---
 
     def coalesce(self, node: n.Binary) -> PyExpr:
-        """`a ?? b`: b is evaluated only when a is `()` (mend 5)."""
+        """Lower `a ?? b`, which evaluates `b` only if `a` is `()`."""
         left = self.expr(node.left)
         if left.kind not in (k.ANY, k.NONE, k.UNIT):
             return left
@@ -1389,7 +1402,7 @@ class RoutineLowering:
         return PyExpr(name, k.MAP, constant=True, pure=True)
 
     def deliver_try(self, node: n.Try, dest: Dest) -> bool:
-        """`try` is a savepoint (mend 11); without writes inside it needs none."""
+        """Lower `try`. A body that may write gets a savepoint and is rolled back on failure."""
         if dest.kind == "drop":
             dest = into(self.temp("outcome"))
         mark = ""
@@ -1416,7 +1429,7 @@ class RoutineLowering:
         return "self"
 
     def propagate(self, node: n.Propagate) -> PyExpr:
-        """`e?` returns a failed outcome from the handler at once."""
+        """Lower `e?`, which returns early from the handler if `e` is a failed result."""
         value = self.expr(node.value)
         name = self.temp("outcome")
         self.out.add(f"{name} = {value.text}")
@@ -1427,7 +1440,7 @@ class RoutineLowering:
     # --- lambdas ---
 
     def lambda_value(self, node: n.Lambda) -> PyExpr:
-        """`Lambda("x", lambda x: …)`, or a nested function when statements are needed."""
+        """Lower a lambda to `Lambda("x", lambda x: …)`, or to a `def` if it needs statements."""
         inner = self.routine.scopes.functions[id(node)]
         waits = self.effects.of(self.routine, node.body)[0]
         param = self.py(self.routine.scopes.variables[id(node)])
@@ -1470,7 +1483,7 @@ class RoutineLowering:
             self.deliver_expr(body, dest)
 
     def _defaults(self, inner: FunctionScope) -> list[str]:
-        """A snapshot of variables that may change after the lambda was made (core §3.6)."""
+        """Return default arguments that capture by value the variables that may change later."""
         found = [
             "{0}={0}".format(self.py(var))
             for var in inner.captures
@@ -1488,7 +1501,7 @@ class RoutineLowering:
 
     def deliver_match(self, node: n.Match, dest: Dest) -> bool:
         subject = self.expr(node.subject)
-        named = subject.text.isidentifier()  # Python warns of `5 is True`
+        named = subject.text.isidentifier()  # Python warns about `5 is True`
         if not (named and subject.constant and subject.level == ATOM):
             if subject.kind == k.UNIT:
                 subject = self.spill(subject, "subject")
@@ -1500,7 +1513,7 @@ class RoutineLowering:
         return self._arms(list(node.arms), subject, dest, chained=False)
 
     def _arms(self, arms: Sequence[n.Arm], subject: PyExpr, dest: Dest, chained: bool) -> bool:
-        """The arms from here on; `chained` when they continue an `if`."""
+        """Lower the remaining arms. `chained` means that they continue an open `if` chain."""
         if not arms:
             return self._no_arm(dest, chained)
         arm, rest = arms[0], arms[1:]
@@ -1545,7 +1558,7 @@ class RoutineLowering:
         return self.deliver_expr(arm.body, dest)
 
     def _plain_guard(self, arm: n.Arm) -> tuple[str, bool] | None:
-        """The guard's text, and whether it needs statements."""
+        """Return the guard's Python condition and whether it needs statements, or None."""
         if arm.guard is None:
             return None
         with self.out.capture() as lines:
@@ -1562,7 +1575,7 @@ class RoutineLowering:
         dest: Dest,
         chained: bool,
     ) -> bool:
-        """An arm whose guard needs its bindings: a flag says whether it was taken."""
+        """Lower an arm that does not fit one condition, using a flag to record that it matched."""
         if chained:
             with self.out.suite("else:"):
                 return self._flagged_arm(arm, tests, bound, rest, subject, dest, False)
@@ -1592,14 +1605,14 @@ class RoutineLowering:
     def _conditional_arm(
         self, condition: str, arm: n.Arm, rest: Sequence[n.Arm], subject: PyExpr, dest: Dest
     ) -> bool:
-        """The arm's body when the condition holds, else the other arms."""
+        """Emit the arm's body under `condition`, and the remaining arms under `else`."""
         with self.out.suite(f"if {condition}:"):
             ends = self._body(arm, (), dest)
         with self.out.suite("else:"):
             return self._arms(rest, subject, dest, chained=False) and ends
 
     def _either(self, tests: Sequence[list[str]]) -> str:
-        """The condition that one of the patterns fits; empty when one always does."""
+        """Return the condition that any of the patterns matches, or "" if one is irrefutable."""
         if any(not test for test in tests):
             return ""
         joined = [" and ".join(test) for test in tests]
@@ -1612,9 +1625,9 @@ class RoutineLowering:
     def _tests(
         self, pattern: n.Pattern, place: str, kind: str = k.ANY, entered: str = ""
     ) -> list[str]:
-        """What must hold of the value at `place`, in order.
+        """Return the tests, in order, that the value at `place` must pass to match `pattern`.
 
-        `entered` is the same place once it is known to hold something: `m["k"]` for `m.get("k")`.
+        `entered` is the same place once it is known to exist: `m["k"]` for `m.get("k")`.
         """
         entered = entered or place
         if isinstance(pattern, n.LiteralPattern):
@@ -1655,7 +1668,7 @@ class RoutineLowering:
         return value.milliseconds if isinstance(value, n.Duration) else 0
 
     def _variant_tests(self, pattern: n.VariantPattern, place: str) -> list[str]:
-        """What must hold of a variant besides."""
+        """Return the tests of a variant pattern that follow the `isinstance` check."""
         tests = []
         if pattern.type_name is not None:
             tests.append(f"{place}.type_name == {string(pattern.type_name)}")
@@ -1677,7 +1690,7 @@ class RoutineLowering:
         return tests
 
     def _bindings(self, pattern: n.Pattern, place: str, entered: str = "") -> list[Binding]:
-        """The variables that a pattern sets; those that nobody reads are left out."""
+        """Return the bindings of a pattern, omitting variables that are never read."""
         entered = entered or place
         if isinstance(pattern, n.Binding | n.PrefixPattern):
             var = self.routine.scopes.var(pattern)
@@ -1704,7 +1717,7 @@ def _unknown(node: n.Later) -> str:
 
 
 _WHEN = {"in": "after", "at": "at", "by": "by"}
-"""The options that are computed, as the runtime calls them."""
+"""The runtime keyword for each `later` option whose value is computed at run time."""
 
 
 def _divides_itself(node: n.Assign) -> bool:
@@ -1718,7 +1731,7 @@ def _divides_itself(node: n.Assign) -> bool:
 
 
 def _error_span(node: n.Stmt) -> Span:
-    """The place that an error of a statement names: its value or condition (core §4.4)."""
+    """Return the span at which a statement's errors are reported: its value or condition."""
     value: n.Node = node
     if isinstance(node, n.Let | n.Assign | n.Return | n.ExprStmt):
         value = node.value
@@ -1772,12 +1785,12 @@ def _is_string_call(text: str) -> bool:
 
 
 def _is_display(text: str) -> bool:
-    """Whether the text is a List, a Map or a string without a call in it: idle as a statement."""
+    """Return whether `text` is a list, dict or string display without calls, and so is pure."""
     return text.startswith(("[", "{", '"', 'f"')) and "(" not in text
 
 
 def needs_statements(node: n.Node) -> bool:
-    """Whether an expression cannot stay one in Python; asked before it is lowered in vain."""
+    """Return whether an expression must be lowered to statements, without lowering it."""
     return any(
         isinstance(inner, n.Match | n.Try | n.Propagate)
         or (isinstance(inner, n.Block) and len(inner.statements) != 1)
@@ -1786,10 +1799,10 @@ def needs_statements(node: n.Node) -> bool:
 
 
 def specialized_method(method: str) -> str:
-    """The version of a handler for arguments of the declared kinds."""
+    """Return the name of a handler's specialization for arguments of the declared types."""
     return f"_{method.strip('_')}_checked"
 
 
 def std_name(name: str) -> str:
-    """A builtin's name in `somart.std`."""
+    """Return a builtin's name in `somart.std`."""
     return f"{name}_" if name in ("with",) else name

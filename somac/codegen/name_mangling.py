@@ -1,7 +1,7 @@
-"""Python names for Soma names, in one place.
+"""Name mangling: maps Soma identifiers to Python identifiers.
 
-A name that Python or the runtime needs gets a trailing `_`; `somart.errors` takes it off again when
-it names an undefined variable. Every other name stays as it is.
+A name that Python or the runtime reserves gets a trailing `_`, which `somart.errors` strips again
+when it reports an undefined variable. Other names are unchanged.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import keyword
 import re
 from collections.abc import Iterable
 
-# What generated modules import or define at their top, apart from cells.
+# Module-level names in generated code, apart from cell classes.
 RUNTIME_NAMES = frozenset(
     [
         "TYPE_CHECKING",
@@ -68,8 +68,8 @@ RUNTIME_NAMES = frozenset(
     ]
 )
 
-# Attributes of `somart.Cell` that handlers, slots and machines must not hide, and a few general
-# names that are kept free for it.
+# Attributes of `somart.Cell` that handlers, slots and state machines must not shadow, plus a few
+# generic names reserved for it.
 CELL_ATTRIBUTES = frozenset(
     [
         "app",
@@ -110,40 +110,40 @@ CELL_ATTRIBUTES = frozenset(
     ]
 )
 
-# What a package offers under its own name (`from app import …`), and its other modules.
+# Names that a generated package exports (`from app import …`), and its fixed modules.
 PACKAGE_NAMES = frozenset({"asgi", "client", "open_app", "program", "somart", "testing", "types"})
 
 _PYTHON = frozenset(dir(builtins)) | frozenset(keyword.kwlist) | frozenset(keyword.softkwlist)
 _LOOK_ALIKES = frozenset({"l", "I", "O"})  # pycodestyle E741
-# In the body of a class these decorate, declare and annotate what follows.
+# Annotations in a class body use these, so attributes must not shadow them.
 _ANNOTATIONS = frozenset({"bool", "dict", "float", "int", "list", "str", "tuple"})
-_OUR_METHODS = re.compile(r"_\w+_(native|checked|\d+)")  # see cells.py
+_OUR_METHODS = re.compile(r"_\w+_(native|checked|\d+)")  # generated methods; see cell_classes.py
 
 
 def python_name(name: str) -> str:
-    """The Python name of a Soma variable."""
+    """Return the Python name of a Soma variable."""
     if name == "_":
         return "_"
-    name = name.replace(" ", "_")  # of the compiler's own: no program can write it
-    if name.startswith("__"):  # inside a class Python would mangle it
+    name = name.replace(" ", "_")  # only compiler-generated names contain a space
+    if name.startswith("__"):  # Python would mangle it inside a class
         return f"d{name}_"
     taken = name in _PYTHON or name in RUNTIME_NAMES or name in _LOOK_ALIKES
     return f"{name}_" if taken or name.endswith("_") else name
 
 
 def attribute_name(name: str) -> str:
-    """The Python name of a handler, slot or machine on the class of its cell."""
+    """Return the attribute name of a handler, slot or state machine on its cell's class."""
     if name.startswith("__"):
         return f"d{name}_"
     taken = name in keyword.kwlist or name in CELL_ATTRIBUTES or name.endswith("_")
-    taken = taken or name.startswith(("soma_", "_soma_"))  # the runtime's own, all of them
+    taken = taken or name.startswith(("soma_", "_soma_"))  # prefixes reserved for the runtime
     taken = taken or name in RUNTIME_NAMES or name in _ANNOTATIONS or name in _LOOK_ALIKES
     taken = taken or _OUR_METHODS.fullmatch(name) is not None
     return f"{name}_" if taken else name
 
 
 def class_name(path: Iterable[str]) -> str:
-    """The class of a cell; interior cells carry their parent's name."""
+    """Return the class name of a cell. An interior cell's is prefixed with its parent's name."""
     name = "_".join(path).lstrip("_") or "Cell"
     name = name if name[0].isupper() else name[0].upper() + name[1:]
     taken = name in _PYTHON or name in RUNTIME_NAMES or name in _LOOK_ALIKES
@@ -151,7 +151,7 @@ def class_name(path: Iterable[str]) -> str:
 
 
 def module_name(name: str) -> str:
-    """The module of a class, in snake case and without `.py`."""
+    """Return the module name for a class, in snake case and without `.py`."""
     snake = re.sub(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "_", name).lower()
     snake = snake.strip("_") or "cell"
     taken = snake in PACKAGE_NAMES or keyword.iskeyword(snake)
@@ -159,13 +159,13 @@ def module_name(name: str) -> str:
 
 
 class NameAllocator:
-    """Hands out names that are unique in one Python scope."""
+    """Allocates names that are unique within one Python scope."""
 
     def __init__(self, taken: Iterable[str] = ()) -> None:
         self.taken = set(taken)
 
     def fresh(self, wanted: str) -> str:
-        """The wanted name, or the first of `wanted_2`, `wanted_3` … that is free."""
+        """Allocate `wanted`, or the first free name among `wanted_2`, `wanted_3` and so on."""
         name, number = wanted, 1
         while name in self.taken:
             number += 1

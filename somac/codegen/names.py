@@ -1,4 +1,4 @@
-"""The Python names of everything that a program declares, decided once for all its modules."""
+"""The Python names of a program's declarations, allocated once for all generated modules."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .name_mangling import CELL_ATTRIBUTES, NameAllocator, attribute_name, class
 
 @dataclass(eq=False, repr=False)
 class CellNames:
-    """One cell's class, module and attributes."""
+    """The Python names of one cell's class, module and attributes."""
 
     cell: n.Cell
     path: tuple[str, ...]
@@ -25,7 +25,7 @@ class CellNames:
 
 
 class ProgramNames:
-    """Look-up by cell; cells are told apart by identity, for names may repeat."""
+    """The `CellNames` of every cell, keyed by identity because cell names may repeat."""
 
     def __init__(self, program: Program) -> None:
         self.classes = NameAllocator()
@@ -60,6 +60,6 @@ def _attributes(names: CellNames) -> CellNames:
 
 
 def _member(namer: NameAllocator, name: str, kind: str) -> str:
-    """A slot or machine named like a handler says what it is: `jobs_slot`."""
+    """Allocate an attribute for a slot or state machine, with a suffix on a clash: `jobs_slot`."""
     wanted = attribute_name(name)
     return namer.fresh(wanted if wanted not in namer.taken else f"{wanted.rstrip('_')}_{kind}")

@@ -30,7 +30,7 @@ _IMPURE = frozenset(
 )
 
 _ZERO = {k.INT: "0", k.FLOAT: "0.0", k.BOOL: "False", k.STRING: '""'}
-KNOWN_MOST = 1 << 19  # results that a recursive handler keeps; of more the older half is forgotten
+KNOWN_MOST = 1 << 19  # memo table size at which the older half of the entries is evicted
 
 
 class MemoTable(NamedTuple):
@@ -50,7 +50,7 @@ class NativeHandler(NamedTuple):
 
 _OPERATORS = {"band": "&", "bor": "|", "bxor": "^", "shl": "<<", "shr": ">>"}
 
-# The kinds that arguments are converted to, "" for those that stay as they are.
+# The types that each builtin's arguments are converted to; "" means no conversion.
 _TAKES: dict[str, tuple[str, ...]] = {
     **dict.fromkeys(("band", "bor", "bxor", "shl", "shr", "gcd"), (k.INT, k.INT)),
     **dict.fromkeys(("bit_set", "bit_clr", "bit_test", "bit_next"), (k.INT, k.INT)),
@@ -71,13 +71,13 @@ _ITEMS = {"buf_set": "=", "buf_set_f": "=", "hm_set": "=", "hm_inc": "+="}
 
 
 class NativeLowering(RoutineLowering):
-    """Lowers one native handler; `native` and `signs` hold what is known about its values."""
+    """Lowers one native handler, using its static types (`native`) and sign analysis (`signs`)."""
 
     def __init__(self, module: ModuleContext, routine: Routine, writer: CodeWriter) -> None:
         super().__init__(module, routine, writer)
         self.native = infer_native_types(module.routines, routine)
         self.signs = SignAnalysis(self.native)
-        self.remember = ""  # what takes a result to keep it, as the text of a call without its end
+        self.remember = ""  # the unclosed call that stores a result in the memo table
 
     def lower(self, public: str) -> NativeHandler:
         """Lower the handler whose public method has this name."""
@@ -95,7 +95,7 @@ class NativeLowering(RoutineLowering):
         return NativeHandler(method, arguments, memo)
 
     def _argument_of(self, var: Var) -> str:
-        """What comes from outside, as the parameter's type has it."""
+        """Return an expression that converts an incoming argument to the parameter's type."""
         kind = self.native.variables[var]
         if kind == k.LIST:
             helper = {"Int": "as_ints", "Float": "as_floats"}.get(self._item(var), "as_list")
@@ -106,7 +106,7 @@ class NativeLowering(RoutineLowering):
         return f"{self.use('native')}.{helper}({self.py(var)})"
 
     def _item(self, var: Var) -> str:
-        """The declared type of a parameter's items, "" for none."""
+        """Return the declared item type of a parameter, or "" if it has none."""
         handler = self.routine.handler
         types = [p.type for p in handler.params if p.name == var.name] if handler else []
         return types[-1].args[0].name if types and types[-1].args else ""
@@ -123,17 +123,20 @@ class NativeLowering(RoutineLowering):
         return text
 
     def _memoised(self) -> bool:
-        """Pure recursion is remembered, so that naive exponential recursion ends (core §6)."""
+        """Return whether to memoize the handler: it is pure, recursive and has scalar types.
+
+        Memoization keeps naive recursion from taking exponential time.
+        """
         kinds = self.native.variables
         params = [v for v in self.function.variables if v.origin == "param"]
         scalar = all(kinds[v] in SCALARS for v in params) and self.native.result in SCALARS
         return scalar and bool(params) and _pure_recursion(self.routines, self.routine)
 
     def _memo_table(self, public: str, params: Sequence[Var]) -> MemoTable:
-        """Allocate the attribute that holds the results by arguments.
+        """Allocate the attribute that caches results by arguments.
 
-        Python's own `lru_cache` would put a C function between two levels of a recursion, of which
-        there may only be a few hundred from Python 3.12 on.
+        `lru_cache` would put a C function between recursion levels, and Python 3.12 and later allow
+        only a few hundred of those on the stack.
         """
         names = self.routines.names.of(self.routine.cell)
         name = names.namer.fresh(f"_{public.strip('_')}_known")
@@ -143,7 +146,7 @@ class NativeLowering(RoutineLowering):
         return MemoTable(name, key)
 
     def _emit_memo_lookup(self, name: str, params: Sequence[Var]) -> None:
-        """Returns the result for these arguments if it is known."""
+        """Emit code that returns the cached result for these arguments, if there is one."""
         known = self.temp("known")
         self.out.add(f"{known} = self.{name}")
         key = self.py(params[0])
@@ -156,7 +159,7 @@ class NativeLowering(RoutineLowering):
             self.out.add(f"native.forget_half({known})")
         self.remember = f"{known}.setdefault({key}, "
 
-    # --- kinds and conversions ---
+    # --- types ------------------------------------------------------------------------------------
 
     def kind(self, node: n.Node) -> str:
         return self.native.expr(node)
@@ -183,7 +186,7 @@ class NativeLowering(RoutineLowering):
         return self._compared(op, left, right)._replace(pure=True)
 
     def _multiple_test(self, node: n.Binary, left: PyExpr) -> PyExpr:
-        """`a % b == 0` does not depend on the sign of a, so Python's remainder will do."""
+        """Use Python's `%` for the left side of `a % b == 0`, where the sign of `a` is moot."""
         inner = node.left
         zero = isinstance(node.right, n.Int) and node.right.value == 0 and node.op in ("==", "!=")
         if not (zero and isinstance(inner, n.Binary) and inner.op == "%"):
@@ -224,7 +227,7 @@ class NativeLowering(RoutineLowering):
         return PyExpr(text, kind)
 
     def _whole(self, op: str, left: PyExpr, right: PyExpr, signs: tuple[int, int]) -> PyExpr:
-        """A quotient or remainder of Ints; Python's agree when nothing is negative."""
+        """Lower Int `/` or `%`. Python's operators agree with Soma's for non-negative operands."""
         if signs[0] >= NATURAL and signs[1] == POSITIVE:
             python = "//" if op == "/" else "%"
             return PyExpr(f"{left.at(PRODUCT)} {python} {right.at(SIGN)}", k.INT, PRODUCT)
@@ -265,7 +268,7 @@ class NativeLowering(RoutineLowering):
 
     def deliver(self, ex: PyExpr, dest: Dest) -> bool:
         if dest.kind == "return" and ex.kind == k.UNIT and self.native.result in _ZERO:
-            super().deliver(ex, DROP)  # a path without a value: unit in the result's kind
+            super().deliver(ex, DROP)  # a path without a value returns the result type's zero
             ex = PyExpr(_ZERO[self.native.result], self.native.result)
         own = dest.kind == "return" and self.function is self.routine.scopes.function
         if own and self.remember and not ex.error:
@@ -310,7 +313,7 @@ class NativeLowering(RoutineLowering):
     # --- conversions ---
 
     def convert(self, ex: PyExpr, want: str) -> PyExpr:
-        """A value on its way into a variable, parameter or result of a static kind."""
+        """Convert a value to the static type of a variable, parameter or result."""
         if ex.kind == want or want not in SCALARS or want == k.STRING:
             return ex
         if want == k.FLOAT and ex.constant and ex.kind == k.INT and ex.text.isdigit():
@@ -318,7 +321,7 @@ class NativeLowering(RoutineLowering):
         return PyExpr(self.converted(ex, want), want)
 
     def converted(self, ex: PyExpr, want: str) -> str:
-        """The call that makes a value one of this kind."""
+        """Return the call that converts a value to the type `want`."""
         helper = {k.INT: "as_int", k.FLOAT: "as_float", k.BOOL: "as_bool"}.get(want)
         return f"{self.use('native')}.{helper}({ex.text})" if helper else ex.text
 
@@ -336,7 +339,7 @@ class NativeLowering(RoutineLowering):
         if want == k.STRING and ex.kind in SCALARS and ex.kind != k.STRING:
             return PyExpr(self.native_text(ex), k.STRING)
         if want == k.INT and ex.kind == k.ANY:
-            return ex  # an item of a list, a result of a lambda: Ints in all but name
+            return ex  # a list item or lambda result, which is assumed to be an Int
         return self.convert(ex, want) if want else ex
 
     # --- builtins ---
@@ -355,7 +358,7 @@ class NativeLowering(RoutineLowering):
     def _inline(
         self, name: str, args: tuple[n.Expr, ...], values: list[PyExpr], kind: str
     ) -> PyExpr | None:
-        """The call without a helper, where Python's operator does the same."""
+        """Lower a builtin call to an equivalent Python operator, or return None."""
         ints = all(v.kind == k.INT for v in values)
         if name == "bnot" and ints and len(values) == 1:
             return PyExpr(f"~{values[0].at(SIGN)}", k.INT, SIGN)
@@ -390,13 +393,13 @@ class NativeLowering(RoutineLowering):
 
 
 def native_method(routines: Routines, routine: Routine) -> str:
-    """The method that does the work of a native handler."""
+    """Return the name of the private method that holds a native handler's body."""
     public = routines.names.of(routine.cell).handlers[routine.name]
     return f"_{public.strip('_')}_native"
 
 
 def _pure_recursion(routines: Routines, routine: Routine) -> bool:
-    """Whether the handler reaches itself, and nothing on the way has an effect."""
+    """Return whether the handler is recursive and nothing that it calls has side effects."""
     pending, seen, recursive = [routine], {routine}, False
     while pending:
         current = pending.pop()

@@ -1,8 +1,8 @@
-"""Which Ints of a `[native]` handler are never negative, or always positive.
+"""Sign analysis: finds the Ints of a `[native]` handler that are non-negative or positive.
 
-For those, Python's `//`, `%`, shifts and indexes mean what Soma means, and need no helper. There is
-one answer per variable, whatever the order of assignments: all start as positive, and what some
-assignment contradicts is taken back until nothing changes.
+For these, Python's `//`, `%`, shifts and indexing have Soma's semantics and need no helper. The
+analysis yields one sign per variable, whatever the order of assignments: each local starts as
+positive and is widened by its assignments until a fixpoint is reached.
 """
 
 from __future__ import annotations
@@ -18,17 +18,17 @@ from . import type_inference as k
 from .native_types import NativeTypes
 from .routines import Routine
 
-ANY, NATURAL, POSITIVE = range(3)  # what is known of an Int: nothing, not negative, above 0
+ANY, NATURAL, POSITIVE = range(3)  # the sign lattice: unknown, >= 0, > 0
 
 _NATURAL = frozenset(
     """abs bit_len bit_test gcd hm_has hm_len len sb_len sqrt_int str_at str_len regex_count
     regex_match""".split()  # noqa: SIM905
 )
-_OWN = frozenset({"let", "assigned", "for"})  # variables whose every value is written here
+_OWN = frozenset({"let", "assigned", "for"})  # variables that get all their values in the handler
 
 
 class SignAnalysis:
-    """Signs of one native handler's Int variables and expressions."""
+    """The signs of one native handler's Int variables and expressions."""
 
     def __init__(self, native: NativeTypes) -> None:
         self.native = native
@@ -37,7 +37,7 @@ class SignAnalysis:
             var: POSITIVE if var.origin in _OWN and kind == k.INT else ANY
             for var, kind in native.variables.items()
         }
-        self._guarded: dict[int, int] = {}  # by id of the node that reads a variable
+        self._guarded: dict[int, int] = {}  # signs implied by conditions, by id of the reading node
         for node in self.routine.nodes:
             if isinstance(node, n.While | n.If):
                 block = node.body if isinstance(node, n.While) else node.then
@@ -56,7 +56,7 @@ class SignAnalysis:
         return self.routine.scopes.var(node)
 
     def _tested(self, node: n.Expr) -> Iterator[tuple[Var, int]]:
-        """What a condition says of variables: `v > 0`, `1 <= v`, both sides of `&&`."""
+        """Yield the signs that a condition implies, from `v > 0`, `1 <= v` and `&&`."""
         if not isinstance(node, n.Binary):
             return
         if node.op == "&&":
@@ -73,7 +73,7 @@ class SignAnalysis:
             yield var, POSITIVE if op == ">" else sign
 
     def _guard(self, statements: Sequence[n.Stmt], var: Var, sign: int) -> None:
-        """Notes the reads of a tested variable up to the first statement that may change it."""
+        """Record `sign` for the reads of `var` up to the first statement that may assign it."""
         for statement in statements:
             own = isinstance(statement, n.Let | n.Assign) and self._var(statement) is var
             inside = [node for node in walk(statement) if self._var(node) is var]
@@ -86,11 +86,11 @@ class SignAnalysis:
                 return
 
     def target(self, node: n.Assign, var: Var) -> int:
-        """What is known of a variable that `x op= e` reads."""
+        """Return the sign of the variable that `x op= e` reads."""
         return max(self.variables.get(var, ANY), self._guarded.get(id(node), ANY))
 
     def _widen(self, node: n.Let | n.Assign | n.For) -> bool:
-        """Takes back what this assignment contradicts; True when it did."""
+        """Widen the assigned variable's sign to cover this assignment. Return whether it changed."""
         var = self._var(node)
         if var is None:
             return False
@@ -112,7 +112,7 @@ class SignAnalysis:
         return _combined(node.op[0], max(before, self._guarded.get(id(node), ANY)), value)
 
     def of(self, node: n.Node) -> int:
-        """What is known of an expression; ANY for all that is no Int."""
+        """Return the sign of an expression, or ANY if it is not an Int."""
         if isinstance(node, n.Int | n.Duration):
             value = node.value if isinstance(node, n.Int) else node.milliseconds
             return POSITIVE if value > 0 else NATURAL if value == 0 else ANY

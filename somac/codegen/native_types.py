@@ -1,4 +1,4 @@
-"""The static kinds of `[native]` handlers (core §6): by declared type and by first assignment."""
+"""Static types for `[native]` handlers, taken from declarations and first assignments."""
 
 from __future__ import annotations
 
@@ -29,10 +29,10 @@ SCALARS = frozenset({k.INT, k.FLOAT, k.BOOL, k.STRING})
 
 
 class NativeTypes:
-    """Kinds of one native handler's variables, expressions and result."""
+    """The types of one native handler's variables, expressions and result."""
 
     def __init__(self, routines: Routines, routine: Routine) -> None:
-        routines.natives[routine] = self  # before the rest: handlers may call each other
+        routines.natives[routine] = self  # register first: handlers may be mutually recursive
         self.routines = routines
         self.routine = routine
         self.result = k.NONE
@@ -82,7 +82,7 @@ class NativeTypes:
     # --- expressions ---
 
     def expr(self, node: n.Node) -> str:
-        """The kind of an expression."""
+        """Return the type of an expression."""
         if type(node) in n.SCALAR_LITERAL_TYPES:
             return n.SCALAR_LITERAL_TYPES[type(node)]
         if isinstance(node, n.Unit):
@@ -108,14 +108,14 @@ class NativeTypes:
         return binary_result_type(node.op, self.expr(node.left), self.expr(node.right))
 
     def called(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> str:
-        """The kind of a call's result."""
+        """Return the result type of a call."""
         target = self.routines.call(self.routine, node, name, args)
         if isinstance(target, HandlerCall):
             return self._called(self.routines.of(target.body.root))
         return self.builtin(name, args) if isinstance(target, BuiltinCall) else k.ANY
 
     def builtin(self, name: str, args: tuple[n.Expr, ...]) -> str:
-        """The kind of a builtin's result."""
+        """Return the result type of a builtin."""
         if name == "nth" and args and isinstance(args[0], n.Name):
             floats = self.routine.scopes.var(args[0]) in self.float_lists
             return k.FLOAT if floats else k.INT
@@ -132,7 +132,7 @@ class NativeTypes:
         return callee.result or callee.guess()
 
     def guess(self) -> str:
-        """The result while it is being found: that of the first return that does not recurse."""
+        """Return a provisional result type: that of the first `return` that does not recurse."""
         if self._guessing:
             return k.INT
         self._guessing = True
@@ -146,7 +146,7 @@ class NativeTypes:
 
 
 def infer_native_types(routines: Routines, routine: Routine) -> NativeTypes:
-    """The kinds of a native handler, found once."""
+    """Return the types of a native handler, inferring them on first use."""
     known = routines.natives.get(routine)
     return known if isinstance(known, NativeTypes) else NativeTypes(routines, routine)
 
@@ -156,7 +156,7 @@ def _calls(node: n.Node, name: str) -> bool:
 
 
 def binary_result_type(op: str, left: str, right: str) -> str:
-    """The kind of an operation with static kinds: text wins, then Float, then Int."""
+    """Return the result type of an arithmetic operator. String wins over Float, Float over Int."""
     if op == "+" and k.STRING in (left, right):
         return k.STRING
     if k.FLOAT in (left, right):

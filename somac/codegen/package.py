@@ -1,7 +1,7 @@
-"""From generated modules to the files of an installable Python package.
+"""Assembles generated modules into an installable Python package.
 
-`package_files` is a pure function of what was compiled; `write_package` puts the files into a
-folder. The writer keeps a list of what it wrote: it replaces and deletes those files only.
+`package_files` is a pure function of the compiler's output, and `write_package` writes the result
+to a directory. The writer records which files it wrote, and replaces or deletes only those.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from .runtime_vendoring import VENDORED_NAME, vendor_runtime
 from .templates import render
 
 LINE_LENGTH = 100
-STATIC = "static"  # in the package: the files to serve
-WRITTEN = ".soma-build.json"  # in the output folder: the files that we wrote, with digests
+STATIC = "static"  # the package's directory of static files
+WRITTEN = ".soma-build.json"  # lists the files of the last build, with their digests
 
 
 @dataclass(frozen=True)
 class PackageOptions:
-    """How to lay out a package. `name` is what Python imports, `project` what pip installs."""
+    """Package settings. `name` is the import name and `project` the distribution name."""
 
     name: str
     project: str
@@ -39,18 +39,18 @@ class PackageOptions:
     source: str = "app.cell"  # as shown in banners
     shared_runtime: bool = False
     certificate: Mapping[str, Any] = field(default_factory=dict)
-    requires: tuple[str, ...] = ()  # the libraries of handlers in Python
+    requires: tuple[str, ...] = ()  # the dependencies of Python handlers
     data: Mapping[str, str | bytes] = field(default_factory=dict)  # sources, static files
 
 
 class UnmanagedFilesError(Exception):
-    """The output folder holds files that somac did not write; nothing was changed."""
+    """The output directory contains files that somac did not write. Nothing was changed."""
 
 
 def package_name(text: str) -> str:
-    """A name that Python can import, made of the stem of a source file.
+    """Derive an importable package name from the stem of a source file.
 
-    Names of the standard library are avoided: `python -m json` must not start our package.
+    Standard library names are avoided, so that `python -m json` does not start the package.
     """
     name = re.sub(r"\W", "_", text, flags=re.ASCII).lower().strip("_") or "app"
     if name[0].isdigit():
@@ -61,13 +61,13 @@ def package_name(text: str) -> str:
 
 
 def project_name(text: str) -> str:
-    """A name that pip accepts: ASCII letters, digits, single hyphens."""
+    """Derive a distribution name that pip accepts: ASCII letters, digits and single hyphens."""
     name = re.sub(r"[^A-Za-z0-9]+", "-", text).strip("-").lower()
     return name or "app"
 
 
 def package_files(modules: Mapping[str, str], options: PackageOptions) -> dict[str, str | bytes]:
-    """All files of the distribution by path; `modules` maps file names to formatted sources."""
+    """Return the distribution's files by path. `modules` maps file names to formatted sources."""
     runtime = "somart" if options.shared_runtime else f".{VENDORED_NAME}"
     inner: dict[str, str | bytes] = {
         "__init__.py": _template("__init__.py", options, runtime),
@@ -90,7 +90,7 @@ def package_files(modules: Mapping[str, str], options: PackageOptions) -> dict[s
 
 
 def _certificate(options: PackageOptions, files: Mapping[str, str | bytes]) -> str:
-    """The certificate, over all files but those to serve, which may change without the program."""
+    """Return the sealed certificate. It omits static files, which may change without a rebuild."""
     covered = {
         path: text if isinstance(text, bytes) else text.encode("utf-8", "surrogatepass")
         for path, text in files.items()
@@ -135,8 +135,8 @@ def _pyproject(
 
 
 def format_module(text: str) -> str:
-    """Python source as black writes it, in the style of the generated package."""
-    import black  # 90 ms: only a build pays for it
+    """Format Python source with black, using the generated package's settings."""
+    import black  # takes 90 ms, so import it only for a build
     from black.mode import TargetVersion
 
     mode = black.Mode(line_length=LINE_LENGTH, target_versions={TargetVersion.PY311})
@@ -147,11 +147,11 @@ def format_module(text: str) -> str:
 
 
 def write_package(files: Mapping[str, str | bytes], out: Path, *, force: bool = False) -> int:
-    """Writes the files under `out` and deletes what an earlier build wrote and this one did not.
+    """Write the files under `out` and delete those left over from an earlier build.
 
-    Returns the number of files that changed. Raises `UnmanagedFilesError` when the folder is not
-    empty and no earlier build of ours, or when a file in the way is not ours, unless `force`;
-    `OSError` when the disk refuses.
+    Return the number of files that changed. Unless `force` is set, raise `UnmanagedFilesError` if
+    `out` is neither empty nor an earlier build, or if a file that somac did not write would be
+    overwritten. Raise `OSError` on I/O errors.
     """
     content = {path: _bytes(text) for path, text in files.items()}
     for path in content:
@@ -172,7 +172,7 @@ def _bytes(content: str | bytes) -> bytes:
 
 
 def _inside(path: str) -> PurePosixPath:
-    """The path, when it stays inside the output folder; else `ValueError`."""
+    """Parse a relative path. Raise `ValueError` if it would leave the output directory."""
     pure = PurePosixPath(path)
     if pure.is_absolute() or ".." in pure.parts or "\\" in path or not pure.parts:
         raise ValueError(f"a path of a package must be relative and inside it: {path!r}")
@@ -180,7 +180,7 @@ def _inside(path: str) -> PurePosixPath:
 
 
 def _previous_build_files(out: Path) -> dict[str, str]:
-    """What an earlier build wrote there; nothing when the list is missing or damaged."""
+    """Return the last build's files with their digests, or {} if the list is missing or corrupt."""
     try:
         listing = json.loads((out / WRITTEN).read_text("utf-8"))["files"]
         return {str(path): str(digest) for path, digest in listing.items() if _inside(str(path))}
@@ -201,7 +201,7 @@ def _reject_unmanaged(content: Mapping[str, bytes], before: Mapping[str, str], o
 
 
 def _write(path: Path, data: bytes) -> bool:
-    """Writes one file through a temporary one, unless it already says the same."""
+    """Replace a file atomically, unless it is unchanged. Return whether it was written."""
     if path.is_file() and path.read_bytes() == data:
         return False
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -212,10 +212,10 @@ def _write(path: Path, data: bytes) -> bool:
 
 
 def _delete(out: Path, path: str) -> None:
-    """Deletes a file of an earlier build and the folders that this leaves empty."""
+    """Delete a file of an earlier build, and any directories that become empty."""
     target = out / path
     if not target.resolve().is_relative_to(out.resolve()):
-        return  # a folder was replaced by a link that leads elsewhere
+        return  # a directory was replaced by a symlink that points outside
     target.unlink(missing_ok=True)
     for folder in target.parents:
         if folder == out or not folder.is_dir() or any(folder.iterdir()):

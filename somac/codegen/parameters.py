@@ -1,4 +1,4 @@
-"""The parameters of a handler: in its decorator, and in the signature of its method."""
+"""Renders a handler's parameters for its decorator and for its method signature."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from .routines import Routine
 from .type_inference import PYTHON_TYPES, TypeInference
 
 _BRANCHING = (n.IfExpr, n.Match, n.Try)
-"""Python infers a type of their own for what these yield, where the language knows none."""
+"""Expressions for which mypy infers a specific type even when Soma's type inference does not."""
 
 
 class ParameterWriter:
-    """Writes the parameters of a program's methods, with their declared types as Python has them.
+    """Renders method parameters, annotated with the Python equivalents of their declared types.
 
-    Inside of a program types convert nothing: a parameter that the handler assigns, or that a call
-    in the program fills with something else, may hold any `Value`, and says so.
+    Calls within a program do not convert arguments. A parameter is therefore annotated as `Value`
+    if the handler assigns to it or some call passes it a value of another type.
     """
 
     def __init__(self, kinds: TypeInference) -> None:
@@ -32,7 +32,7 @@ class ParameterWriter:
         self._free = set(_mistyped_parameters(kinds))
 
     def of(self, routine: Routine) -> list[str]:
-        """Those of a handler's method. What a call may leave out has a default."""
+        """Return the parameters of a routine's method. Optional ones have a default."""
         handler = routine.handler
         variables = [v for v in routine.scopes.function.variables if v.origin == "param"]
         if handler is None:
@@ -47,14 +47,14 @@ class ParameterWriter:
 
 
 def python_type(ref: n.TypeRef, program: Program) -> str:
-    """A declared type as an annotation; `Value` for what is documentation."""
+    """Return the annotation for a declared type, or `Value` for a type that is not enforced."""
     kind = MAP if ref.name in program.records else DECLARED.get(ref.name, ANY)
     found = PYTHON_TYPES.get(kind, "Value")
     return f"{found} | None" if ref.optional and found != "Value" else found
 
 
 def _mistyped_parameters(kinds: TypeInference) -> Iterator[tuple[int, int]]:
-    """Parameters, by their handler's body and place, that calls fill with another kind."""
+    """Yield `(body id, position)` for each parameter that a call passes another type to."""
     for routine in kinds.routines:
         for name, args, node in calls(routine.nodes):
             target = kinds.routines.call(routine, node, name, args)
@@ -77,12 +77,12 @@ def _matches_type(kinds: TypeInference, routine: Routine, arg: n.Node, wanted: n
 
 
 def default_text(param: n.Param) -> str:
-    """What a parameter is where a call leaves it out, as Python."""
+    """Return a parameter's default value as a Python expression."""
     return "None" if param.default is None else literal(value_of(param.default))
 
 
 def declared_text(param: n.Param) -> str:
-    """A parameter as the runtime reads it: as written, but with its default as JSON."""
+    """Return a parameter's declaration for the runtime: as written, with its default as JSON."""
     found = f"{param.name}: {type_text(param.type)}"
     if param.default is None:
         return found

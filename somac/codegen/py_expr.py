@@ -6,15 +6,15 @@ from typing import NamedTuple
 
 from . import type_inference as k
 
-# How tightly a Python expression holds together; parentheses go where an operand is looser.
+# Python's precedence levels, lowest first. An operand of lower precedence needs parentheses.
 LOOSE, OR, AND, NOT, COMPARE, SUM, PRODUCT, SIGN, AWAIT, ATOM = range(10)
 
 
 class PyExpr(NamedTuple):
-    """A Python expression. `constant` ones may move past effects, `pure` ones be dropped.
+    """A Python expression. A `constant` one may be moved past effects, and a `pure` one dropped.
 
-    `error` is what an expression raises that can do nothing else; `inverse` is the opposite of a
-    condition where Python has a plainer form than `not …`.
+    `error` is the exception of an expression that always raises. `inverse` is the negation of a
+    condition, if Python has a simpler form than `not …`.
     """
 
     text: str
@@ -27,7 +27,7 @@ class PyExpr(NamedTuple):
     inverse_level: int = COMPARE
 
     def at(self, level: int) -> str:
-        """The text, in parentheses when it is looser than the place allows."""
+        """Return the source text, parenthesized if its precedence is lower than `level`."""
         return self.text if self.level >= level else f"({self.text})"
 
 
@@ -35,7 +35,7 @@ UNIT = PyExpr("None", k.UNIT, constant=True, pure=True)
 
 
 class Dest(NamedTuple):
-    """Where a value goes: nowhere, out of the function, or into a Python variable."""
+    """The destination of a value: it is dropped, returned or assigned to a Python variable."""
 
     kind: str  # "drop", "return" or "into"
     name: str = ""

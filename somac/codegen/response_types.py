@@ -1,5 +1,8 @@
-"""What a handler answers over HTTP, for those who call it: the type of its value, and the answers
-that `response`, `html`, `redirect` and `sse` make on the way."""
+"""Infers the HTTP responses of handlers, for their clients.
+
+This covers the type of the return value and the responses that `response`, `html`, `redirect` and
+`sse` create.
+"""
 
 from __future__ import annotations
 
@@ -28,15 +31,18 @@ _NAMED = {
 
 
 class ResponseAnalysis:
-    """The answers of all handlers of a program."""
+    """The possible responses of every handler in a program."""
 
     def __init__(self, kinds: TypeInference) -> None:
         self._routines = kinds.routines
         self._made = self._propagate()
 
     def value(self, routine: Routine) -> n.TypeRef | None:
-        """The declared type of a handler's value, by itself or by its face; else what is proven of
-        it; None where nothing is known. What is proven wins over what was declared."""
+        """Return a handler's result type, or None if it is unknown.
+
+        The type comes from the handler's or the face's declaration, or from type inference. If they
+        conflict, the inferred type wins.
+        """
         proven = _NAMED.get(routine.result, "")
         declared = _declared(routine)
         known = declared is None or declared.name in _NAMED.values()
@@ -45,12 +51,15 @@ class ResponseAnalysis:
         return declared
 
     def of(self, routine: Routine) -> tuple[str, ...]:
-        """What may be answered besides the handler's value: a status, and a type where it is no
-        JSON: `404`, `200 text/html`; `default` where the status is computed."""
+        """Return the responses that a handler may send instead of its value.
+
+        Each is a status, followed by a content type unless that is JSON: `404`, `200 text/html`. A
+        computed status is `default`.
+        """
         return tuple(sorted(self._made.get(id(routine.body), ())))
 
     def _propagate(self) -> dict[int, set[str]]:
-        """The answers that each body makes, be it by others that it runs."""
+        """Return the responses that each body creates, directly or through its callees."""
         graph = self._routines.graph
         made = {id(body.root): set(self._direct_responses(body)) for body in graph.bodies}
         if not any(made.values()):

@@ -36,7 +36,7 @@ REQUIREMENTS = {
     "httpx": "httpx>=0.27",
     "zoneinfo": "tzdata>=2024.1",
 }
-"""What a package must depend on if its runtime imports the module on the left."""
+"""The requirement that a package needs for each module that its runtime may import."""
 
 
 @dataclass(frozen=True)
@@ -52,7 +52,7 @@ class Feature:
     markers: tuple[str, ...]
     boundary: Mapping[str, tuple[str, ...]]
     error: str
-    """What a placeholder raises if it is called."""
+    """The message of the error that a placeholder raises if it is called."""
 
 
 FEATURES = (
