@@ -1,4 +1,4 @@
-"""Generates a pytest file for each counterexample, which builds the package and replays the trace."""
+"""Generates a pytest file per counterexample, which builds the package and replays the trace."""
 
 from __future__ import annotations
 

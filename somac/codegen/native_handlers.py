@@ -186,7 +186,7 @@ class NativeLowering(RoutineLowering):
         return self._compared(op, left, right)._replace(pure=True)
 
     def _multiple_test(self, node: n.Binary, left: PyExpr) -> PyExpr:
-        """Use Python's `%` for the left side of `a % b == 0`, where the sign of `a` is moot."""
+        """Use Python's `%` for the left side of `a % b == 0`, which ignores the sign of `a`."""
         inner = node.left
         zero = isinstance(node.right, n.Int) and node.right.value == 0 and node.op in ("==", "!=")
         if not (zero and isinstance(inner, n.Binary) and inner.op == "%"):

@@ -90,7 +90,7 @@ class SignAnalysis:
         return max(self.variables.get(var, ANY), self._guarded.get(id(node), ANY))
 
     def _widen(self, node: n.Let | n.Assign | n.For) -> bool:
-        """Widen the assigned variable's sign to cover this assignment. Return whether it changed."""
+        """Widen the assigned variable's sign to cover the new value. Return whether it changed."""
         var = self._var(node)
         if var is None:
             return False
