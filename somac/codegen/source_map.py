@@ -1,7 +1,7 @@
-"""Carries the line table of a generated module over the formatter.
+"""Updates the line table of a generated module after formatting.
 
-Formatting moves lines but keeps the syntax tree, so the two trees are walked in parallel: where a
-node stood and where it stands now tells which line became which.
+Formatting moves lines but preserves the AST, so walking both ASTs in parallel maps each old line to
+its new position.
 """
 
 from __future__ import annotations
@@ -17,13 +17,12 @@ Place = TypeVar("Place")
 def remap_lines(
     before: str, after: str, rows: Sequence[tuple[int, Place]]
 ) -> list[tuple[int, Place]]:
-    """The rows `(line, place)` of the text `before`, for the text `after`.
+    """Translate the rows `(line, location)` of the source `before` to the source `after`.
 
-    A row holds until the next one, in both. Raises `ValueError` when the texts differ by more than
-    their layout.
+    Each row applies until the next one. Raise `ValueError` if the two ASTs differ in shape.
     """
     starts = [line for line, _ in rows]
-    first: dict[int, tuple[int, Place]] = {}  # new line -> (column, place) of its leftmost node
+    first: dict[int, tuple[int, Place]] = {}  # new line -> (column, location) of leftmost node
     for old, new in _pairs(ast.parse(before), ast.parse(after)):
         index = bisect_right(starts, old.lineno) - 1
         known = first.get(new.lineno)
@@ -33,7 +32,7 @@ def remap_lines(
 
 
 def _pairs(before: ast.AST, after: ast.AST) -> Iterator[tuple[ast.expr, ast.expr]]:
-    """Corresponding nodes that have a place (statements and expressions alike)."""
+    """Yield the pairs of corresponding AST nodes that have a position, including statements."""
     todo = [(before, after)]
     while todo:
         old, new = todo.pop()
@@ -48,7 +47,7 @@ def _pairs(before: ast.AST, after: ast.AST) -> Iterator[tuple[ast.expr, ast.expr
 
 
 def _deduplicated(rows: Sequence[tuple[int, Place]]) -> list[tuple[int, Place]]:
-    """Without the rows that say the same as the row before."""
+    """Drop each row that has the same location as the previous one."""
     kept: list[tuple[int, Place]] = []
     for row in rows:
         if not kept or kept[-1][1] != row[1]:

@@ -1,4 +1,4 @@
-"""Renders the files in `templates/`, with a filter to escape each value for where it lands."""
+"""Renders the files in `templates/`, with filters that escape values for their context."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .code_writer import INDENT, CodeLine
 from .literals import dict_of, literal, string, tuple_of
 
 LineTable = tuple[tuple[int, Span], ...]
-"""For each line of a generated module that has one, its number (from 1) and its source."""
+"""Pairs of a generated line's number (from 1) and its span, for the lines that have one."""
 
 _ORIGIN = "\0"
 """Separates a rendered line from the index of its span. Every filter escapes or drops it."""
@@ -31,7 +31,7 @@ def template_folder() -> Path:
 
 
 class BytecodeStore(Protocol):
-    """Where compiled templates are kept between runs; `get` returns no bytes for a miss."""
+    """A persistent cache of compiled templates. `get` returns empty bytes on a miss."""
 
     def get(self, key: str) -> bytes: ...
 
@@ -118,7 +118,7 @@ def _arguments(*values: object, **keywords: object) -> str:
 
 
 def _more_arguments(**keywords: object) -> str:
-    """Like `_arguments`, to continue an argument list."""
+    """Return keyword arguments with a leading comma, to continue an argument list."""
     listed = _arguments(**keywords)
     return f", {listed}" if listed else ""
 

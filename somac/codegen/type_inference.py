@@ -1,8 +1,9 @@
-"""Which kind each expression is proven to have, so that Python's own operators can be used.
+"""Type inference: proves the types of expressions so that lowering can use Python's operators.
 
-One kind per variable, whatever the order of assignments; a fixpoint over the whole program. Types
-of parameters are documentation in Soma, so a parameter's kind is unknown unless a specialised
-version of the handler has checked it. `NAT` is an Int that is never negative.
+The analysis is flow-insensitive, with one type per variable, and is a fixpoint over the whole
+program. Declared parameter types are not enforced on calls within a program, so a parameter's type
+is unknown except in a specialization of the handler that has checked it. `NAT` is a non-negative
+Int.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ _NATURAL = frozenset(
         "str_len",
     ]
 )
-# Builtins that keep the items of the List that they get, with their kind for anything else.
+# Builtins that preserve the item type of a List argument, with their result type otherwise.
 _KEPT = {
     "filter": LIST,
     "reverse": LIST,
@@ -89,7 +90,7 @@ _MEMBERS = {"length": NAT, "len": NAT, "size": NAT, "keys": LIST, "values": LIST
 
 
 class LambdaApplication(NamedTuple):
-    """Where a lambda is applied: to which items, for `reduce` also the start."""
+    """The list that a lambda is applied to and, for `reduce`, the initial value."""
 
     items: n.Expr
     start: n.Expr | None
@@ -100,13 +101,13 @@ _BINDING = (n.Let, n.Assign, n.For, n.Binding, n.Lambda, n.PrefixPattern)
 
 
 class TypeInference:
-    """Kinds of variables and results; `expr` asks for an expression's."""
+    """The inferred types of variables and results. `expr` returns the type of an expression."""
 
     def __init__(self, routines: Routines, effects: EffectAnalysis) -> None:
         self.routines = routines
         self.effects = effects
         self.variables: dict[Var, str] = {}
-        self.assumed: dict[Var, str] = {}  # of parameters that were checked
+        self.assumed: dict[Var, str] = {}  # the types of checked parameters
         self._known: dict[int, str] = {}
         self._applied: dict[int, LambdaApplication] = {}
         self._piped: set[int] = set()
@@ -121,12 +122,14 @@ class TypeInference:
     # --- variables and results ---
 
     def visit(self, routine: Routine) -> None:
-        """One round: joins what is assigned into variables, what is returned into the result."""
+        """Run one iteration, joining assigned types into variables and returned ones into the
+        result.
+        """
         if routine.native:
             routine.result = infer_native_types(self.routines, routine).result
             return
         for node in routine.nodes:
-            if isinstance(node, _CALLING):  # seen before the lambdas inside
+            if isinstance(node, _CALLING):  # calls come before the lambdas inside them
                 self._record_lambda(routine, node)
             elif isinstance(node, _BINDING):
                 self._writes(routine, node)
@@ -146,7 +149,7 @@ class TypeInference:
             self._changed = True
 
     def write(self, var: Var | None, kind: str) -> None:
-        """A value of this kind reaches the variable."""
+        """Join `kind` into the type of a variable."""
         if var is None:
             return
         joined = join(self.variables.get(var, NONE), kind)
@@ -185,7 +188,7 @@ class TypeInference:
     # --- lambdas ---
 
     def _argument(self, routine: Routine, node: n.Node) -> str:
-        """What the parameter of a lambda gets: known when it is written where it is applied."""
+        """Return the type of a lambda's parameter, known only if it is passed to a builtin inline."""
         applied = self._applied.get(id(node))
         if applied is None or not isinstance(node, n.Lambda):
             return ANY
@@ -198,7 +201,7 @@ class TypeInference:
         return map_with([("acc", kept), ("val", item_of(kind))])
 
     def lambda_result(self, routine: Routine, node: n.Lambda) -> str:
-        """The kind of what a lambda yields, when it is one expression."""
+        """Return the result type of a lambda, or ANY unless its body is one expression."""
         if isinstance(node.body, n.Block) or any(
             isinstance(inner, n.Propagate) for inner in walk(node.body)
         ):
@@ -206,10 +209,10 @@ class TypeInference:
         return self.expr(routine, node.body)
 
     def _record_lambda(self, routine: Routine, node: n.Node) -> None:
-        """Notes which items a lambda is applied to, when a call or pipe passes it right on."""
+        """Record which list a lambda is applied to, if `node` passes it directly to a builtin."""
         if isinstance(node, n.Pipe):
             parts = pipe_parts(node)
-            self._piped.add(id(node.right))  # its arguments are not all that it gets
+            self._piped.add(id(node.right))  # this call also receives the piped value
         else:
             parts = (node, node.name, node.args) if isinstance(node, n.Call) else None
         if parts is None:
@@ -225,7 +228,7 @@ class TypeInference:
             self._applied[id(args[-1])] = LambdaApplication(args[0], start)
 
     def assigned(self, routine: Routine, node: n.Assign) -> str:
-        """The kind that `x = e` or `x += e` leaves in x."""
+        """Return the type of `x` after `x = e` or `x += e`."""
         if node.op == "=":
             value = node.value
             own = isinstance(value, n.Binary) and value.op == "/" and _names(value.left, node.name)
@@ -249,14 +252,14 @@ class TypeInference:
         return arithmetic("/", left, right)
 
     def variable(self, var: Var) -> str:
-        """The kind that all values of a variable have."""
+        """Return the type that covers all values of a variable."""
         kind = self.variables.get(var, NONE)
         return join(self.assumed.get(var, ANY), kind) if var.origin == "param" else kind
 
     # --- blocks ---
 
     def block(self, routine: Routine, block: n.Block) -> str:
-        """The kind of a block's value; NONE when it never ends."""
+        """Return the type of a block's value, or NONE if the block diverges."""
         if not block.statements:
             return UNIT
         return self.statement(routine, block.statements[-1])
@@ -274,7 +277,7 @@ class TypeInference:
         if isinstance(node, n.For):
             return join(UNIT, self.block(routine, node.body))
         if isinstance(node, n.Each):
-            return ANY  # a plan, or what the rest yields
+            return ANY  # a plan of steps, or the value of the remaining statements
         return NONE if isinstance(node, n.Return | n.Break | n.Continue) else UNIT
 
     # --- expressions ---
@@ -287,7 +290,7 @@ class TypeInference:
         return found
 
     def forget(self) -> None:
-        """Drops what was remembered, after variables were given other kinds."""
+        """Clear the cached expression types, after the types of variables have changed."""
         self._known.clear()
 
     def _number(self, routine: Routine, node: n.Int | n.Duration) -> str:
@@ -348,7 +351,7 @@ class TypeInference:
         return self.called(routine, *parts) if parts is not None else ANY
 
     def called(self, routine: Routine, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> str:
-        """The kind of a call's result."""
+        """Return the result type of a call."""
         target = self.routines.call(routine, node, name, args)
         if isinstance(target, HandlerCall):
             callee = self.routines.of(target.body.root)
@@ -362,7 +365,7 @@ class TypeInference:
     def builtin(
         self, routine: Routine, target: BuiltinCall, name: str, args: tuple[n.Expr, ...]
     ) -> str:
-        """The kind of a builtin's result, of its arguments where that says more."""
+        """Return the result type of a builtin, refined by its argument types where possible."""
         kinds = [self.expr(routine, a) for a in args]
         if name in _NATURAL:
             return NAT
@@ -379,7 +382,7 @@ class TypeInference:
     def _collection_type(
         self, routine: Routine, name: str, args: tuple[n.Expr, ...], kinds: list[str]
     ) -> str:
-        """Kinds of builtins that make or keep Lists and Maps."""
+        """Return the result type of a builtin that creates or transforms a List or Map."""
         first = kinds[0] if kinds else NONE
         if first == NONE and args and name not in ("map", "list", "push", "range", "reduce"):
             return NONE
@@ -416,7 +419,7 @@ class TypeInference:
 
 
 def arithmetic(op: str, left: str, right: str) -> str:
-    """The kind of a sum, difference, product, quotient or remainder."""
+    """Return the result type of `+`, `-`, `*`, `/` or `%`."""
     if NONE in (left, right):
         return NONE
     if left in INTS and right in INTS:
@@ -430,7 +433,7 @@ def arithmetic(op: str, left: str, right: str) -> str:
 
 
 class SpecializedTypes(TypeInference):
-    """Kinds of one handler in the version whose parameters were checked to be as declared."""
+    """The types within one handler, assuming that its arguments have their declared types."""
 
     def __init__(self, base: TypeInference, routine: Routine, assumed: dict[Var, str]) -> None:
         self.routines = base.routines
@@ -464,7 +467,7 @@ class SpecializedTypes(TypeInference):
         return super().called(routine, node, name, args)
 
     def fits(self, kinds: list[str]) -> bool:
-        """Whether arguments of these kinds may go straight to this version."""
+        """Return whether arguments of these types may be passed to the specialization unchecked."""
         wanted = list(self.assumed.values())
         return len(kinds) == len(wanted) and all(
             have == want or (want == INT and have in INTS)
@@ -473,7 +476,7 @@ class SpecializedTypes(TypeInference):
 
 
 def specialized_types(kinds: TypeInference, routine: Routine) -> SpecializedTypes | None:
-    """Kinds for a second version of a hot handler: one that loops or calls itself."""
+    """Infer types for the specialization of a handler that loops or recurses, or return None."""
     handler = routine.handler
     if handler is None or routine.native or not handler.params:
         return None
@@ -503,7 +506,7 @@ def _names(node: n.Node, name: str) -> bool:
 
 
 def _own_returns(routine: Routine) -> list[n.Return]:
-    """The `return`s of a handler, not those of its lambdas."""
+    """Return the `return` statements of a routine, excluding those inside lambdas."""
     nodes: Iterable[n.Node] = routine.nodes
     if n.Lambda in map(type, nodes):
         nodes = walk(routine.body, lambda node: not isinstance(node, n.Lambda))

@@ -1,4 +1,4 @@
-"""The typed client of a package: a method for each handler that can be called over HTTP."""
+"""Generates a package's typed client, with a method for each handler callable over HTTP."""
 
 from __future__ import annotations
 
@@ -90,8 +90,11 @@ def client_module(
 
 
 def reachable_cells(program: Program) -> list[n.Cell]:
-    """The cells that HTTP reaches, the served one first: that with `on request`, which then answers
-    all other paths, else the first with any handler."""
+    """Return the cells that are reachable over HTTP, with the served cell first.
+
+    The served cell is the one with `on request`, which then handles all other paths, or else the
+    first that has a handler.
+    """
     cells = [cell for cell in program.live if handlers_of(cell)]
     for cell in cells:
         if CATCH_ALL in handlers_of(cell):
@@ -111,7 +114,7 @@ class _ClientBuilder:
         self._namer = NameAllocator((*_OWN_NAMES, *types.names.values()))
 
     def build(self, cell: n.Cell, served: bool) -> ClientClass:
-        """The served cell's handlers are at the root; those of other cells are below their name."""
+        """Build a cell's client. Its paths are prefixed with the cell's name unless it is `served`."""
         name = "Client" if served else self._namer.fresh(f"{class_name((cell.name,))}Client")
         prefix = "" if served else f"{cell.name}/"
         names = NameAllocator(("close",))
@@ -122,8 +125,7 @@ class _ClientBuilder:
         return ClientClass(name, cell.name, methods)
 
     def _handlers(self, cell: n.Cell, served: bool) -> Iterator[n.Handler]:
-        """The handlers that a call can reach and that answer once: no streams, and no messages
-        that only their sender can sign."""
+        """Yield the handlers that a client can call, excluding streams and signed webhooks."""
         handlers = handlers_of(cell)
         hooks = [name for name in _HOOKS if name in handlers and not handlers[name].params]
         hidden = {CATCH_ALL, *(hooks[:1] if served else ())}
@@ -146,7 +148,7 @@ class _ClientBuilder:
         return ClientMethod(name, title, ["self", *params], result, path, body, returns)
 
     def _parameters(self, handler: n.Handler) -> tuple[list[str], dict[str, str]]:
-        """Those of the method, and what it sends: each value under its name."""
+        """Return the method's parameters, and the parameter name for each field of the request."""
         namer = NameAllocator(("self", "answer"))
         names = [namer.fresh(python_name(param.name)) for param in handler.params]
         both = list(zip(names, handler.params, strict=True))
@@ -157,7 +159,7 @@ class _ClientBuilder:
 
 
 class _ClientTypes:
-    """Declared types as Python has them; a record type is a `TypedDict`."""
+    """Maps declared types to Python annotations. A record type becomes a `TypedDict`."""
 
     def __init__(self, program: Program) -> None:
         namer = NameAllocator(_OWN_NAMES)
@@ -166,7 +168,7 @@ class _ClientTypes:
         self.used: set[str] = set()
 
     def of(self, ref: n.TypeRef) -> str:
-        """The annotation; `Value` for what is documentation."""
+        """Return the annotation for a type, or `Value` for a type that is not enforced."""
         if ref.name in ("List", "Map"):
             inner = self.of(ref.args[-1]) if ref.args else self.value()
             found = f"list[{inner}]" if ref.name == "List" else f"dict[str, {inner}]"
@@ -175,7 +177,7 @@ class _ClientTypes:
         return f"{found} | None" if ref.optional and found != "Value" else found
 
     def value(self) -> str:
-        """The annotation of what may be anything."""
+        """Return the annotation for an arbitrary value, and record that it must be imported."""
         self.used.add("Value")
         return "Value"
 

@@ -1,7 +1,7 @@
-"""Variables that are set and never read get a leading underscore, as Python's readers expect.
+"""Prefixes unused variables in generated code with an underscore, by Python convention.
 
-Most variables without a reader are left out when their assignment is lowered. The few that remain
-had a reader in code that was not written: behind a failure, or in a hole that stays text.
+Lowering omits most variables that are never read. The few that remain are read only by code that
+was not emitted: after a failure, or in an interpolation that remains literal text.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _SET_HERE = frozenset({"let", "assigned", "for", "pattern"})
 
 
 def mark_unused(lines: list[CodeLine], routine: Routine) -> None:
-    """Renames in `lines`, in place, the variables of a routine that no line reads."""
+    """Rename, in place, the variables of a routine that none of `lines` reads."""
     names = {
         name
         for var in routine.scopes.all_variables
@@ -42,7 +42,7 @@ def mark_unused(lines: list[CodeLine], routine: Routine) -> None:
 
 
 def _words(text: str) -> Iterable[str]:
-    """The names in a line; those in f-strings count, those in plain strings do not."""
+    """Return the identifiers in a line, including those in f-strings but not in plain strings."""
     if 'f"' in text or "f'" in text:
         return _WORD.findall(text)
     return _WORD.findall(_PLAIN_STRING.sub("", text))
@@ -52,7 +52,7 @@ _BINDING = re.compile(r"(?:for )?([A-Za-z_]\w*)(?: = |: | in )")
 
 
 def _bound(text: str) -> str:
-    """The variable that a line sets, declares or loops with; empty for other lines."""
+    """Return the variable that a line assigns, declares or iterates with, or ""."""
     found = _BINDING.match(text)
     if found is None or (" in " in found.group()) != text.startswith("for "):
         return ""

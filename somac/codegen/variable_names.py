@@ -1,4 +1,4 @@
-"""The Python names of the variables of one routine, each unique in its function."""
+"""Allocates Python names for the variables of one routine, unique within each function."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from ..resolve.scopes import FunctionScope, Scopes, Var
 from .name_mangling import NameAllocator, python_name
 
 _FIRST = {"param": 0, "lambda": 0, "copy": 0, "assigned": 1}
-"""Variables that the whole handler sees are named first, so that they keep their own names."""
+"""Allocation order: variables visible in the whole handler go first and so keep their names."""
 
 
 class VariableNames:
-    """Look-up by variable; `namers` has, for each function, the names that are taken in it."""
+    """The Python name of each variable. `namers` holds the name allocator of each function."""
 
     def __init__(self, scopes: Scopes) -> None:
         self.namers: dict[FunctionScope, NameAllocator] = {}
@@ -18,7 +18,7 @@ class VariableNames:
         self._add(scopes.function, scopes)
 
     def of(self, var: Var) -> str:
-        """The Python name of a variable."""
+        """Return the Python name of a variable."""
         return self._names[var]
 
     def _add(self, function: FunctionScope, scopes: Scopes) -> None:

@@ -1,1 +1,1 @@
-"""Source text to a resolved program: lexis, grammar, syntax tree, imports, names."""
+"""The compiler frontend: lexing, parsing, the AST, imports and syntax diagnostics."""

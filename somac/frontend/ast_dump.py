@@ -1,4 +1,4 @@
-"""The syntax tree as indented text, for debugging (`soma ast`)."""
+"""Dumps the AST as indented text, for debugging (`soma ast`)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _UNSHOWN = frozenset(("span", "name_span", "error"))
 
 
 def dump(node: Node) -> str:
-    """One line per node: its class, its place and its plain attributes, children indented."""
+    """Return one line per node, with its class, position and scalar fields. Children are indented."""
     lines: list[str] = []
     _node(node, "", 0, lines)
     return "\n".join(lines)

@@ -1,8 +1,7 @@
-"""Walks syntax trees: the children of a node, and all nodes below one, in source order.
+"""AST traversal in source order.
 
-Which fields of a class can hold nodes is worked out once per class, from its annotations, so that
-a walk looks at nothing else. Trees are finite and their depth is limited by the parser; the walk
-itself needs no recursion.
+The fields that can hold nodes are determined once per class, from its annotations, so a traversal
+inspects no others. Traversal is iterative, and the parser limits the depth of the tree.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ _CHILD_FIELDS: dict[type[Node], tuple[str, ...]] = {}
 
 
 def child_fields(kind: type[Node]) -> tuple[str, ...]:
-    """The fields of a node class that can hold nodes, in source order."""
+    """Return the names of a node class's fields that can hold nodes, in source order."""
     known = _CHILD_FIELDS.get(kind)
     if known is None:
         known = _CHILD_FIELDS[kind] = _find_child_fields(kind)
@@ -36,7 +35,7 @@ def _find_child_fields(kind: type[Node]) -> tuple[str, ...]:
 
 
 def children(node: Node) -> list[Node]:
-    """The nodes directly below a node; pairs such as record fields give their node part."""
+    """Return the direct children of a node, including those in pairs such as record fields."""
     found: list[Node] = []
     kind = type(node)
     for name in _CHILD_FIELDS.get(kind) or child_fields(kind):
@@ -57,9 +56,9 @@ def _gather(items: tuple[object, ...], found: list[Node]) -> None:
 
 
 def walk(node: Node, enter: Callable[[Node], bool] | None = None) -> Iterator[Node]:
-    """The node and all nodes below it, parents first, in source order.
+    """Yield a node and its descendants in pre-order.
 
-    A node for which `enter` is false is yielded, and those below it are left out.
+    A node for which `enter` returns false is yielded, but its descendants are skipped.
     """
     stack = [node]
     while stack:

@@ -1,8 +1,7 @@
-"""The catalogue of builtin functions: what the compiler must know about each name.
+"""The catalogue of builtin functions, with the compile-time properties of each.
 
-A name is a builtin only when it is called with at least `min_args` arguments (the daggers of the
-builtins reference, §1); otherwise the search goes on among the handlers. What it is for stands in
-`somac/reference/builtins.txt`, which has an entry for each.
+A call resolves to a builtin only if it has at least `min_args` arguments. Otherwise resolution
+continues with the handlers. Each builtin is documented in `somac/reference/builtins.txt`.
 """
 
 from __future__ import annotations
@@ -17,15 +16,17 @@ LINEAR_ALGEBRA = "linear algebra and risk functions"
 
 
 class Builtin(Frozen):
-    """One builtin function.
+    """The compile-time properties of a builtin function.
 
-    `effect` is "pure", "print", "clock", "random", "file" or "session" (plain calls), "context"
-    (methods of the cell), or "async". `result` is the kind of every result, None when it is not
-    fixed. `lambda_only` names are builtins only when a lambda is among the arguments. `pipe` is
-    False for names that cannot stand on the right of a pipe. Arguments beyond `max_args` are
-    evaluated and left out; from the argument `pairs` on they are keys, each with its value. `late`
-    ones came when there were programs already: they leave their names to handlers, to variables,
-    and to text in braces.
+    * `effect` is "pure", "print", "clock", "random", "file" or "session" for plain calls, "context"
+      for methods of the cell, or "async".
+    * `result` is the result type, or None if it varies.
+    * `pipe` is False if the name cannot be the right side of a pipe.
+    * Arguments beyond `max_args` are evaluated and ignored.
+    * Arguments from index `pairs` on are alternating keys and values.
+    * A `lambda_only` name is a builtin only if one of its arguments is a lambda.
+    * A `late` builtin was added after programs already existed. For compatibility, handlers,
+      variables and literal text in braces take precedence over it.
     """
 
     name: str
@@ -36,13 +37,13 @@ class Builtin(Frozen):
     native_only: bool = False
     supported: bool = True
     pipe: bool = True
-    max_args: int | None = None  # None: as many as one likes
+    max_args: int | None = None  # None: unlimited
     pairs: int | None = None
     lambda_only: bool = False
     late: bool = False
 
 
-# One row a builtin: name, least number of arguments († of the reference), kind of the result.
+# Each entry is a builtin's name, its minimum number of arguments and its result type.
 _PURE: dict[str, str] = {
     "core": """
         to_string 1 String, to_int 1, to_float 1, to_json 1 String, from_json 1, type_of 1 String,
@@ -123,8 +124,8 @@ _NATIVE = """
     sb_finish 1 String, regex_count 2 Int, regex_match 2 Int, regex_replace 3 String,
     read_stdin 0 String, write_str 1 Unit, fold 0"""
 
-# The most arguments that a builtin makes use of, the piped value included; the rest of the
-# catalogue takes any number of them.
+# The maximum number of arguments that each builtin uses, including a piped value. Builtins that are
+# not listed are variadic.
 _MOST: dict[int, str] = {
     0: "now now_ms today next_id call_key uuid",
     1: """
@@ -157,7 +158,7 @@ _PAIRS = {
 
 _MOST_OF = {name: most for most, names in _MOST.items() for name in names.split()}
 
-# Without pipes (builtins §1.3): in plain calls these three are looked up before handlers.
+# These cannot follow a pipe. In plain calls they take precedence over handlers.
 AFTER_PIPE_EXCLUDED = frozenset({"link", "subscribe", "ws_send"})
 
 
@@ -195,13 +196,13 @@ def _catalogue() -> Iterable[Builtin]:
 
 
 BUILTINS: dict[str, Builtin] = {b.name: b for b in _catalogue()}
-"""Every builtin of interpreted handlers, by its Soma name."""
+"""The builtins of ordinary (not `[native]`) handlers, by name."""
 
 NATIVE: dict[str, Builtin] = {
     name: Builtin(name, least, result=result, family="native", native_only=True)
     for name, least, result in _rows(_NATIVE)
 }
-"""The names that exist only inside `[native]` handlers (builtins §20)."""
+"""The builtins that exist only in `[native]` handlers."""
 
 _NATIVE_SHARED = """
     sqrt log exp pow abs min max random len nth range floor ceil round map filter reduce to_float
@@ -209,7 +210,7 @@ _NATIVE_SHARED = """
     sqrt_int pow_mod str_len str_at str_eq read_file"""
 
 NATIVE_SHARED: frozenset[str] = frozenset(_NATIVE_SHARED.split())
-"""Ordinary builtins that `[native]` handlers may call, with the native meaning (builtins §20)."""
+"""Ordinary builtins that `[native]` handlers may also call, with native semantics."""
 
 HIGHER_ORDER: frozenset[str] = frozenset(
     {"map"} | {b.name for b in BUILTINS.values() if b.lambda_only}
@@ -218,9 +219,12 @@ HIGHER_ORDER: frozenset[str] = frozenset(
 IRREVOCABLE: frozenset[str] = frozenset(
     {"http_post", "http_request", "write_file", "write_csv", "ws_send", "subscribe"}
 )
-"""What these do outside of the program stays done when the transaction is not committed, and is
-done again when it runs again. The rest prints, only asks (`http_get`, `read_file`), makes what is
-there once however often (`link`, `ws_connect`), or waits for the commit (`publish`, `emit`)."""
+"""Builtins whose external effects survive a rollback and are repeated if the transaction is
+retried.
+
+The other builtins print, only read (`http_get`, `read_file`), are idempotent (`link`,
+`ws_connect`), or are deferred until the commit (`publish`, `emit`).
+"""
 
 _SUGGESTIONS = """
     print len push map list filter sort_by filter_by to_string to_int to_float from_json to_json
@@ -232,11 +236,11 @@ _SUGGESTIONS = """
     sleep nth read_file write_file read_csv"""
 
 SUGGESTIONS: tuple[str, ...] = tuple(_SUGGESTIONS.split())
-"""Candidates for "did you mean", in the order of builtins §1.4; handler names come before them."""
+"""The candidates for "did you mean", in order of preference. Handler names precede them."""
 
 
 def suggest(name: str, handlers: Iterable[str] = ()) -> str | None:
-    """The "did you mean" candidate of builtins §1.4: nearest within 3 edits, else a prefix."""
+    """Return the closest candidate within 3 edits of `name`, else a prefix match, else None."""
     candidates = [*handlers, *SUGGESTIONS]
     distances = [(_distance(name.encode(), c.encode()), i) for i, c in enumerate(candidates)]
     near = min((d for d in distances if d[0] <= 3), default=None)
@@ -246,9 +250,9 @@ def suggest(name: str, handlers: Iterable[str] = ()) -> str | None:
 
 
 def _distance(a: bytes, b: bytes) -> int:
-    """The Levenshtein distance over bytes."""
+    """Return the Levenshtein distance, or 4 if the lengths alone put it above 3."""
     if abs(len(a) - len(b)) > 3:
-        return 4  # all that matters is that it is too far
+        return 4  # the exact distance is irrelevant
     previous = list(range(len(b) + 1))
     for i, x in enumerate(a, 1):
         current = [i]

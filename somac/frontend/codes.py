@@ -1,7 +1,7 @@
-"""The catalogue of the frontend's diagnostics: what each code means, with examples.
+"""The frontend's diagnostic codes, each with an explanation and examples.
 
-The catalogue is data. `soma explain E012` and the documentation's page of codes print it; the
-checker has a catalogue of its own with the same record.
+`soma explain E012` and docs/reference/diagnostics.md are rendered from this data. The checker has
+its own catalogue of `CodeInfo` records.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from .lazy_dataclass import Frozen
 
 
 class CodeInfo(Frozen):
-    """One kind of diagnostic: a title, a paragraph, a wrong example and its right form."""
+    """A diagnostic code with its title, explanation, an erroneous example and the corrected one."""
 
     code: str
     title: str
@@ -21,7 +21,7 @@ class CodeInfo(Frozen):
 
 
 def _handler(body: str) -> str:
-    """A whole program around the body of a handler."""
+    """Wrap the body of a handler in a complete program."""
     return f"cell Main {{\n    on run() {{\n        {body}\n    }}\n}}"
 
 

@@ -1,4 +1,4 @@
-"""The comments of a program, for those who show them."""
+"""Extracts doc comments from source text."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from .source import Source
 
 
 def comment_above(source: Source, offset: int) -> str:
-    """What stands in `//` comments directly above the line of a place, as Markdown lines."""
+    """Return the `//` comments directly above the line at `offset`, as Markdown lines."""
     lines = source.text[:offset].split("\n")[:-1]
     found = []
     while lines and lines[-1].lstrip().startswith("//"):

@@ -1,4 +1,4 @@
-"""Diagnostics as terminal text (core 4.4) and as JSON-able data."""
+"""Renders diagnostics as terminal text or as JSON data."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ import unicodedata
 from .diagnostics import Diagnostic, Severity
 from .source import Span
 
-WIDEST_LINE = 200  # columns of a source line that are shown; longer ones are cut around the caret
-_CONTEXT = 90  # characters kept on each side of the caret of a cut line
+WIDEST_LINE = 200  # longer source lines are truncated around the caret
+_CONTEXT = 90  # characters shown on each side of the caret in a truncated line
 _COLOURS = {Severity.ERROR: "31", Severity.WARNING: "33", Severity.NOTE: "36"}
 
 
 def render(diagnostic: Diagnostic, *, colour: bool = False) -> str:
-    """The text of a diagnostic, without a line end behind it."""
+    """Render a diagnostic as text, without a trailing newline."""
     paint = _paint if colour else _plain
     severity = diagnostic.severity
     head = paint(severity.value, f"1;{_COLOURS[severity]}")
@@ -25,9 +25,9 @@ def render(diagnostic: Diagnostic, *, colour: bool = False) -> str:
 
 
 def render_location(diagnostic: Diagnostic, *, colour: bool = False) -> str:
-    """Where a finding is and what to do about it, for a report that has its message already.
+    """Render a diagnostic's source excerpt, hint and fix, without its message.
 
-    Empty when nothing is known beyond the message.
+    The result is empty if the diagnostic has none of these.
     """
     return "\n".join(_location_lines(diagnostic, colour))
 
@@ -46,12 +46,12 @@ def _location_lines(diagnostic: Diagnostic, colour: bool) -> list[str]:
 
 
 def _width(diagnostic: Diagnostic) -> int:
-    """How wide the gutter is: as wide as the line number."""
+    """Return the width of the gutter, which is that of the line number."""
     return 1 if diagnostic.span is None else len(str(diagnostic.span.line))
 
 
 def to_json(diagnostic: Diagnostic) -> dict[str, object]:
-    """A diagnostic for machines. Positions count from 1; without a place they are None."""
+    """Return a diagnostic as JSON data. Positions are 1-based, or None if it has no span."""
     span = diagnostic.span
     start: tuple[int, int] | tuple[None, None] = (None, None)
     end = start
@@ -73,7 +73,7 @@ def to_json(diagnostic: Diagnostic) -> dict[str, object]:
 
 
 def _excerpt(span: Span, width: int, caret: str) -> list[str]:
-    """Where it is, the source line, and the caret below it."""
+    """Return the lines that show a span: its location, the source line and a caret."""
     line, column = span.source.position(span.start)
     text, before = _clip_line(span.source.line(line), column - 1)
     margin = " " * width
@@ -86,7 +86,7 @@ def _excerpt(span: Span, width: int, caret: str) -> list[str]:
 
 
 def _clip_line(text: str, column: int) -> tuple[str, str]:
-    """The part of a line to show, and the blanks as wide as what stands before the column."""
+    """Return the visible part of a line, and the padding that aligns a caret with `column`."""
     lead = ""
     if len(text) > WIDEST_LINE:
         start = max(0, column - _CONTEXT)
@@ -98,14 +98,14 @@ def _clip_line(text: str, column: int) -> tuple[str, str]:
 
 
 def _visible(character: str) -> str:
-    """A control character would move the cursor: it is shown as a replacement character."""
+    """Replace a control character, which could move the cursor, with U+FFFD."""
     if character == "\t" or unicodedata.category(character) not in ("Cc", "Cs", "Zl", "Zp"):
         return character
     return "\ufffd"
 
 
 def _blank(character: str) -> str:
-    """White space as wide as a character is on a terminal."""
+    """Return whitespace with the same terminal width as `character`."""
     if character == "\t":
         return "\t"
     if unicodedata.combining(character) or unicodedata.category(character) == "Cf":

@@ -1,8 +1,7 @@
-"""Diagnostics are values: found in one place, rendered in another.
+"""The `Diagnostic` type, which separates detecting a problem from reporting it.
 
-Finding code creates `Diagnostic`s; `somac.frontend.diagnostic_renderer` turns them into terminal
-text, and `somac.cli` prints. The catalogue of codes with their explanations is
-`somac.frontend.codes`.
+Compiler passes create diagnostics, `somac.frontend.diagnostic_renderer` renders them, and
+`somac.cli` prints them. `somac.frontend.codes` explains the codes.
 """
 
 from __future__ import annotations
@@ -21,12 +20,11 @@ class Severity(Enum):
 
 
 class Diagnostic(Frozen):
-    """One finding about a program.
+    """An error, warning or note about a program.
 
-    `message` is the text of the spec, to the letter where the spec gives one. `kind` is the spec's
-    JSON kind (`missing_handler`, `other`, …). `counted` is False for notes that the tally leaves
-    out. `notes` are extra lines, `fix` is free advice that names the edit, `hint` is the short
-    "did you mean" line shown under the caret.
+    `kind` is the category in JSON output (`missing_handler`, `other`, …). `counted` is False for
+    notes that the summary count omits. `hint` is the short "did you mean" line under the caret,
+    `fix` is a suggestion that describes the edit, and `notes` are additional lines.
     """
 
     code: str  # "E012", "W003"; see somac.frontend.codes
@@ -38,4 +36,4 @@ class Diagnostic(Frozen):
     fix: str | None = None
     notes: tuple[str, ...] = ()
     counted: bool = True
-    edits: tuple[Edit, ...] = ()  # of the source, that repair it with certainty
+    edits: tuple[Edit, ...] = ()  # machine-applicable source edits that fix it

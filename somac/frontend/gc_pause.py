@@ -1,4 +1,4 @@
-"""Work that makes many objects and no garbage."""
+"""Pauses the garbage collector during work that allocates many objects and frees few."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from contextlib import contextmanager
 
 @contextmanager
 def gc_paused() -> Iterator[None]:
-    """Without searches for garbage in cycles, which take a third of the time when all is kept."""
+    """Disable cyclic garbage collection, which takes a third of the time if all objects survive."""
     collects = gc.isenabled()
     gc.disable()
     try:

@@ -1,9 +1,8 @@
-"""Frozen dataclasses that cost next to nothing until they are used.
+"""Frozen dataclasses that are cheap to define.
 
-The standard decorator compiles several methods per class when the class is made, which for all the
-nodes of a syntax tree takes longer than checking a program. Here one class carries the methods of
-all, and only a class that gets many instances has its constructor compiled. `dataclasses.fields`
-and `replace` work as for any dataclass.
+`@dataclass` compiles several methods for each class, which for all AST node classes takes longer
+than checking a program. Here one base class provides generic methods, and a constructor is compiled
+only for a class that gets many instances. `dataclasses.fields` and `replace` work as usual.
 """
 
 from __future__ import annotations
@@ -16,12 +15,11 @@ from typing import Any, dataclass_transform
 Setter = Callable[[Any, Any], None]
 
 _MANY = 500
-"""To make so many instances in the general way takes as long as to compile a constructor."""
+"""The number of generic constructor calls that cost as much as compiling a constructor."""
 
 
 class _LazyFields:
-    """What `dataclasses` looks for, made when it looks: the fields of a dataclass of the same
-    shape."""
+    """A descriptor that computes `__dataclass_fields__` on first access."""
 
     def __get__(self, _instance: object, owner: FrozenType) -> dict[str, Field[Any]]:
         known = owner.made_fields
@@ -31,24 +29,27 @@ class _LazyFields:
 
 
 def _as_dataclass(cls: FrozenType) -> Any:
-    """A frozen dataclass of the same shape, whose constructor fits this class, too."""
+    """Return a frozen dataclass with the same fields, whose constructor also works for `cls`."""
     shape = [(name, kind, cls.defaults[name]) for name, kind in cls.kinds.items()]
     return make_dataclass(cls.__name__, shape, frozen=True, eq=False, repr=False)
 
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
 class FrozenType(type):
-    """The type of frozen classes. `kinds` has the annotation of each field, inherited ones first;
-    the other tables, too, are for this module and for walks over trees."""
+    """The metaclass of frozen classes.
+
+    `kinds` maps each field to its annotation, inherited fields first. It and the other tables are
+    meant for this module and for AST traversal.
+    """
 
     kinds: dict[str, str]
     defaults: dict[str, Field[Any]]
     compared: tuple[str, ...]
     in_repr: tuple[str, ...]
     made_fields: dict[str, Field[Any]] | None
-    positional: tuple[str, ...]  # the fields that may be given without a name
+    positional: tuple[str, ...]  # the fields that are not keyword-only
     setters: tuple[Setter, ...]
-    instances: Iterator[int]  # counts those that were made in the general way
+    instances: Iterator[int]  # counts calls of the generic constructor
 
     def __new__(mcs, name: str, bases: tuple[type, ...], namespace: dict[str, Any]) -> FrozenType:
         own: dict[str, str] = namespace.get("__annotations__", {})
@@ -77,18 +78,18 @@ class FrozenType(type):
         if plain and next(iter(kinds)) == "span" and len(plain) <= len(_QUICK):
             span: Setter = cls.span.__set__  # type: ignore[attr-defined]
             cls.__init__ = _QUICK[len(plain) - 1](span, *cls.setters)  # type: ignore[misc]
-        elif bases and "__init__" not in namespace:  # that of a base may be for its fields alone
+        elif bases and "__init__" not in namespace:  # a base's may be specific to its fields
             cls.__init__ = Frozen.__init__  # type: ignore[misc]
         return cls
 
 
 class Frozen(metaclass=FrozenType):
-    """The base of frozen classes. Equal are instances of one class with equal fields."""
+    """The base of frozen classes. Instances are equal if their class and fields are equal."""
 
     __dataclass_fields__ = _LazyFields()
 
     def __init__(self, *args: Any, **given: Any) -> None:
-        """Fields in their order, or by name."""
+        """Set the fields from positional and keyword arguments."""
         cls = self.__class__
         for setter, value in zip(cls.setters, args, strict=False):
             setter(self, value)
@@ -97,8 +98,10 @@ class Frozen(metaclass=FrozenType):
             cls.__init__ = _as_dataclass(cls).__init__  # type: ignore[method-assign]
 
     def _set_others(self, number: int, given: dict[str, Any]) -> None:
-        """Sets what does not stand among the first `number` fields: to what is given, or its
-        default. Raises TypeError when these do not fit."""
+        """Set the fields after the first `number` positional ones from `given` or their defaults.
+
+        Raise `TypeError` if an argument is missing or unexpected.
+        """
         cls = self.__class__
         if number > len(cls.setters):
             raise TypeError(f"{cls.__name__}() got {number} arguments: too many")
@@ -135,8 +138,8 @@ class Frozen(metaclass=FrozenType):
         return f"{self.__class__.__qualname__}({', '.join(shown)})"
 
 
-# Constructors of nodes with up to three fields besides their span, as the parser calls them: all
-# in order and the span by name. Everything else goes the general way.
+# Fast constructors for nodes with up to three fields besides the span, for calls as the parser
+# makes them: positional fields and `span` by keyword. Other calls use the generic constructor.
 
 
 def _with_one(span_: Setter, first: Setter) -> Setter:

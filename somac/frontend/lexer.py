@@ -1,8 +1,8 @@
-"""Lexical scan of a source text: lexical errors, tokens and their brackets, comments blanked out.
+"""The lexer: splits source text into tokens, reports lexical errors and blanks out comments.
 
-The grammar is character-level and needs no tokens. The scan finds what must be reported before any
-syntax error (core 1.7), bounds the nesting before anything recursive runs, gives the parser a text
-without comments, and gives error recovery and error messages their tokens.
+The grammar works on characters and does not itself need tokens. The lexer finds the errors that are
+reported before any syntax error, limits nesting before any recursive pass runs, and provides
+comment-free text to the parser and tokens to error recovery and diagnostics.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ RESERVED = frozenset(
         *("ensure", "require", "match", "try", "true", "false"),
     ]
 )
-"""Words of statements and values: names of fields at most."""
+"""Strict keywords. As identifiers they can only be field names."""
 
 SECTION_WORDS = frozenset(
     [
@@ -32,7 +32,7 @@ SECTION_WORDS = frozenset(
         *("mutex_group", "variants", "catch"),
     ]
 )
-"""Names too, but where they begin their construct: something belongs to them on their line."""
+"""Keywords only where the rest of their construct follows on the same line, else identifiers."""
 
 HARD_KEYWORDS = RESERVED | SECTION_WORDS
 CONTEXTUAL_KEYWORDS = frozenset(
@@ -66,12 +66,12 @@ CONTEXTUAL_KEYWORDS = frozenset(
 OPENERS = {"(": ")", "[": "]", "{": "}"}
 CLOSERS = {")": "(", "]": "[", "}": "{"}
 
-# White space of Unicode, without the separators that are control characters.
+# Unicode whitespace, excluding the separator control characters.
 BLANKS = r"[\t\n\x0b\x0c\r \x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000]+"
 AMOUNT = r"[0-9]+(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?"
 
-# The blanks before a token belong to its match. A group has the kind of its token as its name, but
-# operators: `prefix` and `bracket` are those that are counted.
+# A match includes the whitespace before the token. Each group is named after its token kind, except
+# that `prefix` and `bracket` are operators, which are counted against limits.
 TOKEN = re.compile(
     rf"""
     (?:{BLANKS})?+(?:
@@ -98,18 +98,18 @@ COMMENT_EDGE = re.compile(r"/\*|\*/")
 
 
 class Token(NamedTuple):
-    """kind: name, number, duration, percent, string or op. Keywords are names."""
+    """A token. `kind` is name (including keywords), number, duration, percent, string or op."""
 
     kind: str
     start: int
     end: int
 
 
-_make = tuple.__new__  # of a token: a third of what its constructor takes
+_make = tuple.__new__  # creates a Token in a third of its constructor's time
 
 
 class SyntaxProblem(Frozen):
-    """What is wrong with a range of a text; becomes a diagnostic of its source."""
+    """An error at a range of offsets, which becomes a `Diagnostic` once it is tied to a source."""
 
     code: str
     message: str
@@ -117,28 +117,28 @@ class SyntaxProblem(Frozen):
     end: int
     hint: str | None = None
     fix: str | None = None
-    edits: tuple[Edit, ...] = ()  # that repair it
+    edits: tuple[Edit, ...] = ()  # source edits that fix it
 
 
 @dataclass
 class ScanResult:
-    """The result of a scan. `clean` has the offsets of the text; comments and errors are blank."""
+    """The lexer's output. `clean` is `text` with comments and errors blanked, at the same offsets."""
 
     text: str
     clean: str
     tokens: list[Token]
     problems: list[SyntaxProblem]
-    fatal: bool = False  # nothing can be said about the syntax
+    fatal: bool = False  # the text cannot be parsed
     _starts: list[int] | None = field(default=None, repr=False)
 
     def token_at(self, offset: int) -> int:
-        """The index of the first token at or after an offset."""
+        """Return the index of the first token at or after `offset`."""
         if self._starts is None:
             self._starts = [t.start for t in self.tokens]
         return bisect_left(self._starts, offset)
 
     def word(self, index: int) -> str:
-        """The text of a token; empty after the last."""
+        """Return the text of a token, or "" past the last one."""
         if index >= len(self.tokens):
             return ""
         token = self.tokens[index]
@@ -150,10 +150,10 @@ class _Scanner:
         self.text = text
         self.tokens: list[Token] = []
         self.problems: list[SyntaxProblem] = []
-        self.gaps: list[tuple[int, int, str]] = []  # what to fill: comments and errors
+        self.gaps: list[tuple[int, int, str]] = []  # ranges to overwrite: comments and errors
         self.open: list[str] = []
         self.braces = 0
-        self.prefixes = 0  # in a row, up to the last token
+        self.prefixes = 0  # consecutive prefix operators up to the last token
         self.fatal = False
 
     def run(self) -> ScanResult:
@@ -187,7 +187,7 @@ class _Scanner:
             self.fatal = True
         elif kind == "badnumber":
             self.problem("E004", "invalid number", start, end, "an exponent needs digits: 1e-3")
-            self.gaps.append((start, end, "0"))  # some number, so that no error follows
+            self.gaps.append((start, end, "0"))  # a valid number avoids follow-on errors
         return end
 
     def bracket(self, start: int, end: int) -> None:
@@ -236,7 +236,7 @@ class _Scanner:
         if blanks := _BLANKS.match(self.text, position):
             position = blanks.end()
         character = self.text[position]
-        control = unicodedata.category(character) == "Cc"  # would steer the terminal
+        control = unicodedata.category(character) == "Cc"  # unsafe to print to a terminal
         shown = f"\\u{{{ord(character):x}}}" if control else character
         message = f"unexpected character '{shown}'"
         self.problem("E001", message, position, position + 1, _hint(self.text, position))
@@ -286,12 +286,12 @@ def _hint(text: str, position: int) -> str | None:
 
 
 def scan(text: str) -> ScanResult:
-    """Scan a text for tokens and lexical errors (core 1)."""
+    """Tokenize `text` and collect its lexical errors."""
     return _Scanner(text).run()
 
 
 def describe_token(scanned: ScanResult, index: int) -> str:
-    """How an error message names the token at an index (core 4.2)."""
+    """Describe the token at `index` for the "found …" part of a diagnostic."""
     if index >= len(scanned.tokens):
         return "end of file"
     token, text = scanned.tokens[index], scanned.word(index)

@@ -1,19 +1,19 @@
-"""Every limit of the frontend, each with its reason. Reaching one is a diagnostic that names it."""
+"""The limits of the frontend. Exceeding one produces a diagnostic that names it."""
 
 from __future__ import annotations
 
 FILE_CHARACTERS = (
     2 * 1024 * 1024
-)  # a source file is written by hand; more is a mistake or an attack
-BRACKET_DEPTH = 120  # open brackets of all kinds; the host language stops at 200
-BLOCK_DEPTH = 48  # open braces; generated code is indented, and the host stops at 100 levels
+)  # sources are written by hand; a larger one is a mistake or an attack
+BRACKET_DEPTH = 120  # open brackets of any kind; Python allows 200
+BLOCK_DEPTH = 48  # open braces; Python allows 100 levels of indentation in generated code
 COMMENT_DEPTH = 64  # nested block comments
-PREFIX_OPERATORS = 100  # `!` and `-` in a row
-NESTING = 160  # expressions and types in each other, also without brackets (lambdas)
+PREFIX_OPERATORS = 100  # consecutive `!` and `-`
+NESTING = 160  # nested expressions and types, including those without brackets (lambdas)
 OPERATORS = 10_000  # in one expression without brackets
-POSTFIXES = 400  # `.name`, `.name()` and `?` in a row
+POSTFIXES = 400  # consecutive `.name`, `.name()` and `?`
 ELSE_IFS = 400  # in one chain
-INTEGER_DIGITS = 4_000  # the host refuses to convert more than 4300
-DIAGNOSTICS = 20  # reported for one file; later ones are mostly echoes
-IMPORTED_FILES = 1_000  # loaded for one program
-RECURSION = 20_000  # frames of the parser itself; implied by the depths above
+INTEGER_DIGITS = 4_000  # Python converts at most 4300 digits
+DIAGNOSTICS = 20  # per file; later ones are mostly follow-on errors
+IMPORTED_FILES = 1_000  # per program
+RECURSION = 20_000  # the parser's stack frames; enough for the depths above

@@ -1,4 +1,4 @@
-"""Reading source files and following their imports (core 2.1)."""
+"""Loads a program by reading its source files and following their imports."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _SAVED: Mapping[Path, str] = {}
 
 
 class LoadResult(Frozen):
-    """`program` is None exactly when a diagnostic is an error."""
+    """The result of loading. `program` is None if and only if a diagnostic is an error."""
 
     program: Program | None
     diagnostics: tuple[Diagnostic, ...]
@@ -35,7 +35,7 @@ class _ImportFailed(Exception):
 
 
 def load(path: str | Path) -> LoadResult:
-    """Load a program: the file at `path` and all that it imports, each file once."""
+    """Load the file at `path` and everything that it imports, each file once."""
     shown = str(path)
     try:
         text = read_source(Path(path))
@@ -48,8 +48,10 @@ def load(path: str | Path) -> LoadResult:
 def load_text(
     text: str, path: str = "app.cell", unsaved: Mapping[Path, str] = _SAVED
 ) -> LoadResult:
-    """Load a program whose main file has this text; imports are found relative to `path`. Files
-    among `unsaved` (absolute paths) have these texts, whatever is on disk."""
+    """Load a program whose main file contains `text`, resolving imports relative to `path`.
+
+    `unsaved` maps absolute paths to contents that override those on disk.
+    """
     return _Loader(unsaved).run(Source(path, text))
 
 
@@ -64,7 +66,10 @@ def read_source(path: Path) -> str:
 
 
 def decode_source(data: bytes) -> str:
-    """Return a source with LF line ends, so no checkout changes its strings. Raises OSError."""
+    """Decode a source and normalize its line ends to LF. Raise `OSError` if it cannot be decoded.
+
+    Normalizing makes string literals independent of how the file was checked out.
+    """
     try:
         text = decode_text(data, keep_line_ends=True)
     except TextDecodingError as error:
@@ -74,7 +79,7 @@ def decode_source(data: bytes) -> str:
 
 
 def os_message(error: OSError) -> str:
-    """The text of an OS error as the language prints it: with its number."""
+    """Format an OS error for a diagnostic, with its errno if it has one."""
     if error.errno is None:
         return str(error.args[-1])
     return f"{os.strerror(error.errno)} (os error {error.errno})"
@@ -89,7 +94,7 @@ class _Loader:
         self.seen: set[Path] = set()
 
     def run(self, main: Source) -> LoadResult:
-        """Load breadth by breadth of a file's imports, depth first, as their order demands."""
+        """Load the main file and its imports, depth first in source order."""
         self.seen.add(Path(main.path).resolve())
         self.module(main)
         errors = any(d.severity is Severity.ERROR for d in self.diagnostics)
@@ -105,7 +110,7 @@ class _Loader:
         return LoadResult(program, found)
 
     def module(self, main: Source) -> None:
-        """Parse files from a worklist in the order in which their cells are appended."""
+        """Parse `main` and its imports from a worklist. This order is the order of their cells."""
         pending: deque[Source | tuple[Path, n.Use]] = deque([main])
         while pending and len(self.diagnostics) < limits.DIAGNOSTICS:
             entry = pending.popleft()
@@ -122,7 +127,7 @@ class _Loader:
             pending.extendleft(reversed(targets))
 
     def read(self, path: Path, use: n.Use) -> Source | None:
-        """The source of an imported file; None when it is loaded already or cannot be read."""
+        """Read an imported file. Return None if it is already loaded or cannot be read."""
         resolved = path.resolve()
         if resolved in self.seen:
             return None
@@ -137,7 +142,7 @@ class _Loader:
             return None
 
     def targets(self, source: Source, use: n.Use) -> list[Path]:
-        """The files that an import means, a directory's in name order."""
+        """Return the files that an import refers to. Those of a directory are sorted by name."""
         try:
             path = resolve(Path(source.path).parent, use)
         except _ImportFailed as failure:
@@ -152,7 +157,7 @@ class _Loader:
 
 
 def resolve(folder: Path, use: n.Use) -> Path:
-    """The path that an import in a file of `folder` means (the table of core 2.1)."""
+    """Resolve an import in a file of `folder` to a file or directory."""
     if use.text is not None:
         if not use.text or "\0" in use.text:
             raise _ImportFailed("E032", f"cannot import '{use.text}': this names no file")
@@ -169,7 +174,7 @@ def resolve(folder: Path, use: n.Use) -> Path:
 
 
 def _file_or_folder(path: Path) -> Path:
-    """`x.cell` if it exists, else the folder `x`; a missing one is reported as the file."""
+    """Return `x.cell` if it exists, else the directory `x`. If neither does, return the file."""
     if not path.name:
         return path  # `use "."` in the current folder
     file = path if path.suffix == ".cell" else path.with_name(path.name + ".cell")

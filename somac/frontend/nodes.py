@@ -1,6 +1,6 @@
-"""The syntax tree: frozen dataclasses, one per construct of the language, each with its span.
+"""The AST: a frozen dataclass for each construct of the language, with its span.
 
-Spans do not take part in equality, so that two trees are equal when the programs are.
+Equality ignores spans, so two trees are equal if the programs differ only in layout.
 """
 
 from __future__ import annotations
@@ -19,15 +19,15 @@ class Node(Frozen):
 
 
 class Hole(Node):
-    """`{text}` in a string. `expr` is None when the text is no expression: it stays literal."""
+    """An interpolation, `{text}`. If `text` does not parse, `expr` is None and it stays literal."""
 
     text: str
     expr: Expr | None = None
-    error: str | None = field(default=None, compare=False)  # why it is no expression
+    error: str | None = field(default=None, compare=False)  # why parsing failed
 
 
 class Int(Node):
-    value: int  # also "-" directly before a literal
+    value: int  # includes a "-" directly before the literal
 
 
 class Float(Node):
@@ -35,10 +35,10 @@ class Float(Node):
 
 
 class Str(Node):
-    """A string literal, escapes resolved. `value` is the whole text before interpolation."""
+    """A string literal. `value` is its text with escapes resolved, before interpolation."""
 
     value: str
-    parts: tuple[str | Hole, ...] = ()  # literal text and holes in order; adjacent texts are joined
+    parts: tuple[str | Hole, ...] = ()  # literal text and interpolations; adjacent text is merged
     triple: bool = False
 
 
@@ -57,7 +57,7 @@ class Bool(Node):
 
 
 class Unit(Node):
-    """`()`"""
+    """The unit literal, `()`."""
 
 
 SCALAR_LITERAL_TYPES: dict[type[Node], str] = {
@@ -71,7 +71,7 @@ SCALAR_LITERAL_TYPES: dict[type[Node], str] = {
 
 
 class Name(Node):
-    """A bare lower (or contextual keyword) or Upper name. Upper ones are unit variants."""
+    """An identifier or contextual keyword used as a value. A capitalized one is a unit variant."""
 
     name: str
 
@@ -82,21 +82,21 @@ class Lambda(Node):
 
 
 class Call(Node):
-    """`f(a, b)`; an Upper name is a tuple variant."""
+    """A call, `f(a, b)`. A capitalized name constructs a tuple variant."""
 
     name: str
     args: tuple[Expr, ...]
 
 
 class Field(Node):
-    """`target.name` without parentheses."""
+    """A field access, `target.name`."""
 
     target: Expr
     name: str
 
 
 class Method(Node):
-    """`target.name(args)`"""
+    """A method call, `target.name(args)`."""
 
     target: Expr
     name: str
@@ -104,13 +104,13 @@ class Method(Node):
 
 
 class Propagate(Node):
-    """`e?`"""
+    """Error propagation, `e?`."""
 
     value: Expr
 
 
 class Record(Node):
-    """`P { a: 1 }`: a record, or a struct variant when P is one."""
+    """A record literal, `P { a: 1 }`, or a struct variant if `P` names one."""
 
     name: str
     fields: tuple[tuple[str, Expr], ...]
@@ -121,7 +121,7 @@ class ListLit(Node):
 
 
 class Binary(Node):
-    """op is one of + - * / % == != < > <= >= && || ??"""
+    """A binary operation. `op` is one of `+ - * / % == != < > <= >= && || ??`."""
 
     op: str
     left: Expr
@@ -129,16 +129,19 @@ class Binary(Node):
 
 
 class Unary(Node):
-    """op is ! or - (never - before a number literal)."""
+    """A prefix `!` or `-`. A `-` before a number literal is part of the literal instead."""
 
     op: str
     operand: Expr
 
 
 class Pipe(Node):
-    """`left |> right`. The parser has already applied mend 16: `v |> f(a) > 3` is
-    Binary(">", Pipe(v, f(a)), 3). `right` is what was written: Call, Name, or anything else,
-    which fails at run time with the spec's message."""
+    """A pipe, `left |> right`.
+
+    An operator after a piped call applies to the pipe's result: `v |> f(a) > 3` is parsed as
+    `Binary(">", Pipe(v, f(a)), 3)`. `right` should be a `Call` or a `Name`. Other expressions
+    parse, but fail at run time.
+    """
 
     left: Expr
     right: Expr
@@ -166,10 +169,10 @@ class Try(Node):
 
 
 class PythonCall(Node):
-    """`[python("invoices:render"), pure, process, timeout(10s)]`: the whole body of a handler.
+    """The body of a Python handler: `[python("invoices:render"), pure, process, timeout(10s)]`.
 
-    `target` is the module and the function, `args` are the handler's parameters, `timeout` is in
-    milliseconds, None when the handler names none.
+    `target` is `module:function`, and `args` are the handler's parameters. `timeout` is in
+    milliseconds, or None if the handler sets none.
     """
 
     target: str
@@ -180,12 +183,12 @@ class PythonCall(Node):
 
     @property
     def module(self) -> str:
-        """The part before the colon."""
+        """The module name in `target`."""
         return self.target.partition(":")[0]
 
     @property
     def function(self) -> str:
-        """The part behind it; empty when there is none."""
+        """The function name in `target`, or "" if it has none."""
         return self.target.partition(":")[2]
 
 
@@ -219,7 +222,7 @@ Expr = (
 
 
 class Wildcard(Node):
-    """`_`"""
+    """The wildcard pattern, `_`."""
 
 
 class Binding(Node):
@@ -227,13 +230,13 @@ class Binding(Node):
 
 
 class LiteralPattern(Node):
-    """Int, Float, Str (never interpolated), Bool, Unit, Duration or Percent."""
+    """A pattern that matches one literal. Strings in patterns are not interpolated."""
 
     value: Int | Float | Str | Bool | Unit | Duration | Percent
 
 
 class RangePattern(Node):
-    """Both ends included."""
+    """A range pattern, `low..high`, inclusive at both ends."""
 
     low: int
     high: int
@@ -245,13 +248,16 @@ class PrefixPattern(Node):
 
 
 class MapPattern(Node):
-    """`{x: p, y}`; a field without pattern binds its own name (Binding)."""
+    """A Map pattern, `{x: p, y}`. A field without a pattern becomes a `Binding` of its name."""
 
     fields: tuple[tuple[str, Pattern], ...]
 
 
 class VariantPattern(Node):
-    """`V`, `T::V`, `V(p)`, `V { x, .. }`; shape is "unit", "tuple" or "struct"."""
+    """A pattern such as `V`, `T::V`, `V(p)` or `V { x, .. }`.
+
+    `shape` is "unit", "tuple" or "struct".
+    """
 
     name: str
     type_name: str | None
@@ -275,7 +281,7 @@ class Let(Node):
 
 
 class Assign(Node):
-    """op is = += -= *= /="""
+    """An assignment. `op` is one of `= += -= *= /=`."""
 
     name: str
     op: str
@@ -306,12 +312,12 @@ class While(Node):
 
 
 class Each(Node):
-    """`each 1000 row in rows { … }`: a transaction for each 1000 items, and one for the `rest`.
+    """A batched loop, `each 1000 row in rows { … }`, with one transaction per 1000 items.
 
-    `rest` has the statements that follow in the block, None without any. What runs in transactions
-    of its own may run again, and is a lambda to all who ask for variables: it knows values of
-    before, and assigns to copies. `step` is given the items of one transaction, under a name that
-    no program can write.
+    `rest` holds the statements that follow in the block, or is None. They run in a final
+    transaction. Because transactions may be retried, `step` and `rest` are lambdas: they capture
+    earlier values and assign to copies. `step` receives one batch, in a parameter that no program
+    can name.
     """
 
     size: int
@@ -321,7 +327,7 @@ class Each(Node):
 
     @property
     def loop(self) -> For:
-        """What one transaction does: the body for each of its items."""
+        """The loop that one transaction runs over its batch."""
         assert isinstance(self.step.body, Block)
         loop = self.step.body.statements[0]
         assert isinstance(loop, For)
@@ -329,7 +335,7 @@ class Each(Node):
 
     @property
     def following(self) -> Block:
-        """The statements of the rest."""
+        """The statements that follow the loop, as a block."""
         body = Block(()) if self.rest is None else self.rest.body
         assert isinstance(body, Block)
         return body
@@ -348,7 +354,7 @@ class Ensure(Node):
 
 
 class Refusal(Node):
-    """`else 404 "no order {id}"`: what the caller is told when a `require` fails."""
+    """The status and value returned when a `require` fails: `else 404 "no order {id}"`."""
 
     status: int
     value: Expr
@@ -356,12 +362,12 @@ class Refusal(Node):
 
 class Require(Node):
     constraint: Constraint
-    otherwise: str  # the name or the text after `else`, never evaluated
-    refusal: Refusal | None = None  # with a status instead
+    otherwise: str  # the name or string after `else`, never evaluated
+    refusal: Refusal | None = None  # set instead if `else` has a status
 
 
 class Emit(Node):
-    """`emit s(args)` or `signal s(args)`"""
+    """A signal emission: `emit s(args)` or `signal s(args)`."""
 
     name: str
     args: tuple[Expr, ...]
@@ -372,11 +378,11 @@ class ExprStmt(Node):
 
 
 class Forever(Node):
-    """`tries forever`."""
+    """The `forever` in `tries forever`."""
 
 
 class Option(Node):
-    """`tries 5`, `pause 2s..10min`, `rate 100 per 1min`: what stands behind a stored call."""
+    """A job option, such as `tries 5`, `pause 2s..10min` or `rate 100 per 1min`."""
 
     word: str
     value: Expr | Forever
@@ -384,7 +390,7 @@ class Option(Node):
 
 
 class Later(Node):
-    """`later f(a, b) [in 3d]`: a call that the transaction stores."""
+    """`later f(a, b) [in 3d]`, which enqueues a job as part of the transaction."""
 
     name: str
     args: tuple[Expr, ...]
@@ -392,7 +398,7 @@ class Later(Node):
 
 
 class Cancel(Later):
-    """`cancel f(a, b)`: takes back what `later` has stored with these arguments."""
+    """`cancel f(a, b)`, which cancels the jobs that were enqueued with these arguments."""
 
 
 Stmt = (
@@ -418,7 +424,7 @@ class Block(Node):
     statements: tuple[Stmt, ...]
 
 
-# Constraints (core 2.7): `!` covers everything that follows it.
+# In a constraint, `!` applies to everything that follows it.
 
 
 class Not(Node):
@@ -439,8 +445,10 @@ Constraint = Not | AllOf | AnyOf | Expr
 
 
 class TypeRef(Node):
-    """`Int`, `Map<String, Int>`, `a.b`, `Int?`. `name` holds the dotted text; what is `optional`
-    may be missing, and is `()` then."""
+    """A type such as `Int`, `Map<String, Int>`, `a.b` or `Int?`.
+
+    `name` may contain a dot. A value of an `optional` type may be omitted and is then `()`.
+    """
 
     name: str
     args: tuple[TypeRef, ...] = ()
@@ -448,7 +456,7 @@ class TypeRef(Node):
 
 
 class Param(Node):
-    """`limit: Int = 20`: the default is a literal, and a text is never interpolated."""
+    """A parameter or field, `limit: Int = 20`. The default is a literal, never interpolated."""
 
     name: str
     type: TypeRef
@@ -456,20 +464,19 @@ class Param(Node):
 
     @property
     def may_be_missing(self) -> bool:
-        """Whether a call may leave it out, where nothing else follows."""
+        """Whether a call may omit this argument, provided that it omits all later ones too."""
         return self.default is not None or self.type.optional
 
 
 class Annotation(Node):
-    """`role(admin, clerk)`: a word in the brackets of a handler that takes names."""
+    """A handler annotation with arguments, such as `role(admin, clerk)`."""
 
     word: str
     names: tuple[str, ...]
 
 
 class Handler(Node):
-    """`annotations` are the words in brackets as they are written; those with names are among
-    `named`, too."""
+    """A handler. `annotations` lists all as written; those with arguments are also in `named`."""
 
     name: str
     params: tuple[Param, ...]
@@ -480,19 +487,19 @@ class Handler(Node):
 
     @property
     def least(self) -> int:
-        """How many arguments a call has at least: those at the end may be missing."""
+        """The minimum number of arguments. Trailing optional parameters may be omitted."""
         count = len(self.params)
         while count and self.params[count - 1].may_be_missing:
             count -= 1
         return count
 
     def takes(self, count: int) -> bool:
-        """Whether a call may have so many arguments."""
+        """Return whether the handler accepts `count` arguments."""
         return self.least <= count <= len(self.params)
 
 
 class Property(Node):
-    """`capacity(500)`, `evict(lru)`. A bare lower name as an argument is a Str."""
+    """A property such as `capacity(500)` or `evict(lru)`. An identifier argument becomes a `Str`."""
 
     name: str
     args: tuple[Int | Float | Str | Bool | Percent | Duration, ...] = ()
@@ -505,14 +512,14 @@ class Slot(Node):
 
 
 class Memory(Node):
-    """One `memory` block; its invariants belong to all its slots."""
+    """A `memory` block. Its invariants apply to all of its slots."""
 
     slots: tuple[Slot, ...]
     invariants: tuple[Expr, ...] = ()
 
 
 class Transition(Node):
-    """One arrow of a machine; source "*" is any state. A chain has become single arrows."""
+    """A state machine transition. The source "*" means any state. Chains are already split."""
 
     source: str
     target: str
@@ -533,7 +540,7 @@ LAST_DAY = -1
 
 
 class Calendar(Node):
-    """Times of the day on all days, on `weekdays`, or on a `day` of each month."""
+    """A schedule: `times` of day, either daily, on `weekdays`, or on one `day` of each month."""
 
     times: tuple[str, ...]
     weekdays: tuple[str, ...] = ()
@@ -542,7 +549,7 @@ class Calendar(Node):
 
 
 class Every(Node):
-    """With a `calendar` the interval counts nothing and is 0."""
+    """A periodic timer. If it has a `calendar`, `milliseconds` is unused and 0."""
 
     milliseconds: int
     body: Block
@@ -550,7 +557,7 @@ class Every(Node):
 
 
 class After(Node):
-    """With a `state` for each entity that has been in it for so long."""
+    """A one-shot timer or, with a `state`, a state timeout that fires for each entity."""
 
     milliseconds: int
     body: Block
@@ -558,7 +565,7 @@ class After(Node):
 
 
 class Signature(Node):
-    """`signal`, `await` or `tool` of a face."""
+    """A `signal`, `await` or `tool` declaration in a face."""
 
     kind: str
     name: str
@@ -575,7 +582,7 @@ class Given(Node):
 
 
 class Promise(Node):
-    """A text promise has a Str as value and `text` True."""
+    """A `promise` in a face. For a promise in prose, `text` is True and `value` is a `Str`."""
 
     value: Constraint
     text: bool = False
@@ -590,7 +597,7 @@ class Interior(Node):
 
 
 class Connect(Node):
-    """`connect A.sig -> B`"""
+    """A signal connection, `connect A.sig -> B`."""
 
     cell: str
     signal: str
@@ -606,7 +613,11 @@ class Runtime(Node):
 
 
 class ScaleEntry(Node):
-    """replicas, tolerance, cpu: int; shard, consistency: str; memory, disk: str | int"""
+    """An entry of a `scale` section.
+
+    `replicas`, `tolerance` and `cpu` are ints, `shard` and `consistency` are strings, and `memory`
+    and `disk` may be either.
+    """
 
     key: str
     value: int | str
@@ -617,13 +628,13 @@ class Scale(Node):
 
 
 class Cost(Node):
-    """tokens (count), latency (ms), usd"""
+    """A `cost` section, with the keys `tokens` (a count), `latency` (milliseconds) and `usd`."""
 
     entries: tuple[tuple[str, int | float], ...]
 
 
 class VariantDecl(Node):
-    """shape "unit", "tuple" (types) or "struct" (fields)."""
+    """A variant declaration. `shape` is "unit", "tuple" (with `types`) or "struct" (`fields`)."""
 
     name: str
     shape: str
@@ -636,13 +647,13 @@ class Variants(Node):
 
 
 class RecordFields(Node):
-    """The fields of a record type, which is a `cell type` with nothing else in it."""
+    """The fields of a record type, which is a `cell type` that contains nothing else."""
 
     fields: tuple[Param, ...]
 
 
 class NameRule(Node):
-    """contradicts, implies, requires, matches [a, b]; mutex_group g (one name)."""
+    """A list of names after `contradicts`, `implies`, `requires` or `matches`, or a `mutex_group`."""
 
     kind: str
     names: tuple[str, ...]
@@ -674,14 +685,14 @@ Rule = NameRule | CheckRule | NativeRule | Assert | PropertyTest
 
 
 class Rules(Node):
-    """Also asserts and property tests written directly in a cell body (bare=True)."""
+    """A `rules` section or, if `bare`, assertions and property tests directly in a cell body."""
 
     rules: tuple[Rule, ...]
     bare: bool = False
 
 
 class DataRule(Node):
-    """`rule "no order ships unpaid" expr`: what holds of each entity `_id` after every call."""
+    """`rule "no order ships unpaid" expr`: must hold for each entity `_id` after every call."""
 
     name: str
     value: Expr
@@ -706,7 +717,7 @@ Section = (
 
 
 class Cell(Node):
-    """kind: "cell" for a plain one, else agent type property checker backend builtin test."""
+    """A cell. `kind` is cell (plain), agent, type, property, checker, backend, builtin or test."""
 
     kind: str
     name: str
@@ -717,7 +728,7 @@ class Cell(Node):
 
 
 class Message(Node):
-    """One step of a protocol: `a -> b: msg(x, y)`"""
+    """One step of a protocol, `a -> b: msg(x, y)`."""
 
     sender: str
     receiver: str
@@ -732,14 +743,14 @@ class Protocol(Node):
 
 
 class Use(Node):
-    """`use lib::a` has parts ("lib", "a"); `use "x/y"` has text "x/y"."""
+    """An import. `use lib::a` has the `parts` ("lib", "a"), and `use "x/y"` has the `text` "x/y"."""
 
     parts: tuple[str, ...]
     text: str | None = None
 
 
 class Module(Node):
-    """One source file, as parsed."""
+    """The AST of one source file."""
 
     uses: tuple[Use, ...]
     cells: tuple[Cell, ...]

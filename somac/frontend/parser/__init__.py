@@ -1,7 +1,7 @@
-"""From a source text to a syntax tree, or to as many diagnostics as can be told apart.
+"""The parser: turns source text into an AST, or into as many independent diagnostics as it can.
 
-Items (cells and protocols) are parsed one at a time, which bounds the memory of the packrat cache
-by the largest cell and lets an error in one cell leave the others alone.
+Items (cells and protocols) are parsed one at a time. This bounds the packrat cache by the size of
+the largest cell, and keeps an error in one cell from affecting the others.
 """
 
 from __future__ import annotations
@@ -31,15 +31,18 @@ if TYPE_CHECKING:
 
 
 class ParseResult(Frozen):
-    """`module` is None exactly when a diagnostic is an error."""
+    """The result of parsing. `module` is None if and only if a diagnostic is an error."""
 
     module: n.Module | None
     diagnostics: tuple[Diagnostic, ...]
 
 
 def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
-    """Parse one source text, which may have been scanned. Never raises for any text; the first
-    diagnostic is the one that a compiler reporting a single error would report (core 1.1, 4.2)."""
+    """Parse a source, reusing the lexer output `scanned` if it is given.
+
+    Invalid input never raises. The first diagnostic is the one that a parser without error recovery
+    would report.
+    """
     if len(source.text) > limits.FILE_CHARACTERS:
         message = f"source file is longer than {limits.FILE_CHARACTERS} characters"
         problem = SyntaxProblem("E021", message, 0, 0)
@@ -51,7 +54,7 @@ def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
             found = _with_suggestions(source, parser.problems)[: limits.DIAGNOSTICS]
             return ParseResult(None, tuple(diagnostic(source, p) for p in found))
         uses, items = parser.uses, parser.items
-        del parser  # with all tokens, before garbage is searched again
+        del parser  # free the tokens before garbage collection resumes
     module = n.Module(
         tuple(uses),
         tuple(i for i in items if isinstance(i, n.Cell)),
@@ -62,21 +65,21 @@ def parse(source: Source, scanned: ScanResult | None = None) -> ParseResult:
 
 
 def repair_syntax(text: str) -> RepairedSource:
-    """The text without the habits of other languages that keep it from being a program."""
+    """Apply the suggestions that translate foreign syntax in `text` to Soma."""
 
     def first_problems(changed: str) -> list[SyntaxProblem]:
         parser = _Parser(Source("", changed))
         parser.run(thorough=False)
         return parser.problems
 
-    from ..suggestions import repair_source  # see `suggestions`
+    from ..suggestions import repair_source  # needed only for invalid programs
 
     with _raised_recursion_limit():
         return repair_source(text, first_problems)
 
 
 def _with_suggestions(source: Source, problems: list[SyntaxProblem]) -> list[SyntaxProblem]:
-    """What is wrong with a text: first what is a habit, then what is wrong without these."""
+    """Return the foreign syntax errors plus those that remain after fixing them, by position."""
     result = repair_syntax(source.text)
     if not result.suggestions:
         return problems
@@ -92,7 +95,7 @@ def _with_suggestions(source: Source, problems: list[SyntaxProblem]) -> list[Syn
 
 
 def diagnostic(source: Source, problem: SyntaxProblem) -> Diagnostic:
-    """A problem of a text as a diagnostic of its source."""
+    """Convert a syntax problem to an error diagnostic with a span in `source`."""
     span = Span(source, problem.start, problem.end)
     return Diagnostic(
         problem.code,
@@ -107,7 +110,10 @@ def diagnostic(source: Source, problem: SyntaxProblem) -> Diagnostic:
 
 @contextmanager
 def _raised_recursion_limit() -> Iterator[None]:
-    """Frames for the deepest text that the limits allow; Python calls take no stack of C."""
+    """Raise the recursion limit to fit the deepest permitted nesting, and pause the collector.
+
+    This is safe because calls between Python functions do not use the C stack.
+    """
     before = sys.getrecursionlimit()
     sys.setrecursionlimit(max(before, limits.RECURSION))
     try:
@@ -127,7 +133,7 @@ class _Parser:
         self.clean = self.scan.clean
         self.tokens = token_stream(self.scan)
         self.builder = AstBuilder(source, self.clean)
-        self.failures = 0  # items given up, also those without a diagnostic of their own
+        self.failures = 0  # failures, including those whose diagnostic was suppressed
         self._brackets: Brackets | None = None
 
     @property
@@ -137,7 +143,7 @@ class _Parser:
         return self._brackets
 
     def run(self, *, thorough: bool = True) -> None:
-        """Parses all items; those behind the first error only when it has to be thorough."""
+        """Parse all items. Unless `thorough` is set, stop at the first error."""
         if self.scan.fatal:
             return
         index, tokens = 0, self.scan.tokens
@@ -161,7 +167,7 @@ class _Parser:
                 index = self.scan.token_at(end)
 
     def one(self, rule: str, index: int) -> int | None:
-        """Parse one use, cell or protocol at a token; its end, or None after a problem."""
+        """Parse a `use`, cell or protocol at a token. Return its end offset, or None on error."""
         try:
             tree = match(rule, self.tokens, index)
             node = self.builder.build(tree)
@@ -184,7 +190,7 @@ class _Parser:
         return tree.end
 
     def report(self, problem: SyntaxProblem) -> None:
-        """Add a problem, unless its line has one already."""
+        """Record a problem, unless one was already reported on the same line."""
         self.failures += 1
         position = self.source.position
         line = position(problem.start)[0]
@@ -210,23 +216,23 @@ class _Parser:
         return SyntaxProblem(code, message, token.start, token.end, hint)
 
     def next_item(self, index: int) -> int:
-        """The index of the first token of the next cell or protocol, at or after a token."""
+        """Return the index of the first token at or after `index` that starts an item."""
         starts = self.brackets.item_starts
         found = bisect_left(starts, index)
         return starts[found] if found < len(starts) else len(self.scan.tokens)
 
     def item_end(self, index: int) -> int:
-        """The index of the first token behind a broken item: behind its braces if they match."""
+        """Return the token index after a broken item: after its braces, if they are balanced."""
         stop = self.next_item(index + 1)
         for i in range(index, stop):
             if self.scan.word(i) == "{":
                 return min(self.brackets.partner.get(i, stop) + 1, stop)
         return stop
 
-    # --- recovery ----------------------------------------------------------------------------
+    # --- error recovery ---------------------------------------------------------------------------
 
     def recover(self, rule: str, first: int, stop: int) -> None:
-        """Find further errors of the item [first, stop), whose first has been reported."""
+        """Report further errors in the item at tokens [first, stop), after its first one."""
         tokens, brackets = self.scan.tokens, self.brackets
         start = tokens[first].start
         limit = tokens[stop].start if stop < len(tokens) else len(self.clean)
@@ -260,8 +266,8 @@ class _Parser:
         return text[:a] + blank + text[b:]
 
     def _retry(self, rule: str, text: str, start: int) -> SyntaxProblem | None:
-        """The next problem of a partly blanked text, if it can be told apart from an echo."""
-        from . import packrat  # right programs do without it
+        """Reparse a partly blanked text. Return the next error, unless it may be a follow-on."""
+        from . import packrat  # not needed for valid programs
 
         try:
             tree = packrat.match(rule, text, start)

@@ -1,4 +1,4 @@
-"""Builds the syntax tree from a parse tree, with one `visit_` method for each grammar rule."""
+"""Builds the AST from a parse tree, with one `visit_` method for each grammar rule."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ from .soft_keywords import reserved_word_error
 
 
 class InvalidSyntax(Exception):
-    """What the grammar allows and the language does not; carries the problem to report."""
+    """A construct that matches the grammar but is invalid. `problem` is the error to report."""
 
     def __init__(self, problem: SyntaxProblem) -> None:
         super().__init__(problem.message)
         self.problem = problem
 
 
-Operand = tuple[n.Expr, int, int]  # with the positions of its text, parentheses included
+Operand = tuple[n.Expr, int, int]  # with start and end offsets, including parentheses
 
 
 class AstBuilder:
@@ -50,7 +50,7 @@ class AstBuilder:
         self._visitors: dict[str, Callable[[ParseTree], Any]] = {}
 
     def build(self, tree: ParseTree) -> Any:
-        """The node of a parse tree, by the visitor of its rule."""
+        """Return the AST node for a parse tree, by dispatching on its rule."""
         visitor = self._visitors.get(tree.name)
         if visitor is None:
             visitor = self._visitors[tree.name] = getattr(self, f"visit_{tree.name}")
@@ -73,14 +73,14 @@ class AstBuilder:
         return InvalidSyntax(SyntaxProblem(code, message, span.start, span.end, hint))
 
     def enter(self, tree: ParseTree) -> None:
-        """Count one more level of nesting; the caller takes it off when it is done."""
+        """Increment and check the nesting depth. The caller must decrement it afterwards."""
         self.depth += 1
         if self.depth > limits.NESTING:
             message = f"nested too deeply: more than {limits.NESTING} levels"
             raise self.reject("E020", message, tree)
 
     def only(self, tree: ParseTree) -> Any:
-        """The node of a rule that is a choice: that of its only child."""
+        """Return the AST node for the only child of `tree`."""
         return self.build(tree.kids[0])
 
     def all(self, trees: Sequence[ParseTree]) -> tuple[Any, ...]:
@@ -88,7 +88,7 @@ class AstBuilder:
 
     # --- modules, cells and their sections ---
 
-    cell_name = ""  # of the innermost cell being built; names its anonymous machines
+    cell_name = ""  # the innermost cell being built, after which anonymous machines are named
 
     def visit_use(self, tree: ParseTree) -> n.Use:
         target = tree.kids[0]
@@ -154,7 +154,7 @@ class AstBuilder:
         return n.Handler(word(name), params, annotations, block, returns, named, span=span)
 
     def _annotations(self, tree: ParseTree) -> tuple[tuple[str, ...], tuple[n.Annotation, ...]]:
-        """The words in brackets, and those of them that have names."""
+        """Return all annotations as strings, and nodes for those that have arguments."""
         texts, named = [], []
         for part in tree.kids:
             if part.name == "python_word":
@@ -173,7 +173,7 @@ class AstBuilder:
         return tuple(texts), tuple(named)
 
     def _in_python(self, tree: ParseTree, params: tuple[n.Param, ...]) -> n.Block:
-        """The body of a handler that is a function of Python: one call of it."""
+        """Return the body of a Python handler, which is a single `PythonCall`."""
         parts = [part.kids[0] for part in tree.kids]
         words = {word(part) for part in parts}
         values = {part.name: part.kids[0] for part in parts if part.name != "annotation"}
@@ -259,7 +259,7 @@ class AstBuilder:
             return n.Promise(self.text_literal(value), True, span=self.span(tree))
         return n.Promise(self.build(value), span=self.span(tree))
 
-    # --- machines ---
+    # --- state machines ---------------------------------------------------------------------------
 
     def visit_machine(self, tree: ParseTree) -> n.Machine:
         name, type_, properties = self.cell_name, None, ()
@@ -288,7 +288,7 @@ class AstBuilder:
         )
 
     def visit_transition(self, tree: ParseTree) -> list[n.Transition]:
-        """A chain as single arrows; the block belongs to the first one."""
+        """Split a chain into single transitions. The guard and effect belong to the first."""
         guard, effect = None, None
         states: list[ParseTree] = []
         block_end = 0
@@ -318,7 +318,7 @@ class AstBuilder:
         return arrows
 
     def visit_plain_arrows(self, tree: ParseTree) -> list[n.Transition]:
-        """Arrows of two names each: long machines have thousands."""
+        """Build a run of simple `a -> b` transitions. Large machines have thousands of these."""
         return [
             n.Transition(found[1], found[2], None, None, span=self.place(*found.span()))
             for found in plain_transition_pattern().finditer(self.text, tree.start, tree.end)
@@ -338,7 +338,7 @@ class AstBuilder:
         zone = next((part.kids[0] for part in rest if part.name == "zone"), None)
         day = 0
         weekdays: tuple[str, ...] = ()
-        for chosen in days.kids:  # `day` leaves none
+        for chosen in days.kids:  # empty for `day`
             if chosen.name == "month_day":
                 number = chosen.kids[0]
                 last = number.name == "last_day"
@@ -354,7 +354,7 @@ class AstBuilder:
         return n.After(self._interval(amount), self.build(body), state, span=self.span(tree))
 
     def _interval(self, tree: ParseTree) -> int:
-        """A duration, or a number of seconds, in milliseconds."""
+        """Convert a duration, or a number of seconds, to milliseconds."""
         value = self.only(tree)
         return value.milliseconds if isinstance(value, n.Duration) else int(value.value * 1000)
 
@@ -478,7 +478,7 @@ class AstBuilder:
         return n.Block(statements, span=self.span(tree))
 
     def _in_steps(self, tree: ParseTree, statements: tuple[n.Stmt, ...]) -> tuple[n.Stmt, ...]:
-        """Gives each `each` the statements that follow it."""
+        """Move the statements that follow each `each` into its `rest`."""
         depth = self.depth
         for index in reversed(range(len(statements) - 1)):
             before, rest = statements[index], statements[index + 1 :]
@@ -557,7 +557,7 @@ class AstBuilder:
         return n.Option(word(name), given, last, span=self.span(tree))
 
     def _loop_bound(self, options: list[ParseTree]) -> int | None:
-        """The number of `[loop_bound(N)]`; other annotations of a loop mean nothing."""
+        """Return the N of `[loop_bound(N)]`, or None. Other loop annotations are ignored."""
         properties: tuple[n.Property, ...] = self.build(options[0]) if options else ()
         for prop in properties:
             if prop.name == "loop_bound" and prop.args and isinstance(prop.args[0], n.Int):
@@ -596,7 +596,7 @@ class AstBuilder:
     def visit_not_constraint(self, tree: ParseTree) -> n.Not:
         return n.Not(self.only(tree), span=self.span(tree))
 
-    # --- properties, also of slots and machines ---
+    # --- properties of slots, state machines and loops --------------------------------------------
 
     def visit_properties(self, tree: ParseTree) -> tuple[n.Property, ...]:
         return self.all(tree.kids)
@@ -631,7 +631,7 @@ class AstBuilder:
         return self._pipes(operands, [word(item) for item in items[1::2]])
 
     def _pipes(self, operands: list[Operand], operators: list[str]) -> n.Expr:
-        """Fold pipes, the loosest; an operator behind a piped call takes the piped value."""
+        """Fold pipes, which bind loosest. An operator after a piped call applies to its result."""
         piped: Operand | None = None
         first = 0
         bounds = [i for i, op in enumerate(operators) if op == "|>"]
@@ -653,8 +653,10 @@ class AstBuilder:
         return n.Pipe(left[0], right[0], span=span), left[1], right[2]
 
     def _graft(self, left: Operand, right: Operand) -> Operand | None:
-        """Pipe a value into a call, below the postfixes of the call (unless in parentheses);
-        None if it is no call."""
+        """Pipe `left` into the call that starts `right`, or return None if there is no call.
+
+        Postfix operators of the call apply to the pipe's result, unless `right` is parenthesized.
+        """
         expr, start, end = right
         if isinstance(expr, n.Call | n.Name):
             return self._pipe(left, right)
@@ -677,7 +679,7 @@ class AstBuilder:
         return result, left[1], end
 
     def _fold(self, operands: list[Operand], operators: list[str]) -> Operand:
-        """Precedence climbing with a stack; all operators associate to the left."""
+        """Fold operands by precedence, using a stack. All operators are left-associative."""
         values = [operands[0]]
         pending: list[str] = []
         for op, operand in zip(operators, operands[1:], strict=True):
@@ -719,7 +721,7 @@ class AstBuilder:
     def visit_arguments(self, tree: ParseTree) -> tuple[n.Expr, ...]:
         return self.all(tree.kids)
 
-    # --- primaries ---
+    # --- primary expressions ----------------------------------------------------------------------
 
     def visit_call(self, tree: ParseTree) -> n.Name | n.Call:
         name, *arguments = tree.kids
@@ -766,7 +768,7 @@ class AstBuilder:
         return n.IfExpr(self.build(condition), then_block, otherwise, span=self.span(tree))
 
     def _branch(self, tree: ParseTree) -> n.Block:
-        """A branch of an if expression: `return e` at its end is just its value (core 3.9)."""
+        """Build a branch of an `if` expression. A final `return e` is just the branch's value."""
         block: n.Block = self.build(tree)
         last = block.statements[-1] if block.statements else None
         if not isinstance(last, n.Return):
@@ -779,7 +781,7 @@ class AstBuilder:
             raise self.reject("E022", f"more than {limits.ELSE_IFS} branches in one if", tree)
 
     def _after_else(self, branch: ParseTree) -> int:
-        """Where the `if` of an `else if` stands."""
+        """Return the offset of the `if` in an `else if`."""
         return self.text.index("if", branch.start)
 
     # --- match ---
@@ -813,7 +815,7 @@ class AstBuilder:
     visit_literal = _literal
 
     def text_literal(self, tree: ParseTree) -> n.Str:
-        """A string that is never interpolated: its only part is its text."""
+        """Build a string literal without interpolation."""
         value = self.plain_string(tree)
         triple = word(tree).startswith('"""')
         return n.Str(value, (value,) * bool(value), triple, span=self.span(tree))
@@ -909,12 +911,12 @@ class AstBuilder:
         return n.Str(value, parts, triple, span=self.span(tree))
 
     def plain_string(self, tree: ParseTree) -> str:
-        """The text of a string that is never interpolated."""
+        """Return the value of a string literal, without interpolation."""
         return string_value(word(tree), tree.start)[0]
 
 
 def word(tree: ParseTree) -> str:
-    """The text of a token."""
+    """Return the source text of a token."""
     return tree.source[tree.start : tree.end]
 
 
@@ -926,14 +928,17 @@ _PATH = re.compile(r"\s*([a-z_][A-Za-z0-9_]*)((?:\.[A-Za-z_][A-Za-z0-9_]*)*)\s*"
 
 
 def interpolate(source: Source, value: str, offsets: Sequence[int]) -> tuple[str | n.Hole, ...]:
-    """Split a string's text at its holes (core 1.5, rules 1 to 3)."""
+    """Split a string into literal text and interpolations.
+
+    Braces are literal if they are empty or unclosed, or if they contain `:` or `;`.
+    """
     parts: list[str | n.Hole] = []
     text: list[str] = []
     last, position, stop = value.rfind("}"), 0, -1
     while -1 < (opening := value.find("{", position)) < last:
         if stop <= opening:
             found = _STOP.search(value, opening + 1)
-            assert found is not None  # at the latest the last `}`
+            assert found is not None  # the last `}` matches, if nothing earlier does
             stop = found.start()
         if value[stop] != "}" or stop == opening + 1:
             text.append(value[position : opening + 1])
@@ -954,7 +959,7 @@ def interpolate(source: Source, value: str, offsets: Sequence[int]) -> tuple[str
 
 
 def _parse_interpolation(source: Source, text: str, offsets: Sequence[int]) -> n.Hole:
-    """A hole; `offsets` are those of its braces and of the text between."""
+    """Parse an interpolation. `offsets` covers its text and both braces."""
     span = Span(source, offsets[0], offsets[-1])
     inner = offsets[1:]
     if path := _path(source, text, inner):
@@ -980,7 +985,7 @@ def _parse_interpolation(source: Source, text: str, offsets: Sequence[int]) -> n
 
 
 def _path(source: Source, text: str, offsets: Sequence[int]) -> n.Expr | None:
-    """The common holes `{a}` and `{a.b}`, without the grammar."""
+    """Parse the common interpolations `{a}` and `{a.b}` without the grammar, or return None."""
     found = _PATH.fullmatch(text)
     if found is None:
         return None

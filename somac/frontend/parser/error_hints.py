@@ -1,4 +1,4 @@
-"""Short advice under the caret of a syntax error, for the mistakes that people make."""
+"""Hints for common mistakes, shown under the caret of a syntax error."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ _SIGNS = {
 
 
 def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
-    """A hint for a failed rule at a token, or None."""
+    """Return a hint for `rule` failing at the token at `index`, or None."""
     word = scan.word(index)
     if index >= len(scan.tokens):
         return _unclosed(scan)
@@ -99,7 +99,7 @@ def hint_for(rule: str, scan: ScanResult, index: int) -> str | None:
 
 
 def _colon(scan: ScanResult, index: int) -> str | None:
-    """What a `:` in the wrong place may have been meant for."""
+    """Return a hint for a `:` that looks like a type annotation or a ternary operator."""
     if scan.word(index - 2) == "let":
         return "a `let` has no type: `let x = …`"
     if "?" in (scan.word(i) for i in range(max(index - 4, 0), index)):
@@ -108,7 +108,7 @@ def _colon(scan: ScanResult, index: int) -> str | None:
 
 
 def _unclosed(scan: ScanResult) -> str | None:
-    """At the end of the file: which bracket has been left open."""
+    """Return a hint that names the unclosed bracket at the end of the file."""
     brackets = Brackets(scan)
     for i in range(len(brackets.words) - 1, -1, -1):
         if brackets.words[i] in OPENERS and i not in brackets.partner:

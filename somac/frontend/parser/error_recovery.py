@@ -1,7 +1,7 @@
-"""Going on after a syntax error: what to blank out so that the next error can be found.
+"""Error recovery: chooses the tokens to blank out so that the parser can find the next error.
 
-The offending statement goes first; if that does not help, the contents of the innermost braces,
-then of those around them, up to the whole cell. Offsets stay as they are.
+The offending statement is blanked first. If that does not help, the contents of the innermost
+braces follow, and so on outwards up to the whole cell. Offsets are preserved.
 """
 
 from __future__ import annotations
@@ -62,13 +62,13 @@ NEEDS_MORE = frozenset(
 
 
 class Brackets:
-    """Partners of brackets and the innermost bracket around each token."""
+    """The bracket structure of a token list: matching pairs, and each token's enclosing bracket."""
 
     def __init__(self, scanned: ScanResult) -> None:
         self.scan = scanned
         self.words = [scanned.word(i) for i in range(len(scanned.tokens))]
         self.partner: dict[int, int] = {}
-        self.parent: list[int] = []  # index of the opening bracket around a token, or -1
+        self.parent: list[int] = []  # each token's enclosing opener, or -1
         self.item_starts: list[int] = []
         self._link()
         self.lines = self._lines()
@@ -78,7 +78,7 @@ class Brackets:
         for i, text in enumerate(self.words):
             if self._starts_item(i, text):
                 if self._at_line_start(i):
-                    stack.clear()  # an item at the margin: braces before it were left open
+                    stack.clear()  # an unindented item: earlier braces were left unclosed
                 if not stack:
                     self.item_starts.append(i)
             if text in CLOSERS:
@@ -88,7 +88,7 @@ class Brackets:
                 stack.append(i)
 
     def _close(self, stack: list[int], i: int, text: str) -> None:
-        """Close a bracket; a brace also closes what was left open inside its pair."""
+        """Match a closing bracket. A `}` also discards unclosed brackets inside its pair."""
         wanted = CLOSERS[text]
         if text == "}" and any(self.words[o] == "{" for o in stack):
             while self.words[stack[-1]] != "{":
@@ -113,11 +113,11 @@ class Brackets:
         return lines
 
     def statement(self, index: int, first: int, stop: int) -> tuple[int, int]:
-        """The tokens [a, b) of the statement around a token, within [first, stop)."""
+        """Return the token range [a, b) of the statement at `index`, within [first, stop)."""
         words, parent = self.words, self.parent
         index = min(index, stop - 1)
         if words[index] in CLOSERS and index - 1 >= first and words[index - 1] not in OPENERS:
-            index -= 1  # the statement before a closing bracket is the incomplete one
+            index -= 1  # the incomplete statement precedes the closing bracket
         while parent[index] >= first and words[parent[index]] in "([":
             index = parent[index]
         return self._backward(index, first), self._forward(index, stop)
@@ -150,7 +150,7 @@ class Brackets:
         return min(end, stop)
 
     def enclosing(self, index: int, level: int, first: int, stop: int) -> tuple[int, int] | None:
-        """The contents of the level-th braces around a token; None when there are no more."""
+        """Return the token range inside the `level`-th enclosing braces, or None."""
         opener = self.parent[min(index, stop - 1)]
         while opener >= first:
             if self.words[opener] == "{":

@@ -1,4 +1,4 @@
-"""What a syntax error says was expected, by the rule of the grammar that failed last (core 4.2)."""
+"""Maps the grammar rule that failed last to the "expected …" part of a syntax error."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ FACE_ITEM = "given, promise, signal, await, or tool"
 RULE = "contradicts, implies, requires, mutex_group, check, matches, native, assert, or property"
 SCALE_KEY = "replicas, shard, consistency, tolerance, cpu, memory, or disk"
 
-# Closing braces: what could stand in their place, but at the end of the file the brace is missing.
+# What could appear instead of each closing brace. At the end of the file, the brace itself is
+# reported as missing.
 _CLOSERS = {
     "CELL_END": ("E013", SECTION),
     "section": ("E013", SECTION),
@@ -129,7 +130,7 @@ _TABLE = _EXPRESSION | _STATEMENT | _NAMES | _OTHERS
 
 
 def expectation(rule: str, at_end: bool) -> tuple[str, str]:
-    """The code and the ⟨what⟩ of `expected ⟨what⟩, found …`."""
+    """Return the diagnostic code and the X of "expected X, found …" for a failed rule."""
     if rule in _CLOSERS:
         return ("E015", "'}'") if at_end else _CLOSERS[rule]
     if rule == "RBRACE" and at_end:

@@ -1,11 +1,11 @@
-"""The quick reader of the grammar: matches its rules token by token.
+"""The parser's fast path, which matches the grammar token by token.
 
-The rules are those of `grammar.peg`, each made into a function. Two things make it quick. Tokens
-are those of the scan, so that a regular expression is asked only where the kind of a token leaves a
-doubt. And of a choice only those members are tried that can begin with the next token.
+Each rule of `grammar.peg` is compiled to a function. The functions work on the lexer's tokens, so a
+regular expression runs only where the token kind is ambiguous, and a choice tries only the
+alternatives that can start with the next token.
 
-It says nothing about errors, and refuses a few texts whose tokens are not those of the scan.
-`packrat.py` reads again what is refused here.
+This matcher produces no diagnostics, and rejects a few valid inputs where the grammar's terminals
+do not align with the lexer's tokens. `packrat.py` reparses whatever it rejects.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from .peg_notation import Lookahead, OneOf, Quantifier, Sequence
 from .tokens import END, Terminal, TokenStream, UnalignedToken, known_words, terminals_of
 
 Matcher = Callable[[list[str], TokenStream, int, list[ParseTree]], int]
-"""Matches at a token, given the kinds of all, and adds trees; gives the token behind it, or -1."""
+"""A function that matches at a token index, appends trees, and returns the next index or -1."""
 
 Kinds = frozenset[str] | None
-"""What can come first; None for anything."""
+"""A FIRST set of token kinds. None means any kind."""
 
 
 class _Anything:
-    """The set of all kinds."""
+    """The set of all token kinds."""
 
     def __contains__(self, kind: str) -> bool:
         return True
@@ -37,26 +37,26 @@ class _Anything:
 
 _ANYTHING = _Anything()
 _BLANKS = frozenset(["_", "BLANKS", "LINE_COMMENT", "BLOCK_COMMENT"])
-_NONE: list[ParseTree] = []  # what is below a token
-_READ_TWICE = "arguments"  # of a call at the start of a statement
+_NONE: list[ParseTree] = []  # the children of a token
+_READ_TWICE = "arguments"  # a call that starts a statement is parsed twice
 
-# How often a member of a row stands there; a plain token leaves no tree and needs no matcher.
+# How often a member of a sequence occurs. A plain TOKEN yields no tree and needs no matcher.
 TOKEN, ONCE, OPTIONAL, REPEATED = range(4)
-Member = tuple[int, Any, Any]  # with the kinds that it begins with, and its matcher
+Member = tuple[int, Any, Any]  # repetition, FIRST set and matcher
 
 
 def match(rule: str, text: TokenStream, index: int = 0) -> ParseTree:
-    """Match one rule at a token; raises Mismatch, which says where and why."""
+    """Match a rule at a token. Raise `RuleMismatch` with the position and rule that failed."""
     tree = match_fast(rule, text, index)
     if tree is not None:
         return tree
-    from . import packrat  # right programs do without it
+    from . import packrat  # not needed for most valid programs
 
     return packrat.match(rule, text.text, text.starts[index] if text.starts else 0)
 
 
 def match_fast(rule: str, text: TokenStream, index: int = 0) -> ParseTree | None:
-    """The tree of a rule at a token, or None when `packrat` has to tell."""
+    """Match a rule at a token. Return None if `packrat` has to decide."""
     trees: list[ParseTree] = []
     try:
         end = _matchers().rules[rule](text.kinds, text, index, trees)
@@ -66,7 +66,7 @@ def match_fast(rule: str, text: TokenStream, index: int = 0) -> ParseTree | None
 
 
 def token_stream(scanned: ScanResult) -> TokenStream:
-    """A scanned text, ready to match."""
+    """Convert the lexer's output to the matchers' input."""
     return TokenStream(scanned, _matchers().known)
 
 
@@ -76,7 +76,7 @@ def _matchers() -> _Matchers:
 
 
 class _Matchers:
-    """The matchers of all rules, by name."""
+    """The compiled matchers of all grammar rules."""
 
     def __init__(self, rules: peg_notation.Rules) -> None:
         self.grammar = rules
@@ -104,11 +104,11 @@ class _Matchers:
         return _sequence(members, name)
 
     def resolved(self, made: Any) -> Any:
-        """The matcher of a rule in the place of its name."""
+        """Replace a rule name with the rule's matcher."""
         return self.rules[made] if isinstance(made, str) else made
 
     def parts(self, expression: Any) -> list[Member]:
-        """What an expression says, as members of a row."""
+        """Compile an expression to the members of a sequence."""
         if isinstance(expression, Sequence):
             return [member for part in expression.members for member in self.part(part)]
         if isinstance(expression, OneOf):
@@ -124,7 +124,7 @@ class _Matchers:
         return [*self.part(item), more] if expression.min else [more]
 
     def part(self, expression: Any) -> list[Member]:
-        """An expression inside of another; rules stand there by name until all are made."""
+        """Compile a subexpression. Rules are referenced by name until all are compiled."""
         name = expression.name
         if not name:
             return self.parts(expression)
@@ -138,11 +138,11 @@ class _Matchers:
         return [(ONCE, _ANYTHING, name)]
 
     def matcher(self, expression: Any) -> Matcher | str:
-        """What matches an expression inside of another: a rule by its name."""
+        """Return the matcher for a subexpression, or its name if it is a rule."""
         return expression.name or self.row(self.parts(expression))
 
     def choice(self, expression: Any) -> Matcher:
-        """Tries the members that can begin with the next token, in their order."""
+        """Compile an ordered choice that skips alternatives whose FIRST set excludes the token."""
         members = [(self.first(m), self.matcher(m)) for m in expression.members]
         known: dict[str, Matcher] = {}
 
@@ -162,7 +162,7 @@ class _Matchers:
         return match
 
     def first(self, expression: Any) -> tuple[Kinds, bool]:
-        """The kinds that an expression can begin with, and whether it can be empty."""
+        """Return an expression's FIRST set and whether it can match the empty string."""
         name = expression.name
         if name in self.tokens:
             return self.tokens[name].first, False
@@ -194,7 +194,7 @@ class _Matchers:
 
 
 def _sequence(members: list[Member], name: str | None) -> Matcher:
-    """Members one behind the other, as a tree if they have a name."""
+    """Return a matcher for `members` in sequence. It builds a tree if it has a `name`."""
     collapses = name in COLLAPSING
 
     def match(kinds: list[str], text: TokenStream, index: int, trees: list[ParseTree]) -> int:
@@ -215,7 +215,7 @@ def _sequence(members: list[Member], name: str | None) -> Matcher:
             else:
                 while kinds[behind] in first:
                     end = matcher(kinds, text, behind, found)
-                    if end <= behind:  # it does not stand there, or is empty
+                    if end <= behind:  # no match, or an empty one
                         break
                     behind = end
                     if count == OPTIONAL:
@@ -251,7 +251,7 @@ def _lookahead(matcher: Matcher, negative: bool) -> Matcher:
 
 
 def _memoized(matcher: Matcher) -> Matcher:
-    """Matches once at each place: without it, calls inside of calls would take forever."""
+    """Memoize a matcher by position. Without this, nested calls take exponential time."""
 
     def match(kinds: list[str], text: TokenStream, index: int, trees: list[ParseTree]) -> int:
         known = text.memo.get(index)
@@ -265,7 +265,7 @@ def _memoized(matcher: Matcher) -> Matcher:
 
 
 def _token(token: Terminal) -> Matcher:
-    """A token with a name in small letters leaves a tree."""
+    """Return the matcher for a terminal. Only terminals with lowercase names yield a tree."""
     name = token.name
     sure = token.sure if not (token.before_arrow or token.on_new_line) else frozenset()
     doubtful = not token.is_plain

@@ -1,4 +1,4 @@
-"""The text of the grammar, as it is written and as `packrat.py` runs it."""
+"""Loads `grammar.peg` and derives the optimized form that `packrat.py` runs."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ _GRAMMAR = Path(__file__).parent.parent / "grammar.peg"
 
 
 def grammar_text() -> str:
-    """The text of the grammar, also out of an installed wheel."""
+    """Return the contents of `grammar.peg`, from a checkout or an installed wheel."""
     return _GRAMMAR.read_text(encoding="utf-8")
 
 
-# A token on a line of its own with the blanks behind it: a regular expression, or its text.
+# Single-line token rules that end in `_`, defined by a regular expression or by a literal.
 _REGEX_TOKEN = re.compile(r"""^([A-Za-z_]+ *= ~r)(["'])(.*)\2s? _$""", re.MULTILINE)
 _TEXT_TOKEN = re.compile(r"""^([A-Za-z_]+ *= )"([^"]+)" _$""", re.MULTILINE)
 _UNREAD = re.compile(r"^#.*\n|^\n", re.MULTILINE)
@@ -23,10 +23,11 @@ _MACHINE_ITEMS = "(initial / transition)*"
 
 
 def fast_text() -> str:
-    """The grammar for texts without comments, where `_` is white space only.
+    """Return the grammar optimized for comment-free input, where `_` is only whitespace.
 
-    Each token and the white space behind it become one regular expression, which halves the time of
-    a parse; so do arrows of a machine that stand in a row, which helps long machines."""
+    Each token is merged with its trailing whitespace into one regular expression, which halves the
+    parse time. Runs of simple transitions are merged too, which speeds up large state machines.
+    """
     text = _UNREAD.sub("", grammar_text())
     text = text.replace(_MACHINE_ITEMS, "(initial / plain_arrows / transition)*")
     text += f'plain_arrows = ~r"(?:{_plain_transition()})++" _\n'
@@ -35,7 +36,7 @@ def fast_text() -> str:
 
 
 def _plain_transition() -> str:
-    """A `transition` of two names, and nothing behind it, as one regular expression."""
+    """Return a regular expression for a transition `a -> b` without a block or a chain."""
     found = _STATE_NAME.search(grammar_text())
     assert found is not None
     name = rf"{found[1]}\b"
@@ -44,6 +45,6 @@ def _plain_transition() -> str:
 
 @cache
 def plain_transition_pattern() -> re.Pattern[str]:
-    """What the rule `plain_arrows` repeats; the groups are the names."""
+    """Return the pattern for one transition in `plain_arrows`. The groups are the state names."""
     name = "[A-Za-z_][A-Za-z0-9_]*"
     return re.compile(rf"(\*|{name})\s*->\s*({name})")

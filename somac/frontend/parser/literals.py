@@ -1,4 +1,4 @@
-"""The values of duration and string literals."""
+"""Evaluates duration and string literals."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ UNIT_MS = {
 }
 
 _AMOUNT = re.compile(r"([0-9]+(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?)(%|[a-z]+)")
-_MAX_MS = 2**63 - 1  # a duration is an ordinary Int of 64 bits
+_MAX_MS = 2**63 - 1  # a duration is a signed 64-bit Int
 
 
 def duration_ms(number: str, unit: str) -> int:
-    """A duration in milliseconds, truncated; saturates at 64 bits (core 1.4)."""
+    """Convert a duration to whole milliseconds, truncating and saturating at 2**63 - 1."""
     rough = float(number) * UNIT_MS[unit]
     if rough >= _MAX_MS:
         return _MAX_MS
     return int(Fraction(number) * UNIT_MS[unit]) if rough > 1e-3 else 0
 
 
-# --- the text of a string literal ----------------------------------------------------------------
+# --- string literals ------------------------------------------------------------------------------
 
 _ESCAPE = re.compile(r'\\([nt\\"])')
 
@@ -36,7 +36,7 @@ _ESCAPED = {"n": "\n", "t": "\t", "\\": "\\", '"': '"'}
 
 
 def string_value(raw: str, start: int) -> tuple[str, Sequence[int]]:
-    """The text of a literal, and where each of its characters (and its end) stands."""
+    """Return a string literal's value, and the source offset of each character and of its end."""
     if raw.startswith('"""'):
         return _dedented(raw[3:-3], start + 3)
     inner, first = raw[1:-1], start + 1
@@ -56,7 +56,7 @@ def string_value(raw: str, start: int) -> tuple[str, Sequence[int]]:
 
 
 def _dedented(inner: str, first: int) -> tuple[str, Sequence[int]]:
-    """The three rules of a triple-quoted string (core 1.5)."""
+    """Strip a triple-quoted string's leading newline, blank last line and common indentation."""
     if inner.startswith("\n"):
         inner, first = inner[1:], first + 1
     elif inner.startswith("\r\n"):

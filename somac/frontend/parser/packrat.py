@@ -1,7 +1,7 @@
-"""The thorough reader: parsimonious, which knows where and at which rule a text went wrong.
+"""The packrat parser, built on parsimonious, which reports where and in which rule parsing failed.
 
-It reads what the quick reader (`fast_matcher.py`) does not, and is the measure of its trees.
-Only this module knows parsimonious.
+It parses the input that `fast_matcher.py` rejects, and is the reference for that module's trees. No
+other module imports parsimonious.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from .parse_tree import COLLAPSING, TRANSPARENT, ParseTree, RuleMismatch
 
 
 class LazyRegex(p.Regex):  # type: ignore[misc]
-    """A regular expression that is compiled when it is first needed: many rules are rare."""
+    """A regular expression that is compiled on first use, because many rules are rarely reached."""
 
     def __init__(self, pattern: str, flags: int) -> None:
         p.Expression.__init__(self)
@@ -27,7 +27,7 @@ class LazyRegex(p.Regex):  # type: ignore[misc]
         self.identity_tuple = (self.name, pattern)
 
     def __getattr__(self, name: str) -> Any:
-        """Called for `re`, as long as its slot is empty."""
+        """Compile the pattern on the first access to `re`."""
         if name != "re":
             raise AttributeError(name)
         self.re = peg_notation.compile_pattern(self.pattern, self.flags)
@@ -35,7 +35,7 @@ class LazyRegex(p.Regex):  # type: ignore[misc]
 
 
 def expressions(rules: peg_notation.Rules) -> dict[str, Any]:
-    """The rules as parsimonious runs them."""
+    """Convert grammar rules to parsimonious expressions."""
     made = {name: _convert_expression(rule) for name, rule in rules.items()}
     for name, expression in made.items():
         expression.name = name
@@ -60,7 +60,7 @@ def _convert_expression(expression: Any) -> Any:
 
 
 def _fill(made: Any, expression: Any, rules: dict[str, Any]) -> None:
-    """Gives an expression its members: rules by their names, others made for it."""
+    """Set the members of `made`, looking up named rules and converting anonymous expressions."""
     if not expression.members:
         return
     members = [rules[m.name] if m.name else _convert_expression(m) for m in expression.members]
@@ -76,7 +76,7 @@ def _rules() -> dict[str, Any]:
 
 
 def match(rule: str, text: str, position: int = 0) -> ParseTree:
-    """Match one rule at a position of a text without comments; raises Mismatch."""
+    """Match a rule at an offset of a comment-free text. Raise `RuleMismatch` on failure."""
     try:
         found = _rules()[rule].match(text, position)
     except ParseError as error:
@@ -94,14 +94,14 @@ def _name(expression: Any) -> str:
 
 
 def _rule_of(expression: Any) -> str:
-    """The first name in an anonymous expression."""
+    """Return the name of the leftmost rule in an anonymous expression."""
     while not expression.name and getattr(expression, "members", None):
         expression = expression.members[0]
     return str(expression.name)
 
 
 def _trees(found: Any, text: str) -> list[ParseTree]:
-    """The trees below a match of parsimonious."""
+    """Convert the children of a parsimonious node to parse trees."""
     trees: list[ParseTree] = []
     for child in found.children:
         name = child.expr.name
@@ -118,7 +118,7 @@ def _trees(found: Any, text: str) -> list[ParseTree]:
 
 
 def _end(found: Any, text: str) -> int:
-    """Where a match ends, without the blanks behind it."""
+    """Return the end offset of a match, excluding trailing whitespace."""
     start: int = found.start
     return start + len(text[start : found.end].rstrip())
 

@@ -1,21 +1,23 @@
-"""Parse trees: what both readers of the grammar make of a text, for the builder of nodes."""
+"""Parse trees: the output of both grammar matchers and the input of the AST builder."""
 
 from __future__ import annotations
 
-# Rules that only choose or group: their trees are left out, what is below them takes their place.
+# Rules that only choose or group. Their children take their place in the tree.
 TRANSPARENT = frozenset(
     [
         *("item", "cell", "section", "face_item", "rule", "stmt", "keyword_stmt", "plain_stmt"),
         *("constraint", "comparison", "sum", "operand", "primary", "upper_form"),
     ]
 )
-# A rule whose tree is left out when it has a single one below it.
+# Rules that are replaced by their child if they have exactly one.
 COLLAPSING = frozenset(["postfix"])
 
 
 class ParseTree:
-    """A piece of a text that matched a rule with a name in small letters, without the blanks
-    around it. Tokens whose rules are in capitals leave no trees."""
+    """The match of a rule with a lowercase name, excluding surrounding whitespace.
+
+    Uppercase token rules yield no trees.
+    """
 
     __slots__ = ("end", "kids", "name", "source", "start")
 
@@ -32,7 +34,7 @@ class ParseTree:
 
 
 class RuleMismatch(Exception):
-    """A rule did not match: `rule` failed last at the furthest `position`."""
+    """A parse failure. `rule` is the last rule that failed at the furthest `position` reached."""
 
     def __init__(self, rule: str, position: int) -> None:
         super().__init__(f"{rule} at {position}")

@@ -1,7 +1,7 @@
-"""Reads the notation of parsimonious' grammars, as far as ours uses it, into plain data.
+"""Parses the subset of parsimonious's grammar notation that `grammar.peg` uses into plain data.
 
-parsimonious reads a grammar with a grammar, which takes longer than checking a small program. This
-reader needs a fraction of the time; a test compares what both read, rule by rule.
+parsimonious parses a grammar with its own meta-grammar, which takes longer than checking a small
+program. This parser is much faster, and a test compares the two results rule by rule.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ Rules = dict[str, Any]
 
 
 class PegExpression:
-    """A part of a rule. Rules have names, what is inside of them has none."""
+    """A parsing expression. Rules have a name, and their subexpressions are anonymous."""
 
     __slots__ = ("members", "name")
 
@@ -37,19 +37,19 @@ class PegExpression:
 
 
 class OneOf(PegExpression):
-    """The first member that matches."""
+    """An ordered choice: the first member that matches wins."""
 
     __slots__ = ()
 
 
 class Sequence(PegExpression):
-    """All members, one behind the other."""
+    """A sequence of members that must all match in order."""
 
     __slots__ = ()
 
 
 class Lookahead(PegExpression):
-    """Takes nothing: what follows has to match, or must not."""
+    """A positive or negative lookahead, which consumes no input."""
 
     __slots__ = ("negative",)
 
@@ -59,7 +59,7 @@ class Lookahead(PegExpression):
 
 
 class Quantifier(PegExpression):
-    """A member again and again."""
+    """A member repeated between `min` and `max` times."""
 
     __slots__ = ("max", "min")
 
@@ -70,7 +70,7 @@ class Quantifier(PegExpression):
 
 
 class Literal(PegExpression):
-    """A text."""
+    """A literal string."""
 
     __slots__ = ("literal",)
 
@@ -91,12 +91,12 @@ class Regex(PegExpression):
 
 
 def read_grammar(text: str) -> Rules:
-    """All rules by name. Raises ValueError for what is not in the notation."""
+    """Parse a grammar into its rules by name. Raise `ValueError` on invalid notation."""
     return _GrammarParser(text).rules()
 
 
 class _GrammarParser:
-    """One rule after the other. A name stands for a rule until all are there."""
+    """A recursive descent parser for PEG notation. Rule references are resolved at the end."""
 
     def __init__(self, text: str) -> None:
         self._text = text.rstrip()
@@ -177,7 +177,7 @@ class _GrammarParser:
 
 
 def _resolve(expression: Any, rules: Rules) -> None:
-    """Puts rules in the place of their names."""
+    """Replace rule names in an expression with the rules, recursively."""
     members = getattr(expression, "members", None)
     if not members:
         return
@@ -189,10 +189,10 @@ def _resolve(expression: Any, rules: Rules) -> None:
 
 @cache
 def compile_pattern(pattern: str, flags: int) -> Any:
-    """A pattern of the grammar, ready to match."""
+    """Compile a regular expression of the grammar."""
     try:
         return re.compile(pattern, flags)  # compiles faster than `regex` does
-    except re.error:  # a lookbehind without a fixed length
+    except re.error:  # a variable-length lookbehind
         import regex  # type: ignore[import-untyped]
 
         return regex.compile(pattern, regex.S if flags else 0)

@@ -1,7 +1,7 @@
-"""Words of the language as names in the holes of strings: `{agent}`, `{row.on}`.
+"""Keywords used as identifiers in string interpolations, such as `{agent}` or `{row.on}`.
 
-They have not always been names, and such a hole was plain text. It still is in a program that has
-no such name outside of its strings, so that no text changes.
+These words used to be reserved, so such an interpolation was literal text. For compatibility it
+still is, unless the program also uses the word as an identifier outside of strings.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ _BEHIND = frozenset([":", "=", "=>", "->"])
 
 
 def reserved_word_error(hole: ScanResult, text: str) -> str | None:
-    """What is wrong with a word in a hole that is no name in the program around it."""
+    """Return an error if an interpolation has a keyword that `text` never uses as an identifier."""
     for index in range(len(hole.tokens)):
         word = hole.word(index)
         field = index > 0 and hole.word(index - 1) == "."
@@ -26,7 +26,7 @@ def reserved_word_error(hole: ScanResult, text: str) -> str | None:
 
 @lru_cache(maxsize=4)
 def _names(text: str) -> frozenset[str]:
-    """The words of the language that a program declares as names, or reads as fields."""
+    """Return the keywords that a program declares as identifiers or accesses as fields."""
     scanned = scan(text)
     words = [scanned.word(i) for i in range(len(scanned.tokens))]
     found, brackets = set(), [""]
@@ -35,7 +35,7 @@ def _names(text: str) -> frozenset[str]:
             brackets.append(word)
         elif word in (")", "]", "}") and len(brackets) > 1:
             brackets.pop()
-        elif word in HARD_KEYWORDS and brackets[-1] != "[":  # `[on: "x"]` are options
+        elif word in HARD_KEYWORDS and brackets[-1] != "[":  # `[on: "x"]` is an option
             before, behind = words[index - 1], words[index + 1 : index + 2]
             if before in _BEFORE or not _BEHIND.isdisjoint(behind):
                 found.add(word)

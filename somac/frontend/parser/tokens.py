@@ -1,4 +1,4 @@
-"""The tokens of a text as the grammar meets them, and what decides each token of the grammar."""
+"""Classifies the lexer's tokens, and matches the grammar's terminals against them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from ..lexer import HARD_KEYWORDS, ScanResult
 from . import peg_notation
 from .parse_tree import ParseTree
 
-# The kind of a token: its text, if the language has such a word or sign; otherwise one of these.
+# The kind of a keyword or operator is its own text. Any other token has one of these kinds.
 LOWER, UPPER, STRING, INTEGER, FLOAT = "LOWER", "UPPER", "STRING", "INTEGER", "FLOAT"
 DURATION, PERCENT, END = "DURATION", "PERCENT", "END"
 
@@ -44,11 +44,11 @@ _BEFORE_ARROW = r"(?=\s*=>)"
 
 
 class UnalignedToken(Exception):
-    """A token of the grammar ends inside a token of the scan."""
+    """A terminal of the grammar ended in the middle of a lexer token."""
 
 
 class TokenKinds(dict[str, str]):
-    """The kind of each token by its text."""
+    """A cache of token kinds, keyed by token text."""
 
     def __missing__(self, word: str) -> str:
         self[word] = kind = _kind(word)
@@ -56,7 +56,7 @@ class TokenKinds(dict[str, str]):
 
 
 class TokenStream:
-    """A text without comments and its tokens; `kinds` has `END` behind the last."""
+    """A comment-free text and its tokens. `kinds` ends with the sentinel `END`."""
 
     __slots__ = ("ends", "kinds", "memo", "starts", "text")
 
@@ -84,16 +84,19 @@ def _kind(word: str) -> str:
 
 
 class Terminal:
-    """A token of the grammar. A text has it where the kind is among `sure`; where it is among
-    `open` (None: any kind), its regular expression decides."""
+    """A terminal of the grammar.
+
+    It always matches a token whose kind is in `sure`. For a kind in `open` (None means any kind),
+    its regular expression decides.
+    """
 
     def __init__(self, name: str, definition: Any) -> None:
         self.name = name
         self.sure: frozenset[str] = frozenset()
         self.open: frozenset[str] | None = frozenset()
         self.on_new_line = self.before_arrow = False
-        self.words: Iterable[str] = ()  # of the language, that stand for themselves
-        self.never: frozenset[str] = frozenset()  # words that no name can be
+        self.words: Iterable[str] = ()  # the keywords that it matches
+        self.never: frozenset[str] = frozenset()  # reserved words, which it never matches
         if isinstance(definition, peg_notation.Literal):
             self.sure = frozenset([definition.literal])
             return
@@ -121,16 +124,16 @@ class Terminal:
 
     @property
     def is_plain(self) -> bool:
-        """Whether the kind always decides."""
+        """Whether the token kind alone decides a match."""
         return self.open == frozenset() and not self.before_arrow and not self.on_new_line
 
     @property
     def first(self) -> frozenset[str] | None:
-        """The kinds that it can have."""
+        """The token kinds that this terminal can start with, or None for any."""
         return None if self.open is None else self.sure | self.open
 
     def end(self, text: TokenStream, index: int) -> int:
-        """Where it ends, as the index of the next token; -1 when it does not stand there."""
+        """Match at `index`. Return the index of the next token, or -1 on failure."""
         kind = text.kinds[index]
         if self.before_arrow and text.kinds[index + 1 : index + 2] != ["=>"]:
             return -1
@@ -139,9 +142,7 @@ class Terminal:
         if kind in self.sure:
             return index + 1
         if (self.open is not None and kind not in self.open) or kind == END or kind in self.never:
-            return (
-                -1
-            )  # its expression would say the same, but some need `regex`, which is slow to load
+            return -1  # skip the pattern, which may need the slow-loading `regex` module
         found = peg_notation.compile_pattern(self.pattern, self.flags).match(
             text.text, text.starts[index]
         )
@@ -153,13 +154,13 @@ class Terminal:
         return behind
 
     def _is_first(self, text: TokenStream, index: int) -> bool:
-        """Whether a token is the first of its line."""
+        """Return whether a token is the first on its line."""
         before = text.ends[index - 1] if index else 0
         return index < len(text.starts) and "\n" in text.text[before : text.starts[index]]
 
 
 def terminals_of(rules: peg_notation.Rules) -> dict[str, Terminal]:
-    """All tokens of the grammar: what its rules need no other rules for, but blanks."""
+    """Return the grammar's terminals: the rules that refer to no other rule except `_`."""
     tokens = {}
     for name, rule in rules.items():
         definition = rule
@@ -177,6 +178,6 @@ def terminals_of(rules: peg_notation.Rules) -> dict[str, Terminal]:
 
 
 def known_words(tokens: dict[str, Terminal]) -> dict[str, str]:
-    """The words and signs that are their own kind."""
+    """Return the keywords and operators, each of which is its own token kind."""
     words = {word for token in tokens.values() for word in token.words}
     return {word: word for word in (*words, *HARD_KEYWORDS, *_SIGNS)}
