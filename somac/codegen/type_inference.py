@@ -188,7 +188,7 @@ class TypeInference:
     # --- lambdas ---
 
     def _argument(self, routine: Routine, node: n.Node) -> str:
-        """Return the type of a lambda's parameter, known only if it is passed to a builtin inline."""
+        """Return the type of a lambda's parameter, known only if a builtin gets it inline."""
         applied = self._applied.get(id(node))
         if applied is None or not isinstance(node, n.Lambda):
             return ANY

@@ -114,7 +114,7 @@ class _ClientBuilder:
         self._namer = NameAllocator((*_OWN_NAMES, *types.names.values()))
 
     def build(self, cell: n.Cell, served: bool) -> ClientClass:
-        """Build a cell's client. Its paths are prefixed with the cell's name unless it is `served`."""
+        """Build a cell's client. Paths start with the cell's name unless it is `served`."""
         name = "Client" if served else self._namer.fresh(f"{class_name((cell.name,))}Client")
         prefix = "" if served else f"{cell.name}/"
         names = NameAllocator(("close",))

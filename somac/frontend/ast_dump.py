@@ -10,7 +10,7 @@ _UNSHOWN = frozenset(("span", "name_span", "error"))
 
 
 def dump(node: Node) -> str:
-    """Return one line per node, with its class, position and scalar fields. Children are indented."""
+    """Return one indented line per node, with its class, position and scalar fields."""
     lines: list[str] = []
     _node(node, "", 0, lines)
     return "\n".join(lines)

@@ -122,7 +122,7 @@ class SyntaxProblem(Frozen):
 
 @dataclass
 class ScanResult:
-    """The lexer's output. `clean` is `text` with comments and errors blanked, at the same offsets."""
+    """The lexer's output. `clean` is `text` with comments and errors blanked in place."""
 
     text: str
     clean: str

@@ -499,7 +499,7 @@ class Handler(Node):
 
 
 class Property(Node):
-    """A property such as `capacity(500)` or `evict(lru)`. An identifier argument becomes a `Str`."""
+    """A property such as `capacity(500)` or `evict(lru)`. Identifier arguments become `Str`."""
 
     name: str
     args: tuple[Int | Float | Str | Bool | Percent | Duration, ...] = ()
@@ -653,7 +653,7 @@ class RecordFields(Node):
 
 
 class NameRule(Node):
-    """A list of names after `contradicts`, `implies`, `requires` or `matches`, or a `mutex_group`."""
+    """A `contradicts`, `implies`, `requires`, `matches` or `mutex_group` rule with its names."""
 
     kind: str
     names: tuple[str, ...]
@@ -743,7 +743,7 @@ class Protocol(Node):
 
 
 class Use(Node):
-    """An import. `use lib::a` has the `parts` ("lib", "a"), and `use "x/y"` has the `text` "x/y"."""
+    """An import. `use lib::a` has the `parts` ("lib", "a"); `use "x/y"` has the `text` "x/y"."""
 
     parts: tuple[str, ...]
     text: str | None = None
