@@ -1,8 +1,8 @@
-"""The syntax tree as Soma source in one canonical layout: parsing it again gives an equal tree.
+"""The pretty-printer: renders an AST as canonical source text that parses to an equal AST.
 
-Line ends mean nothing in Soma, so the places that need care are those where a following token would
-continue an expression: a `-`, a `(` behind a name, a `{` behind a capitalised name. Parentheses,
-which leave no trace in the tree, end it there.
+Newlines are not significant in Soma, so the next token can continue an expression: a `-`, a `(`
+after a name, or a `{` after a capitalized name. The printer prevents this with parentheses, which
+do not appear in the AST.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ __all__ = [
 
 
 def print_module(module: n.Module) -> str:
-    """The whole source text of a module, with a line end."""
+    """Return the source text of a module, with a trailing newline."""
     return module_text(module)
 
 
 def expr_text(expr: n.Expr) -> str:
-    """An expression on one line."""
+    """Return the source text of an expression, on one line."""
     return ExpressionPrinter(None).expr(expr)

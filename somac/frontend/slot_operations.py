@@ -1,4 +1,4 @@
-"""The operations of a slot (system reference §1.5): one row each, for all who read programs."""
+"""The table of slot operations, shared by all compiler passes."""
 
 from __future__ import annotations
 
@@ -6,8 +6,11 @@ from typing import NamedTuple
 
 
 class SlotOperation(NamedTuple):
-    """`slot.NAME(…)`. `name` is the one of several that the runtime knows; `missing` is what the
-    call says that has fewer `arguments`."""
+    """An operation `slot.NAME(…)`.
+
+    `name` is the runtime's canonical name among the aliases. `missing` is the error message for a
+    call with fewer than `arguments` arguments.
+    """
 
     name: str
     arguments: int = 0
@@ -39,4 +42,4 @@ OPERATIONS: dict[str, SlotOperation] = {
 WRITES = frozenset(name for name, operation in OPERATIONS.items() if operation.writes)
 
 HIDDEN_FIELDS = frozenset({"keys", "values", "length", "len", "size"})
-"""Properties of Maps, which hide entries of the same name (builtins §15)."""
+"""Built-in properties of Maps, which shadow entries of the same name."""

@@ -1,4 +1,4 @@
-"""Source texts and positions in them."""
+"""Source files and spans."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from itertools import accumulate
 
 @dataclass(frozen=True, eq=False)
 class Source:
-    """One file of source text. Offsets, lines and columns count characters."""
+    """A source file. Offsets and columns are measured in characters, not bytes."""
 
     path: str  # as the user wrote it, or relative to the importing file
     text: str
@@ -20,12 +20,12 @@ class Source:
         object.__setattr__(self, "line_starts", (0, *accumulate(lengths[:-1])))
 
     def position(self, offset: int) -> tuple[int, int]:
-        """The line and column of an offset, both from 1."""
+        """Return the 1-based line and column of an offset."""
         line = bisect_right(self.line_starts, offset)
         return line, offset - self.line_starts[line - 1] + 1
 
     def line(self, number: int) -> str:
-        """The text of a line (from 1), without its line end."""
+        """Return the text of a 1-based line, without its line terminator."""
         start = self.line_starts[number - 1]
         end = self.line_starts[number] if number < len(self.line_starts) else len(self.text)
         return self.text[start:end].rstrip("\r\n")
@@ -33,14 +33,14 @@ class Source:
 
 @dataclass(frozen=True, slots=True, init=False)
 class Span:
-    """A half-open range of characters of a source."""
+    """A half-open range of character offsets in a source file."""
 
     source: Source
     start: int
     end: int
 
     def __init__(self, source: Source, start: int, end: int) -> None:
-        """As a frozen dataclass does it, in half the time: each node of a tree has a span."""
+        """Set the fields in half the time of a generated `__init__`. Every node has a span."""
         _set_source(self, source)
         _set_start(self, start)
         _set_end(self, end)

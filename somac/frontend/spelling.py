@@ -1,16 +1,16 @@
-"""The nearest known name to an unknown one: for "did you mean" lines, and to tell misspellings."""
+"""Finds similar known names, for "did you mean" suggestions and to detect misspellings."""
 
 from __future__ import annotations
 
 import difflib
 from collections.abc import Iterable
 
-SHORTEST_PREFIX = 3  # shorter beginnings say nothing
-LONG_BEGINNING = 5  # shorter ones begin words of their own
+SHORTEST_PREFIX = 3  # shorter prefixes are too ambiguous
+LONG_BEGINNING = 5  # shorter prefixes may be words in their own right
 
 
 def nearest(name: str, known: Iterable[str]) -> str | None:
-    """The known name that looks most like `name`, or that begins alike."""
+    """Return the known name most similar to `name`, else a prefix match, else None."""
     letters = set(name)
     candidates = sorted({k for k in known if k != name and not (k and letters.isdisjoint(k))})
     if candidates and (found := difflib.get_close_matches(name, candidates, n=1, cutoff=0.65)):
@@ -21,11 +21,11 @@ def nearest(name: str, known: Iterable[str]) -> str | None:
 
 
 def misspelt(name: str, known: Iterable[str]) -> str | None:
-    """The known name that `name` must have been meant to be; None where another word may be meant.
+    """Return the known name that `name` is almost certainly a misspelling of, or None.
 
-    Stricter than `nearest`, for names that a program may invent: there, only a misspelling is an
-    error. One letter in four may be wrong, missing, too many, or in its neighbour's place; a long
-    beginning counts, too: `persist`.
+    This is stricter than `nearest`. It is for places where programs may invent names, so that only
+    a misspelling is an error. One letter in four may be wrong, missing, extra or transposed. A long
+    prefix, such as `persist`, also counts.
     """
     likely = [k for k in known if k != name and _same_initial(name, k)]
     distance, near = min(((edit_distance(name, k), k) for k in likely), default=(len(name), ""))
@@ -35,12 +35,12 @@ def misspelt(name: str, known: Iterable[str]) -> str | None:
 
 
 def _same_initial(name: str, known: str) -> bool:
-    """Misspellings keep the first letter, unless it is swapped: `mutable` is not `immutable`."""
+    """Return whether the initials match or are transposed. `mutable` is not `immutable`."""
     return name[:1] == known[:1] or name[:2] == known[:2][::-1]
 
 
 def edit_distance(a: str, b: str) -> int:
-    """How many letters have to be changed, left out, put in or swapped with their neighbours."""
+    """Return the edit distance in substitutions, deletions, insertions and transpositions."""
     before: list[int] = []
     last = list(range(len(b) + 1))
     for i, x in enumerate(a, 1):

@@ -1,5 +1,8 @@
-"""The door to `foreign`: its tables take longer to load than many a program takes to check, so only
-texts in which something is wrong open it."""
+"""Lazy access to the `suggestions` package.
+
+Its tables take longer to load than many programs take to check, so it is imported only when a
+program has an error.
+"""
 
 from __future__ import annotations
 
@@ -11,14 +14,14 @@ if TYPE_CHECKING:
 
 
 def foreign_syntax_at(text: str, start: int) -> SyntaxProblem | None:
-    """What stands at a place, if it is a habit of another language."""
+    """Return the error for foreign syntax at offset `start`, or None."""
     from .suggestions import foreign_syntax_at as found
 
     return found(text, start)
 
 
 def foreign_function_names() -> Mapping[str, str]:
-    """Functions and methods of other languages, with the builtins that do the same here."""
+    """Return a map from other languages' function and method names to equivalent builtins."""
     from .suggestions.keywords import CALLS
 
     return CALLS

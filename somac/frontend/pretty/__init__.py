@@ -1,1 +1,1 @@
-"""Parts of the printer: expressions, statements, declarations."""
+"""The pretty-printers for expressions, statements and declarations."""

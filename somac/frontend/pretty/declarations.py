@@ -1,4 +1,4 @@
-"""Modules, cells and their sections as source text."""
+"""Pretty-prints modules, cells and their sections."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _BARE_OPTION = re.compile(r"\[[^\[\]\"]*\]|[A-Za-z0-9_.%-]+")
 
 
 def module_text(module: n.Module) -> str:
-    """The whole text. Protocols follow the cells."""
+    """Return the source text of a module, with protocols after the cells."""
     parts = ["\n".join(_use(u) for u in module.uses)] if module.uses else []
     parts += [cell_text(cell) for cell in module.cells]
     parts += [_protocol(p) for p in module.protocols]
@@ -27,7 +27,7 @@ def _use(use: n.Use) -> str:
 
 
 def cell_text(cell: n.Cell, indent: int = 0) -> str:
-    """One cell, its first line unindented."""
+    """Return the source text of a cell. The first line is not indented."""
     kind = "" if cell.kind == "cell" else f"{cell.kind} "
     params = f"<{', '.join(cell.type_params)}>" if cell.type_params else ""
     options = ", ".join(f"{key}: {_option(value)}" for key, value in cell.agent_options)
@@ -163,7 +163,7 @@ def _signature(item: n.Signature) -> str:
 
 
 def _runtime(entries: tuple[n.Emit | n.Connect | n.Start | n.Stmt, ...], indent: int) -> str:
-    """Runs of plain statements are printed together, so that none continues its neighbour."""
+    """Print a `runtime` section. Adjacent statements are printed together to keep them distinct."""
     printer = ExpressionPrinter(indent + 1)
     texts: list[str] = []
     run: list[n.Stmt] = []
@@ -215,7 +215,7 @@ def _duration(milliseconds: int) -> str:
 
 
 def calendar_text(calendar: n.Calendar) -> str:
-    """The times of the calendar, as they are written behind `every`."""
+    """Return a calendar schedule as it is written after `every`."""
     days = ", ".join(calendar.weekdays) or "day"
     if calendar.day:
         days = f"month on {'last' if calendar.day == n.LAST_DAY else calendar.day}"

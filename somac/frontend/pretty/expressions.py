@@ -1,4 +1,4 @@
-"""Expressions, patterns and statements as source text."""
+"""Pretty-prints expressions, patterns and statements."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from ..lexer import HARD_KEYWORDS
 from ..operators import PRECEDENCE
 
 COMPARISON = PRECEDENCE["=="]
-PREFIX, POSTFIX = 7, 8  # above all operators
+PREFIX, POSTFIX = 7, 8  # higher precedence than any binary operator
 
-WIDTH = 72  # a block of one statement longer than this goes on lines of its own
+WIDTH = 72  # a single-statement block longer than this is printed on several lines
 _UPPER_END = re.compile(r"(?<![A-Za-z0-9_.])[A-Z][A-Za-z0-9_]*\Z")
 _NAME_END = re.compile(r"[A-Za-z_][A-Za-z0-9_]*\Z")
 _AMOUNT_START = re.compile(r"[0-9.eE+-]+(?:%|(?:ms|s|min|h|d|years?)\b)")
@@ -19,7 +19,7 @@ _IDENTIFIER = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
 def quoted(text: str) -> str:
-    """A string literal with this value."""
+    """Return a string literal for `text`."""
     for plain, escaped in (("\\", "\\\\"), ('"', '\\"'), ("\n", "\\n"), ("\t", "\\t")):
         text = text.replace(plain, escaped)
     return f'"{text}"'
@@ -30,7 +30,7 @@ def is_name(text: str) -> bool:
 
 
 class ExpressionPrinter:
-    """Prints at one indentation; None prints everything on one line."""
+    """Prints at a given indentation level, or on a single line if `indent` is None."""
 
     def __init__(self, indent: int | None) -> None:
         self.indent = indent
@@ -40,13 +40,13 @@ class ExpressionPrinter:
 
     @property
     def line(self) -> str:
-        """What starts a new line inside the construct being printed."""
+        """The separator that starts a new line at this indentation."""
         return " " if self.indent is None else "\n" + "    " * self.indent
 
     # --- expressions -------------------------------------------------------------------------
 
     def expr(self, expr: n.Expr, minimum: int = -1) -> str:
-        """The text of an expression, in parentheses when it binds looser than the minimum."""
+        """Print an expression, parenthesized if its precedence is lower than `minimum`."""
         text, level = self._expr(expr)
         return f"({text})" if level < minimum else text
 
@@ -75,7 +75,7 @@ class ExpressionPrinter:
                 return self._postfix(expr), POSTFIX
 
     def _binary(self, op: str, left: n.Expr, right: n.Expr) -> tuple[str, int]:
-        """Long chains of one side are printed without recursion."""
+        """Print a binary operation, iterating over left-nested chains to avoid deep recursion."""
         level = PRECEDENCE[op]
         parts = [f" {op} {self.expr(right, level + 1)}"]
         while True:
@@ -92,7 +92,7 @@ class ExpressionPrinter:
         return "".join(reversed(parts)), level
 
     def _piped(self, right: n.Expr, level: int) -> str:
-        """What is on the right of a pipe; parentheses keep it from taking the piped value."""
+        """Print a pipe's right side. `f().x` is parenthesized so that the value skips `f`."""
         inner: n.Expr = right
         while isinstance(inner, n.Field | n.Method | n.Propagate):
             inner = inner.value if isinstance(inner, n.Propagate) else inner.target
@@ -106,7 +106,7 @@ class ExpressionPrinter:
         return f"({text})" if op == "-" and digit_first else text
 
     def _postfix(self, expr: n.Expr) -> str:
-        """Primaries and chains of fields and methods, the latter without recursion."""
+        """Print a primary expression and its chain of postfix operators, iteratively."""
         trailers: list[str] = []
         while True:
             match expr:
@@ -156,12 +156,12 @@ class ExpressionPrinter:
         return ", ".join(self.expr(a) for a in args)
 
     def header(self, expr: n.Expr) -> str:
-        """An expression before a `{`: a capitalised name at its end would open a record."""
+        """Print an expression before a `{`, where a final capitalized name would open a record."""
         text = self.expr(expr)
         return f"({text})" if _UPPER_END.search(text) else text
 
     def _condition(self, expr: n.Expr) -> str:
-        """The condition of a loop: a `[` at its start would open the loop's annotations."""
+        """Print a loop condition, where a leading `[` would open the loop's annotations."""
         text = self.header(expr)
         return f"({text})" if text.startswith("[") else text
 
@@ -188,7 +188,7 @@ class ExpressionPrinter:
         return f"match {self.header(expr.subject)} {{{''.join(arms)}{self.line}}}"
 
     def arm(self, arm: n.Arm, after: n.Pattern | None) -> str:
-        """One arm; `after` is the pattern that follows and must not continue the body."""
+        """Print a match arm so that the next pattern, `after`, does not continue its body."""
         head = " || ".join(pattern_text(p) for p in arm.patterns)
         if arm.guard is not None:
             head += f" if {self.expr(arm.guard)}"
@@ -211,16 +211,16 @@ class ExpressionPrinter:
         return f"{{{''.join(lines)}{self.line}}}"
 
     def statements(self, statements: tuple[n.Stmt, ...]) -> list[str]:
-        """The statements' texts; where one would continue the one before, that is closed."""
+        """Print statements, adding parentheses where one would continue the previous one."""
         statements = _as_written(statements)
         texts = [self.stmt(s) for s in statements]
-        for i in reversed(range(len(texts) - 1)):  # what is closed begins with a parenthesis
+        for i in reversed(range(len(texts) - 1)):  # the added `(` may affect an earlier one
             if texts[i + 1].startswith("(") and _NAME_END.search(texts[i]):
                 texts[i] = self.stmt(statements[i], closed=True)
         return texts
 
     def stmt(self, stmt: n.Stmt, *, closed: bool = False) -> str:
-        """One statement; `closed` puts its last expression in parentheses."""
+        """Print a statement. With `closed`, its last expression is parenthesized."""
 
         def value(expr: n.Expr) -> str:
             text = self.expr(expr)
@@ -305,7 +305,7 @@ class ExpressionPrinter:
 
 
 def _as_written(statements: tuple[n.Stmt, ...]) -> tuple[n.Stmt, ...]:
-    """The statements of a block, with those that an `each` has taken as its rest."""
+    """Return a block's statements in source form, moving the `rest` of each `each` back out."""
     while statements and isinstance(last := statements[-1], n.Each) and last.rest is not None:
         alone = n.Each(last.size, last.iterable, last.step, span=last.span)
         statements = (*statements[:-1], alone, *last.following.statements)
@@ -317,20 +317,20 @@ def _bound(bound: int | None) -> str:
 
 
 def _continues(body: str, after: n.Pattern | None) -> bool:
-    """Whether the pattern of the next arm would go on with the body of this one."""
+    """Return whether the next arm's pattern would parse as a continuation of `body`."""
     if isinstance(after, n.LiteralPattern) and isinstance(after.value, n.Unit):
         return _NAME_END.search(body) is not None
     return isinstance(after, n.MapPattern) and _UPPER_END.search(body) is not None
 
 
 def number_text(value: float) -> str:
-    """A Float literal; what overflows was written with an exponent."""
+    """Return a Float literal. Infinity is written as an overflowing exponent."""
     text = repr(value)
     return text.replace("inf", "1e999")
 
 
 def string_text(literal: n.Str) -> str:
-    """A literal of the same form and value. Triple-quoted text has no common indentation."""
+    """Return a string literal in its original quote style. Triple-quoted text is not indented."""
     if literal.triple:
         return f'"""\n{literal.value}\n"""'
     return quoted(literal.value)

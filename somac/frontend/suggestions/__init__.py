@@ -1,8 +1,9 @@
-"""What people write who come from Python, JavaScript or SQL, and what it is here (decision 034).
+"""Recognizes syntax from Python, JavaScript or SQL and suggests the Soma form (decision 034).
 
-When a text is no program, its habits are looked for around the first error. One counts when its
-repair takes the parser further; the repaired text is asked for the next. So each mistake has one
-message, the advice is known to be accepted, and what is left are errors of their own.
+When parsing fails, candidate suggestions are collected around the first error. One is accepted if
+applying it lets the parser get further, and the search continues in the repaired text. Each mistake
+thus gets one diagnostic, the parser has accepted every suggestion, and any remaining errors are
+independent.
 """
 
 from __future__ import annotations
@@ -41,24 +42,24 @@ __all__ = [
     "steps_of",
 ]
 
-_ROUNDS = 60  # habits that are told apart in one file
-_CHARACTERS = 60_000  # parsed anew for them, in all, …
-_TEXTS = 8  # … and this many times the text
-_BACK = 40  # tokens before an error that may have caused it
-_WIDE = 300  # tokens in a line: nobody has written a longer one by hand
-_LARGE = 60_000  # characters: a larger text is asked for single words alone, to answer at once
+_ROUNDS = 60  # the maximum number of repairs per file
+_CHARACTERS = 60_000  # the search's reparsing budget, in characters
+_TEXTS = 8  # added to the budget, in multiples of the text's length
+_BACK = 40  # how many tokens before an error are searched for its cause
+_WIDE = 300  # tokens per line; longer lines are not handwritten and are skipped
+_LARGE = 60_000  # characters; larger texts get only the token-level rules, to stay fast
 _HOPELESS = frozenset(["E002", "E003", "E014", "E020", "E021"])
-_TOGETHER = 2  # habits that hide each other: neither repair alone leads further
+_TOGETHER = 2  # search depth, for mistakes where neither repair helps alone
 _TRIED = 4
 _RULES = (*FLOW, *UNPACKING, *CALLING, *LINES, suggest_c_style_for, *VALUES, *AFTER, *ITEMS)
 _LEXICAL = frozenset(["E001", "E002", "E003", "E004"])
 
 Attempt = Callable[[str], list[SyntaxProblem]]
-"""Parses a text up to its first syntax error: the problems found, the first first."""
+"""A function that parses a text up to its first syntax error and returns the problems in order."""
 
 
 class RepairedSource(NamedTuple):
-    """The habits of a text, in its own positions, and the text without them."""
+    """The suggestions for a text, at its original offsets, and the text with them applied."""
 
     suggestions: list[SyntaxProblem]
     repaired: TrackedText
@@ -70,12 +71,12 @@ class RepairedSource(NamedTuple):
 
     @property
     def origin(self) -> list[int]:
-        """For each position of the new text that of the old one."""
+        """The original offset for each offset in the repaired text."""
         return self.repaired.origin
 
 
 def repair_source(text: str, attempt: Attempt) -> RepairedSource:
-    """Finds the habits that keep a text from being a program, and repairs them."""
+    """Find and repair the foreign syntax that prevents `text` from parsing."""
     search = _RepairSearch(attempt, _CHARACTERS + _TEXTS * len(text))
     state = _RepairState(TrackedText.original(text), attempt(text))
     steps: list[RepairStep] = []
@@ -93,7 +94,7 @@ def repair_source(text: str, attempt: Attempt) -> RepairedSource:
 
 
 class _RepairSearch:
-    """Looks for the habits that explain an error. What it may parse for them is limited."""
+    """Searches for repairs that explain an error, within a budget of characters to reparse."""
 
     def __init__(self, attempt: Attempt, characters: int) -> None:
         self.attempt = attempt
@@ -102,7 +103,7 @@ class _RepairSearch:
     def find_repairs(
         self, state: _RepairState, rank: tuple[int, float], depth: int
     ) -> list[Suggestion]:
-        """The repairs, one if that is enough, after which the text gets beyond a rank."""
+        """Return up to `depth` repairs that raise the text above `rank`, preferring just one."""
         if state.problems[0].code in _HOPELESS:
             return []
         tried = []
@@ -122,7 +123,7 @@ class _RepairSearch:
 
 
 def foreign_syntax_at(text: str, position: int) -> SyntaxProblem | None:
-    """The habit behind a name that means nothing, in a text that is a program."""
+    """Return the foreign syntax that explains an unresolved name in a text that parses."""
     tokens = _tokens(text)
     for suggestion in (
         *suggest_comment(text, position),
@@ -150,14 +151,14 @@ def _tokens(text: str) -> ForeignTokens:
 
 
 class _RepairState(NamedTuple):
-    """A text on its way from habits to a program, with what is still wrong in it."""
+    """A partly repaired text and its remaining problems."""
 
     text: TrackedText
     problems: list[SyntaxProblem]
 
     @property
     def rank(self) -> tuple[int, float]:
-        """How far the text is from being a program: fewer unknown signs, a later first error."""
+        """The progress so far. Fewer lexical errors rank higher, then a later first error."""
         if not self.problems:
             return 1, 0.0
         unknown = sum(p.code in _LEXICAL for p in self.problems)
@@ -169,7 +170,7 @@ class _RepairState(NamedTuple):
 
 
 def _candidates(t: ForeignTokens, problem: SyntaxProblem) -> Iterator[Suggestion]:
-    """The habits around an error: in its line from the left, then in the lines above."""
+    """Yield suggestions near an error: on its line from left to right, then on earlier lines."""
     yield from suggest_comment(t.text, problem.start)
     if problem.code in _LEXICAL:
         index = t.scan.token_at(problem.start)
@@ -203,7 +204,7 @@ def _candidates(t: ForeignTokens, problem: SyntaxProblem) -> Iterator[Suggestion
 
 
 def _symbol_suggestions(t: ForeignTokens, problem: SyntaxProblem) -> Iterator[Suggestion]:
-    """What a line means that has signs of another language."""
+    """Yield suggestions for a line that contains characters that Soma does not use."""
     yield from suggest_sql(t.text, problem.start)
     yield from suggest_declaration(t.text, problem.start)
     decorates = t.text[problem.start] == "@" and _is_decorator(t, problem.start)
@@ -214,7 +215,7 @@ def _symbol_suggestions(t: ForeignTokens, problem: SyntaxProblem) -> Iterator[Su
 
 
 def _is_decorator(t: ForeignTokens, position: int) -> bool:
-    """Whether a line that begins with `@` stands before a declaration, not in a handler."""
+    """Return whether a line that starts with `@` precedes a declaration."""
     below = t.text[position:].partition("\n")[2].lstrip()
     return (
         re.match(

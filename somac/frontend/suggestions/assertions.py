@@ -1,4 +1,4 @@
-"""Tests as other languages have them: functions, and assertions with a text."""
+"""Suggestions for test functions and for assertions with a message."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _BEGINS = re.compile(
 
 
 def suggest_test(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`def test_add(): assert …`, `suggest_test("adds", () => { expect(…).toBe(…) })`"""
+    """Rewrite `def test_add(): assert …` or `test("adds", () => { … })` as a test cell."""
     found = _BEGINS.match(lines.text, lines.start(head))
     if found is None or lines.opener(head) >= 0:
         return None
@@ -26,7 +26,7 @@ def suggest_test(lines: BlockScanner, head: int) -> Suggestion | None:
         reader = ForeignParser(lines.text, place + (lines.word(place) == "assert"))
         made = ForeignTranslator(lines.text).free(reader.expression()).removeprefix("assert ")
         if reader.word == "=" or made in ("let", "const"):
-            return None  # a test has no variables
+            return None  # test cells have no variables
         rows.append(f"        assert {made}")
         place = lines.line_stop(reader.place - 1)
     name = "".join(word.title() for word in re.findall("[A-Za-z]+", found[1] or found[2]))
@@ -37,7 +37,7 @@ def suggest_test(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def suggest_assert_message(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`assert total() == 3, "why"` in a test"""
+    """Remove the message from `assert total() == 3, "why"` in a test."""
     if lines.word(head) != "assert" or lines.around(head) not in ("rules", "cell"):
         return None
     reader = ForeignParser(lines.text, head + 1)

@@ -1,4 +1,4 @@
-"""Blocks of other languages, whatever they are delimited by: braces, indentation, `do … end`."""
+"""Finds blocks in foreign syntax, delimited by braces, indentation or `do … end`."""
 
 from __future__ import annotations
 
@@ -32,17 +32,17 @@ AGAIN = frozenset(
 
 
 class ForeignBlock(NamedTuple):
-    """A block of a statement: what opens it, what is inside, and what comes behind."""
+    """The boundaries of a statement's block."""
 
-    opens: int  # the first character of `{`, `:`, `do`, or where the head ends
-    start: int  # the text inside
+    opens: int  # offset of `{`, `:` or `do`, or of the end of the header
+    start: int  # offsets of the contents
     end: int
-    closes: int  # behind `}` or `end`
-    place: int  # the token behind
+    closes: int  # offset after `}` or `end`
+    place: int  # index of the next token
 
 
 class BlockScanner:
-    """A text with its tokens, asked for blocks."""
+    """A tokenized foreign text, with queries for lines and blocks."""
 
     def __init__(self, text: str) -> None:
         self.text, self.tokens = text, tokenize_foreign(text)
@@ -57,17 +57,17 @@ class BlockScanner:
         return place >= len(self.tokens) or self.tokens[place].first
 
     def at(self, position: int) -> int:
-        """The token at a position, or the next one."""
+        """Return the index of the token at or after an offset."""
         return bisect_left(self.tokens, position, key=lambda token: token.end - 1)
 
     def margin(self, place: int) -> str:
-        """The blanks before the line of a token."""
+        """Return the indentation of a token's line."""
         start = self.text.rfind("\n", 0, self.start(place)) + 1
         found = re.match(r"[ \t]*", self.text[start:])
         return found[0] if found else ""
 
     def partner(self, place: int) -> int:
-        """The bracket that closes the one at a token."""
+        """Return the index of the bracket that closes the one at `place`."""
         depth = 0
         for k in range(place, len(self.tokens)):
             depth += (self.word(k) in ("(", "[", "{")) - (self.word(k) in (")", "]", "}"))
@@ -87,7 +87,7 @@ class BlockScanner:
         return place
 
     def opener(self, place: int) -> int:
-        """The brace of the block that a token stands in; -1 outside of all."""
+        """Return the index of the `{` that encloses a token, or -1 at the top level."""
         depth = 0
         for k in range(place - 1, -1, -1):
             depth += (self.word(k) == "}") - (self.word(k) == "{")
@@ -96,7 +96,7 @@ class BlockScanner:
         return -1
 
     def around(self, place: int) -> str:
-        """What the block is that a token stands in: `memory`, `cell`, `on` …"""
+        """Return the keyword of the block that encloses a token, such as `memory` or `on`."""
         begin = opener = self.opener(place)
         if opener < 0:
             return ""
@@ -108,7 +108,7 @@ class BlockScanner:
         return "record" if word == "cell" and self.word(begin + 1) == "type" else word
 
     def row(self, place: int) -> tuple[int, str]:
-        """The token behind a declaration, and its text, up to the end of its line."""
+        """Return the index after a one-line declaration, and the declaration's text."""
         stop = place + 1
         while not self.first(stop) and self.word(stop) not in ("}", ";"):
             stop = self.partner(stop) + 1 if self.word(stop) in ("(", "[", "{") else stop + 1
@@ -116,7 +116,7 @@ class BlockScanner:
         return stop, self.text[self.start(place) : self.tokens[stop - 1].end]
 
     def block(self, place: int, head: int) -> ForeignBlock:
-        """The block that begins at a token, of a statement that begins at another one."""
+        """Return the block that starts at token `place`, for the statement at token `head`."""
         word = self.word(place)
         if word == "{":
             close = self.partner(place)
@@ -131,7 +131,7 @@ class BlockScanner:
             self.start(place) if word in (":", "do", "then", "->") else self.tokens[place - 1].end
         )
         inner = place + (word in (":", "do", "then", "->"))
-        if not self.first(inner):  # all in one line
+        if not self.first(inner):  # a one-line block
             stop = inner
             while not self.first(stop) and self.word(stop) not in (*ENDS, *AGAIN):
                 stop = self.partner(stop) + 1 if self.word(stop) in ("(", "[", "{") else stop + 1
@@ -150,7 +150,7 @@ class BlockScanner:
         return self.text[block.start : block.end].strip().rstrip(";").rstrip()
 
     def last(self, place: int) -> bool:
-        """Whether a block ends at a token: what stands before it is its value."""
+        """Return whether a block ends at a token, making the preceding expression its value."""
         return self.word(place) in ("}", "", "end") or (
             self.first(place) and self.word(place) in ("def", "on", "fn")
         )
@@ -162,7 +162,7 @@ def make_suggestion(lines: BlockScanner, head: int, reason: str, *edits: Edit) -
 
 
 def reindent(text: str, margin: str) -> str:
-    """Lines of a block with another margin."""
+    """Indent all lines but the first with `margin` instead of their common indentation."""
     rows = text.split("\n")
     known = [len(r) - len(r.lstrip()) for r in rows[1:] if r.strip()]
     least = min(known, default=0)
@@ -172,7 +172,7 @@ def reindent(text: str, margin: str) -> str:
 
 
 def brace_edits(lines: BlockScanner, block: ForeignBlock, head: int) -> list[Edit]:
-    """Braces in the place of a colon and an indentation, or of `do … end`."""
+    """Return the edits that replace a colon and indentation, or `do … end`, with braces."""
     text = lines.text
     if text[block.opens] == "{":
         return []

@@ -1,4 +1,4 @@
-"""Statements with blocks: which rules are asked, and for which statement."""
+"""Dispatches foreign block statements to their suggestion rules, by keyword."""
 
 from __future__ import annotations
 
@@ -48,10 +48,10 @@ _RULES: dict[str, tuple[Rule, ...]] = {
 
 
 def suggest_block_statement(text: str, position: int) -> Iterator[Suggestion]:
-    """The statement with blocks that a place belongs to: the innermost that is otherwise here."""
+    """Yield suggestions for the foreign block statements around an offset, innermost first."""
     lines = BlockScanner(text)
     place = min(lines.at(position), len(lines.tokens) - 1)
-    place += lines.word(place) == "."  # a method is asked for at its dot
+    place += lines.word(place) == "."  # a method call is reported at its dot
     tried = 0
     for head in range(place, -1, -1):
         token = lines.tokens[head]

@@ -1,4 +1,4 @@
-"""Calls, operators and texts that are built otherwise elsewhere."""
+"""Suggestions for foreign call syntax and lambdas with several parameters."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .tokens import ForeignTokens, Suggestion
 
 
 def suggest_multi_param_lambda(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`let f = (x, y) => x + y`: a handler of its own."""
+    """Rewrite `let f = (x, y) => x + y` as a separate handler."""
     if t.word(i) != "let" or t.word(i + 2) != "=" or t.word(i + 3) != "(":
         return None
     close = t.partner.get(i + 3, -9)
@@ -27,7 +27,7 @@ def suggest_multi_param_lambda(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def suggest_call_parentheses(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`len xs`, `typeof x`"""
+    """Add the missing parentheses to a call such as `len xs` or `typeof x`."""
     word = t.word(i)
     name = CALLS.get(word, word if word in BUILTINS else "")
     if (
@@ -50,7 +50,7 @@ def suggest_call_parentheses(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def suggest_range(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`range(3)`"""
+    """Add the missing lower bound to `range(3)`."""
     if t.word(i) != "range" or t.word(i + 1) != "(" or len(t.items(i + 1)) != 1:
         return None
     reason = "numbers in a row are `range(from, to)`, without the last"

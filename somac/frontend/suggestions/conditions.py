@@ -1,4 +1,4 @@
-"""Conditions of other languages, before a block or behind a statement."""
+"""Suggestions for foreign conditionals, in block or postfix form."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _AFTER = "a condition stands before what it decides: `if c { … }`"
 
 
 def suggest_guard(lines: BlockScanner, head: int) -> Suggestion | None:
-    """Swift: `guard ok else { … }`"""
+    """Rewrite Swift's `guard ok else { … }` as a negated `if`."""
     reader = ForeignParser(lines.text, head + 1, closures=False)
     condition = reader.expression()
     reader.take("else")
@@ -29,7 +29,10 @@ def suggest_guard(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def suggest_if_let(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`if let Some(x) = f() {`, `if (x := f()) is not None:`, `guard let x = f() else {`"""
+    """Split a binding in a condition into a `let` and an `if`.
+
+    Examples: `if let Some(x) = f() {`, `if (x := f()) is not None:`, `guard let x = f() else {`.
+    """
     text, margin = lines.text, lines.margin(head)
     place = head + 1 + (lines.word(head + 1) == "(")
     if lines.word(place) in ("let", "var", "val"):
@@ -72,7 +75,7 @@ def suggest_if_let(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def suggest_conditional(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`if c … elsif d … else … end`, `unless c … end`, `until c do … end`, `if (c) return 1`"""
+    """Rewrite `if c … elsif d … end`, `unless c … end`, `until c do … end` or `if (c) return 1`."""
     text, word = lines.text, lines.word(head)
     if lines.word(head - 1) == "else" or (
         head and not lines.first(head) and lines.word(head - 1) in (")", '"')
@@ -123,7 +126,7 @@ def suggest_conditional(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def suggest_elvis(lines: BlockScanner, head: int) -> Suggestion | None:
-    """Kotlin: `let x = f() ?: return 1`"""
+    """Rewrite Kotlin's `let x = f() ?: return 1` as a `let` and an `if`."""
     sign = lines.word(head - 1)
     if sign not in ("?:", "??", "||", "or"):
         return None
@@ -146,7 +149,7 @@ def suggest_elvis(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def suggest_postfix_condition(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`return 1 if a > 1`, `raise "no" unless ok`: the condition behind its statement."""
+    """Rewrite a postfix condition, such as `return 1 if a > 1` or `raise "no" unless ok`."""
     begin = head
     while (
         begin

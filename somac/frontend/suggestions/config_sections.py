@@ -1,4 +1,4 @@
-"""Lifecycles and `scale`, written like JSON, like assignments or like a table."""
+"""Suggestions for `state` and `scale` sections written as JSON, assignments or tables."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _SEVERAL = re.compile(r"(\w+)\s*(?:->|:)\s*(?:\[([\w, ]+)\]|(\w+(?:\s*\|\s*\w+)+
 
 
 def suggest_setting(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`initial = "new"`, `"new" => "paid",`, `new: ["paid", "dropped"]`, `replicas = 3`"""
+    """Rewrite entries such as `"new" => "paid",`, `new: ["paid", "dropped"]` or `replicas = 3`."""
     around = lines.around(head)
     if around not in _REASONS or lines.word(head) == "}":
         return None

@@ -1,4 +1,4 @@
-"""Loops, conditions and blocks that begin or end otherwise elsewhere."""
+"""Suggestions for foreign loops, assertions and `global` declarations."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _AGAIN = "a loop is `while c { … }` or `for x in xs { … }`, and `break` leav
 
 
 def suggest_global(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`global x`, `nonlocal x`"""
+    """Remove `global x` or `nonlocal x`."""
     if t.word(i) not in ("global", "nonlocal") or not first_in_line(t, i) or not t.is_name(i + 1):
         return None
     reason = "variables belong to their handler, and what all handlers share is a slot of `memory`"
@@ -23,7 +23,7 @@ def suggest_global(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def suggest_c_style_for(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`for (let i = 3; i > 0; i--) { … }`: what `range` doesn't count"""
+    """Rewrite a loop that `range` cannot express, `for (let i = 3; i > 0; i--)`, as `while`."""
     found = _COUNTING.match(t.text, t.start(i)) if t.word(i) == "for" else None
     opener = next((k for k in range(i, t.line_stop(i)) if t.word(k) == "{"), -9)
     close = t.partner.get(opener)
@@ -38,7 +38,7 @@ def suggest_c_style_for(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def suggest_do_while(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`do { … } while (c)`"""
+    """Rewrite `do { … } while (c)` as `while true` with a `break`."""
     close = t.partner.get(i + 1, -9)
     if t.word(i) not in ("do", "repeat") or t.word(close + 1) not in ("while", "until"):
         return None
@@ -50,7 +50,7 @@ def suggest_do_while(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def suggest_require(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`assert a > 1, "why"` in a handler"""
+    """Rewrite `assert a > 1, "why"` in a handler as `require`."""
     if t.word(i) != "assert" or not first_in_line(t, i):
         return None
     comma = t.clause_stop(i + 1, frozenset([","]))
@@ -62,7 +62,7 @@ def suggest_require(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def _bare(t: ForeignTokens, first: int, stop: int) -> str:
-    """A condition without the parentheses around it."""
+    """Return the text of a condition without its enclosing parentheses."""
     around = t.word(first) == "(" and t.partner.get(first) == stop - 1
     return t.source(first + around, stop - around)
 

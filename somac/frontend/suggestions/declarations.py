@@ -1,4 +1,4 @@
-"""Declarations of other languages: slots, functions, records, and what holds them."""
+"""Suggestions for foreign declarations: fields, functions, records, classes and imports."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ _ENUMERATION = re.compile(r"(?:\w+ )*enum\s+(\w+)\s*(?=\{)|class\s+(\w+)\([^()]*
 
 
 def suggest_declaration(text: str, position: int) -> Iterator[Suggestion]:
-    """What is declared at a place, or around it, in the way of another language."""
+    """Yield suggestions for the foreign declarations at or around an offset."""
     lines = BlockScanner(text)
     if not lines.tokens:
         return
@@ -97,7 +97,7 @@ def suggest_declaration(text: str, position: int) -> Iterator[Suggestion]:
 
 
 def suggest_import(text: str, position: int) -> Iterator[Suggestion]:
-    """`import math` in a handler, where it reads as two names."""
+    """Yield a suggestion for `import math` in a handler, where it parses as two names."""
     lines = BlockScanner(text)
     head = lines.line_start(min(lines.at(position), len(lines.tokens) - 1))
     with suppress(ForeignParseError):
@@ -106,7 +106,7 @@ def suggest_import(text: str, position: int) -> Iterator[Suggestion]:
 
 
 def _heads(lines: BlockScanner, place: int, here: bool) -> Iterator[int]:
-    """The beginnings of declarations: in the line of a place, then in those above."""
+    """Yield possible declaration starts on a token's line and, unless `here`, on earlier lines."""
     begin = lines.line_start(place)
     heads = (
         k
@@ -117,7 +117,7 @@ def _heads(lines: BlockScanner, place: int, here: bool) -> Iterator[int]:
 
 
 def _module_statement(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`import json`, `export default Shop`, `app.listen(3000)` outside of all cells"""
+    """Remove a top-level `import json`, `export default Shop` or `app.listen(3000)`."""
     word = lines.word(head)
     stop, row = lines.row(head)
     own = re.fullmatch(r'use\s+(?:"[^"]*"|[\w:./]+)', row) and not re.match(
@@ -139,7 +139,7 @@ def _module_statement(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def _docstring(lines: BlockScanner, head: int) -> Suggestion | None:
-    """A text that describes a file or a cell."""
+    """Rewrite the docstring of a file or cell as `//` comments."""
     token = lines.tokens[head]
     if token.word[:3] not in ('"""', "'''") or lines.around(head) not in ("", "cell"):
         return None
@@ -151,7 +151,7 @@ def _docstring(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def _interval(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`setInterval(() => sweep(), 5000)` in a cell"""
+    """Rewrite `setInterval(() => sweep(), 5000)` in a cell as `every`."""
     if lines.word(head) != "setInterval" or lines.around(head) != "cell":
         return None
     call = ForeignParser(lines.text, head).expression()
@@ -166,7 +166,7 @@ def _interval(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def _alias(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`type Id = string`, `type Status = "open" | "closed"`"""
+    """Inline a type alias such as `type Id = string` or `type Status = "open" | "closed"`."""
     _, row = lines.row(head)
     found = re.fullmatch(r"(?:export\s+)?type\s+(\w+)\s*=\s*([^{]+)", row)
     if found is None or lines.opener(head) >= 0:
@@ -179,7 +179,7 @@ def _alias(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def _enumeration(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`enum Color { Red, Green = 2 }`, `class Color(Enum): RED = 1`"""
+    """Rewrite `enum Color { Red, Green = 2 }` or `class Color(Enum): RED = 1` as variants."""
     start = lines.start(head)
     found = _ENUMERATION.match(lines.text, start)
     if found is None:
@@ -201,7 +201,11 @@ def _enumeration(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def _function(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`def total(items, rate=2):`, `async Task<int> Total(int x) {`, `func total(n int) int {`"""
+    """Rewrite a function declaration as a handler.
+
+    Examples: `def total(items, rate=2):`, `async Task<int> Total(int x) {`, `func total(n int) int
+    {`.
+    """
     text, place = lines.text, head
     while lines.word(place) in BEFORE and lines.word(place + 1) != "(":
         place += 1
@@ -269,7 +273,7 @@ def _function(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def _retry_annotation(lines: BlockScanner, opener: int) -> Suggestion | None:
-    """`on charge(id: String) [outside, retry(3)]`: that belongs to each call that is stored."""
+    """Remove job options from a handler's annotations, as in `[outside, retry(3)]`."""
     first, last = lines.tokens[opener], lines.tokens[lines.partner(opener)]
     properties = parts_of(lines.text[first.end : last.start])
     kept = [one.strip() for one in properties if not _OF_STORED_CALLS.match(one)]
@@ -283,7 +287,7 @@ def _retry_annotation(lines: BlockScanner, opener: int) -> Suggestion | None:
 def _hoist_function(
     lines: BlockScanner, head: int, after: int, edits: list[Edit]
 ) -> Suggestion | None:
-    """A function inside of a handler: it stands beside that."""
+    """Move a function nested in a handler to the level of the cell."""
     outer = lines.opener(head)
     while not lines.first(outer):
         outer -= 1
@@ -310,7 +314,7 @@ def _reason(lines: BlockScanner, place: int, parameters: str, made: str) -> str:
 
 
 def _bare_function(lines: BlockScanner, head: int, place: int) -> Suggestion | None:
-    """`def total` and `on total {`, without parentheses."""
+    """Rewrite a function without a parameter list, such as `def total` or `on total {`."""
     name = lines.tokens[place + 1]
     opens = lines.first(place + 2) or lines.word(place + 2) in ("{", ":")
     if lines.word(place) not in ("def", "on") or name.kind != "name" or not opens:
@@ -323,8 +327,7 @@ def _bare_function(lines: BlockScanner, head: int, place: int) -> Suggestion | N
 
 
 def _result(lines: BlockScanner, place: int) -> tuple[int, str]:
-    """The token that begins the block of a function, and what stands before it here: the type of
-    its result, and its properties."""
+    """Return the token that starts a function's body, and its result type and annotations."""
     first = place
     marked = lines.word(place) in ("->", ":") and not lines.first(place + 1)
     place += marked
@@ -350,7 +353,7 @@ def _result(lines: BlockScanner, place: int) -> tuple[int, str]:
 
 
 def _parameters(text: str, go: bool) -> list[str]:
-    """The parameters of a function, each with a type."""
+    """Translate a parameter list, giving each parameter a type."""
     made: list[str] = []
     parts = parts_of(text)
     for number, part in enumerate(parts):
@@ -379,7 +382,7 @@ def _parameters(text: str, go: bool) -> list[str]:
 
 
 def _braces(lines: BlockScanner, place: int, head: int) -> list[Edit]:
-    """What a block needs to stand in braces."""
+    """Return the edits that enclose a function body in braces."""
     word = lines.word(place)
     if word == "{":
         return []
@@ -402,7 +405,7 @@ def _braces(lines: BlockScanner, place: int, head: int) -> list[Edit]:
 
 
 def _named_function(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`const total = (a, b) => a + b` among the handlers of a cell"""
+    """Rewrite `const total = (a, b) => a + b` in a cell body as a handler."""
     place = head + (lines.word(head) in ("const", "let", "var", "val"))
     if lines.around(head) not in ("cell", "class") or lines.word(place + 1) not in ("=", ":"):
         return None
@@ -440,7 +443,11 @@ def _named_function(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def _record(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`@dataclass class X: …`, `type X struct { … }`, `interface X { … }`, `data class X(…)`"""
+    """Rewrite a record declaration as a `cell type`.
+
+    Examples: `@dataclass class X: …`, `type X struct { … }`, `interface X { … }`, `data class
+    X(…)`.
+    """
     text, place, marks = lines.text, head, ""
     while (
         lines.word(place) in ("@", "#")
@@ -496,7 +503,7 @@ def _record(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def _rows(inner: str) -> list[str]:
-    """The fields of a record, by lines or by commas."""
+    """Split a record body into fields, at newlines or at commas."""
     lines = [row.strip() for row in re.split(r"[\n;]", inner)]
     rows = [row for row in lines if row and not row.startswith(("#", "//", "@"))]
     if len(rows) == 1:
@@ -507,7 +514,7 @@ def _rows(inner: str) -> list[str]:
 
 
 def _fields(rows: list[str], go: bool) -> list[str]:
-    """Fields as they are written here; none when one of them is none."""
+    """Translate field declarations. Return an empty list if any row is not a field."""
     made = []
     for row in rows:
         found = parse_declaration(row, go=go)
@@ -521,7 +528,7 @@ def _fields(rows: list[str], go: bool) -> list[str]:
 
 
 def _class_declaration(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`public class Shop extends Base {`, `contract Shop is Owned {`, `defmodule Shop do`"""
+    """Rewrite `class Shop extends Base {`, `contract Shop {` or `defmodule Shop do` as a cell."""
     place = head
     while lines.word(place) in BEFORE or lines.word(place)[:1] == "@":
         place = lines.line_stop(place) if lines.word(place)[:1] == "@" else place + 1

@@ -1,4 +1,4 @@
-"""What a text declares: its names keep their meaning whatever other languages mean by them."""
+"""Finds the names that a source declares, so that they are not mistaken for foreign builtins."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _KINDS = {"String": "text", "List": "list", "Map": "map", "Int": "number", "Floa
 
 
 class DeclaredNames:
-    """What a text declares: whatever it declares keeps its meaning."""
+    """The functions, slots, cells and records of a text, found without parsing it."""
 
     def __init__(self, text: str) -> None:
         self.text = text
@@ -27,14 +27,14 @@ class DeclaredNames:
         }
 
     def may_hold_bool(self, slot: str) -> bool:
-        """Whether the values of a slot may be truth values."""
+        """Return whether a slot's values may be Bools."""
         return (
             re.search(rf"\b{slot}\s*:\s*Map<[^>]*\b(?:Int|Float|String|Map|List|Bytes)>", self.text)
             is None
         )
 
     def declared(self, name: str, before: int) -> str | None:
-        """What stands behind the last `name:` or `name =` above a place."""
+        """Return the separator and text after the last `name:` or `name =` before an offset."""
         found = None
         for match in re.finditer(
             rf"(?<![\w.\"]){re.escape(name)}\s*(:|=(?![=>])|:=|\bin\b)\s*", self.text[:before]
@@ -47,7 +47,7 @@ class DeclaredNames:
         return found
 
     def kind(self, name: str, before: int) -> str:
-        """`text`, `list`, `map` or `number`, as far as the text says so."""
+        """Guess a variable's type: `text`, `list`, `map`, `number`, or "" if it is unknown."""
         found = self.declared(name, before)
         if found is None:
             return ""

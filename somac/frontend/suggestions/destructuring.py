@@ -1,4 +1,4 @@
-"""Several values at once: `x, y = …`, `{a, b} = m`."""
+"""Suggestions for destructuring and chained assignment."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _ONE = "a variable takes one value: `let x = …`, then `let y = …`"
 
 
 def suggest_destructuring(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`x, y = 1, 2`, `let [a, b] = xs`, `(a, b) = f()`, `const {a, b} = m`"""
+    """Split `x, y = 1, 2`, `let [a, b] = xs` or `const {a, b} = m` into single assignments."""
     if not first_in_line(t, i) or t.word(i) == "}":
         return None
     declares = t.word(i) in BINDERS or t.word(i) == "let"
@@ -57,7 +57,7 @@ def suggest_destructuring(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def suggest_chained_assignment(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`let x = y = 3`, and `let x` without a value"""
+    """Split `let x = y = 3`, or add the missing initializer to `let x`."""
     if t.word(i) != "let" or not t.is_name(i + 1):
         return None
     if t.word(i + 2) != "=" and t.lines[i + 2 : i + 3] != [t.lines[i]]:
@@ -72,7 +72,7 @@ def suggest_chained_assignment(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def _parts(t: ForeignTokens, first: int, stop: int) -> list[str]:
-    """The values between the commas outside of brackets."""
+    """Split a token range at its top-level commas."""
     found = []
     while first < stop:
         last = t.clause_stop(first, frozenset([","]))
@@ -82,7 +82,7 @@ def _parts(t: ForeignTokens, first: int, stop: int) -> list[str]:
 
 
 def _bound(t: ForeignTokens, name: str, before: int) -> bool:
-    """Whether a variable or a parameter of that name stands above."""
+    """Return whether a variable or parameter of this name is declared before a token."""
     return any(
         t.word(k) == name and (t.word(k - 1) == "let" or t.word(k + 1) == ":")
         for k in range(before)

@@ -1,4 +1,4 @@
-"""A text on its way from habits to a program: where each character comes from."""
+"""Tracks where each character of a text came from while repairs are applied to it."""
 
 from __future__ import annotations
 
@@ -10,24 +10,24 @@ from typing import NamedTuple
 from ..text_edits import Edit
 
 _PIECES = re.compile(r"\w+|\s+|.", re.DOTALL)
-_ALIGNED = 3000  # characters of an edit in which what stays the same is looked for
+_ALIGNED = 3000  # longer edits are not diffed against the text that they replace
 WRITTEN = -1
 
 
 class TrackedText(NamedTuple):
-    """A text, for each position that of the original, and for each character who put it there."""
+    """An edited text, with each offset's original offset and each character's author."""
 
     text: str
     origin: list[int]
     author: list[int]
-    """The number of a repair, or `WRITTEN` for what the person has written."""
+    """The number of the repair that inserted each character, or `WRITTEN` for the user's own."""
 
     @classmethod
     def original(cls, text: str) -> TrackedText:
         return cls(text, list(range(len(text) + 1)), [WRITTEN] * len(text))
 
     def changed(self, edits: Iterable[Edit], author: int) -> TrackedText:
-        """The text after a repair."""
+        """Return the text with `edits` applied, attributing them to the repair `author`."""
         text, origin, authors, position = [], list[int](), list[int](), 0
         for edit in sorted(edits, key=lambda e: (e.start, e.end)):
             text += [self.text[position : edit.start], edit.text]
@@ -42,7 +42,7 @@ class TrackedText(NamedTuple):
         )
 
     def _aligned(self, edit: Edit) -> list[int]:
-        """Where the text of an edit comes from: words that stay keep their places."""
+        """Return the original offsets for an edit's new text. Unchanged words keep theirs."""
         start = self.origin[edit.start]
         if (
             not edit.text
@@ -61,12 +61,12 @@ class TrackedText(NamedTuple):
         return found
 
     def authors(self, edit: Edit) -> set[int]:
-        """The repairs whose text an edit changes."""
+        """Return the earlier repairs whose text an edit modifies."""
         if edit.start < edit.end:
             return set(self.author[edit.start : edit.end]) - {WRITTEN}
         around = set(self.author[max(edit.start - 1, 0) : edit.start + 1])
         return around - {WRITTEN} if len(around) == 1 and edit.start else set()
 
     def place(self, edit: Edit) -> tuple[int, int]:
-        """What an edit changes of the original."""
+        """Return the range of the original text that an edit covers."""
         return self.origin[edit.start], max(self.origin[edit.end], self.origin[edit.start])

@@ -1,4 +1,4 @@
-"""How tightly expressions hold together, and what there is to say about foreign ones."""
+"""Precedence levels and explanation messages for the translation of foreign expressions."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from typing import NamedTuple
 from .keywords import WORDS
 
 PIPE, OR, AND, ELSE, COMPARE, SUM, PRODUCT, PREFIX, ATOM = 0, 2, 3, 4, 5, 8, 9, 10, 12
-OPEN = -1  # an `if` or a function: it reaches as far as it can
+OPEN = -1  # an `if` or a lambda, which extends as far right as possible
 
 Made = tuple[str, int]
-"""The text of an expression, and how tightly it holds together."""
+"""The text of a translated expression and its precedence."""
 
 REASONS = {
     "||": "logical or is written `||`",
@@ -41,7 +41,7 @@ SMALL = {REASONS[key] for key in ("||", "&&", "==", "!=", "not")} | {
 
 
 class SuggestionReason(NamedTuple):
-    """What was not as it is here, and where."""
+    """The explanation of one foreign construct, with its offsets."""
 
     start: int
     end: int
@@ -49,9 +49,9 @@ class SuggestionReason(NamedTuple):
 
     @property
     def small(self) -> bool:
-        """Whether it is about one word or sign, not about how an expression is built."""
+        """Whether it concerns a single token rather than the structure of an expression."""
         return self.text in SMALL
 
 
 class Untranslatable(Exception):
-    """The language has nothing that does the same."""
+    """The construct has no equivalent in Soma."""

@@ -12,19 +12,19 @@ from typing import NamedTuple
 from .keywords import TYPES
 from .lexer import ForeignToken, tokenize_foreign
 
-CHOICE = 1  # how tightly `c ? a : b` holds together
+CHOICE = 1  # the precedence of `c ? a : b`
 CLOSES = {"(": ")", "[": "]", "{": "}"}
 
 _GOES_ON = frozenset([".", "?.", "&.", "|>", "||", "&&", "??", "?:", "?", "or", "and"])
-"""Begin a line and continue the one above; in brackets everything does."""
+"""Tokens that continue the previous line when they start one. Inside brackets, all tokens do."""
 
 
 class ForeignParseError(Exception):
-    """What stands there is no expression that several languages have."""
+    """The input is not an expression in the syntax that common languages share."""
 
 
 class ForeignNode(NamedTuple):
-    """A part of an expression. `word` is its name or sign, `names` are those that it binds."""
+    """A node of a foreign expression. `word` is its name or operator, `names` what it binds."""
 
     kind: str
     start: int
@@ -68,8 +68,8 @@ class ForeignParser:
 
     def __init__(self, text: str, place: int, *, closures: bool = True) -> None:
         self.text, self.tokens, self.place = text, tokenize_foreign(text), place
-        self.depth = 0  # of round and square brackets, in which line ends mean nothing
-        self.closures = closures  # whether a brace may begin a function
+        self.depth = 0  # open parentheses and brackets, inside which newlines are ignored
+        self.closures = closures  # whether a brace may start a trailing closure
 
     @property
     def token(self) -> ForeignToken:
@@ -89,7 +89,7 @@ class ForeignParser:
 
     @property
     def last(self) -> int:
-        """Where the token before the next one ends."""
+        """The end offset of the last consumed token."""
         return self.tokens[self.place - 1].end if self.place else 0
 
     def take(self, *words: str) -> ForeignToken:
@@ -100,14 +100,14 @@ class ForeignParser:
         return token
 
     def has(self, *words: str) -> bool:
-        """Takes the next token if it is one of these."""
+        """Consume the next token if it is one of `words`, and return whether it was."""
         if self.word in words and self.token.kind != "end":
             self.place += 1
             return True
         return False
 
     def goes_on(self) -> bool:
-        """Whether the next token may continue the expression."""
+        """Return whether the next token may continue the expression."""
         return not self.token.first or self.depth > 0 or self.word in _GOES_ON
 
     # --- operators ---
@@ -148,7 +148,7 @@ class ForeignParser:
         return ForeignNode("op", left.start, right.end, sign, (left, right))
 
     def between(self, item: ForeignNode) -> ForeignNode:
-        """SQL: `n between 3 and 5`"""
+        """Parse SQL's `n between 3 and 5`."""
         self.take()
         low = self.expression(6)
         self.take("and", "AND")
@@ -157,7 +157,7 @@ class ForeignParser:
         return ForeignNode("op", item.start, high.end, "in", (item, span))
 
     def choice(self, condition: ForeignNode) -> ForeignNode:
-        """`c ? a : b`"""
+        """Parse the ternary operator, `c ? a : b`."""
         self.take("?")
         yes = self.expression(CHOICE)
         if self.token.kind == "symbol":  # `a ? b :c`
@@ -167,7 +167,7 @@ class ForeignParser:
         return ForeignNode("choice", condition.start, no.end, "?", (condition, yes, no))
 
     def conditional_after(self, yes: ForeignNode) -> ForeignNode | None:
-        """`a if c else b`"""
+        """Parse Python's `a if c else b`, or backtrack and return None."""
         place = self.place
         self.take("if")
         try:
@@ -199,7 +199,7 @@ class ForeignParser:
             return ForeignNode("skipped", start, inner.end, word, (inner,))
         return self.postfix()
 
-    # --- values ---
+    # --- postfix and primary expressions ----------------------------------------------------------
 
     def postfix(self) -> ForeignNode:
         value = self.primary()
@@ -226,7 +226,7 @@ class ForeignParser:
         return value
 
     def is_postfix_operator(self) -> bool:
-        """Whether a sign belongs to the value before it: `m.name!`, `x!!.y`, `f()?`"""
+        """Return whether the next token is a postfix operator, as in `m.name!`, `x!!.y`, `f()?`."""
         following = self.ahead()
         behind = self.word != "!" and following.word in (".", ")", ",")
         return behind or following.start != self.token.end
@@ -279,7 +279,7 @@ class ForeignParser:
         return self.listed(")")
 
     def listed(self, close: str) -> tuple[ForeignNode, ...]:
-        """What stands between commas, up to a bracket."""
+        """Parse comma-separated items up to and including the closing bracket."""
         self.depth += 1
         closures, self.closures = self.closures, True
         found = []
@@ -292,7 +292,7 @@ class ForeignParser:
         return tuple(found)
 
     def item(self) -> ForeignNode:
-        """An argument or an item: also `name=value`, `name: value`, `*xs`, `x for x in xs`."""
+        """Parse an argument or item, including `name=value`, `*xs` and `x for x in xs`."""
         start = self.token.start
         sign = self.word
         if sign in ("*", "**", "...", "..") or (
@@ -316,7 +316,7 @@ class ForeignParser:
         return value
 
     def comprehension(self, value: ForeignNode) -> ForeignNode:
-        """`x * 2 for x in xs if x > 1`"""
+        """Parse the rest of a comprehension such as `x * 2 for x in xs if x > 1`."""
         self.has("async")
         self.take("for")
         names = self.names()
@@ -332,7 +332,7 @@ class ForeignParser:
         )
 
     def names(self, *, typed: bool = False) -> tuple[str, ...]:
-        """`x`, `k, v`, `(k, v)`, `[k, v]`, `{ id, name }`"""
+        """Parse a binding pattern: `x`, `k, v`, `(k, v)`, `[k, v]` or `{ id, name }`."""
         closer = CLOSES.get(self.word, "")
         fields = self.word == "{"
         if closer:
@@ -385,7 +385,7 @@ class ForeignParser:
         return self.named()
 
     def named(self) -> ForeignNode:
-        """`x`, `f(x)`, `Item { price: 3 }`"""
+        """Parse an expression that starts with a name: `x`, `f(x)` or `Item { price: 3 }`."""
         token = self.take()
         touches = self.token.start == self.last
         if self.word == "::" and self.ahead().word == "<":
@@ -431,7 +431,7 @@ class ForeignParser:
         return ForeignNode("tuple" if inner else "unit", start, self.last, "", inner)
 
     def braces(self) -> ForeignNode:
-        """`{"a": 1, b: 2, ...m}`, `{1, 2}`, `%{a: 1}`"""
+        """Parse a map or set literal: `{"a": 1, b: 2, ...m}`, `{1, 2}` or `%{a: 1}`."""
         start = self.token.start
         self.has("%")
         self.take("{")
@@ -466,7 +466,7 @@ class ForeignParser:
         return self.expression(CHOICE + 1)
 
     def construct(self) -> ForeignNode:
-        """`if c { … } else { … }` and its like, as it stands."""
+        """Consume an `if`, `match` or `try` expression, to be kept verbatim."""
         start, word = self.token.start, self.take().word
         closures, self.closures = self.closures, False
         if word != "try":
@@ -480,7 +480,7 @@ class ForeignParser:
         return ForeignNode("raw", start, self.last, word)
 
     def cases(self) -> ForeignNode:
-        """SQL: `CASE WHEN c THEN a ELSE b END`"""
+        """Parse SQL's `CASE WHEN c THEN a ELSE b END`."""
         start, arms = self.take().start, []
         subject = None if self.word.lower() == "when" else self.named()
         while self.has("when", "WHEN"):
@@ -497,7 +497,7 @@ class ForeignParser:
         return value
 
     def skip_block(self) -> None:
-        """Skips a block."""
+        """Consume a block in braces."""
         self.take("{")
         depth = 1
         while depth:
@@ -507,7 +507,11 @@ class ForeignParser:
     # --- anonymous functions ---
 
     def function(self) -> ForeignNode | None:
-        """`x => …`, `(x, y) => …`, `lambda x: …`, `|x| …`, `fn x -> … end`, `function (x) { … }`"""
+        """Parse an anonymous function, or return None if none starts here.
+
+        The forms are `x => …`, `(x, y) => …`, `lambda x: …`, `|x| …`, `fn x -> … end` and `function
+        (x) { … }`.
+        """
         start, word, place = self.token.start, self.word, self.place
         try:
             if word == "lambda":
@@ -536,7 +540,8 @@ class ForeignParser:
             if word == "&" and self.ahead().kind == "number":
                 self.take()
                 return ForeignNode("name", start, self.token.end, f"&{self.take().word}")
-            arrows = ("=>", "->") if self.depth else ("=>",)  # outside of brackets it is a `match`
+            # outside brackets, `->` is a match arm
+            arrows = ("=>", "->") if self.depth else ("=>",)
             if self.token.kind == "name" and self.ahead().word in arrows:
                 name = self.take().word
                 self.take()
@@ -551,7 +556,7 @@ class ForeignParser:
         return None
 
     def arrow_follows(self) -> bool:
-        """Whether an arrow follows the bracket that begins here."""
+        """Return whether an arrow follows the bracketed group that starts here."""
         depth, place = 0, self.place
         while place < len(self.tokens):
             word = self.tokens[place].word
@@ -587,7 +592,7 @@ class ForeignParser:
         return ForeignNode("function", start, self.last, "", (body,), names)
 
     def closure(self) -> ForeignNode | None:
-        """A function behind a call: `{ |x| … }`, `{ x -> … }`, `{ it … }`, `do |x| … end`"""
+        """Parse a trailing closure: `{ |x| … }`, `{ x -> … }`, `{ it … }` or `do |x| … end`."""
         start, word = self.token.start, self.word
         if not (self.closures or self.depth) or self.token.first or word not in ("{", "do"):
             return None
@@ -611,7 +616,7 @@ class ForeignParser:
         return ForeignNode("function", start, self.last, "", (body,), names)
 
     def body(self, close: str) -> ForeignNode:
-        """What a function gives: a single expression, or statements as they stand."""
+        """Parse a function body as a single expression, or else as verbatim statements."""
         start, place, before = self.token.start, self.place, (self.depth, self.closures)
         self.depth, self.closures = 0, True
         try:

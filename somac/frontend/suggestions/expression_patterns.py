@@ -1,4 +1,4 @@
-"""Habits inside expressions. Each function looks at one token and says what it must have meant."""
+"""Token-level suggestions for expressions. Each rule matches at the token with index `i`."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _ASSIGNING = frozenset(["=", "+=", "-=", "*=", "/="])
 
 
 def suggest_indexing(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`xs[0]`, `stock[id] = n`, `del m[k]`"""
+    """Rewrite subscripts such as `xs[0]`, `stock[id] = n` and `del m[k]` as calls."""
     if t.word(i) != "[" or not t.glued(i) or i not in t.partner:
         return None
     if not (t.is_name(i - 1) or t.word(i - 1) in CLOSERS):
@@ -59,7 +59,7 @@ def suggest_indexing(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def suggest_return(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`return` without a value, or with several"""
+    """Fix a `return` with no value or with several."""
     if t.word(i) != "return":
         return None
     comma = t.clause_stop(i + 1, frozenset([","]))
@@ -75,7 +75,7 @@ def suggest_return(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def suggest_condition_parentheses(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`if colour == Red {`, `while True {`"""
+    """Fix a capitalized name before a block, as in `if colour == Red {` or `while True {`."""
     if not (t.is_name(i) and t.word(i)[0].isupper() and t.word(i + 1) == "{"):
         return None
     asks = {"if", "while", "match", "for"} & set(t.words[t.line_start(i) : i])
@@ -90,14 +90,14 @@ def suggest_condition_parentheses(t: ForeignTokens, i: int) -> Suggestion | None
 
 
 def suggest_else_if(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`} elif n > 1 {`"""
+    """Rewrite `elif`, `elsif` or `elseif` as `else if`."""
     if t.word(i) not in ("elif", "elsif", "elseif") or t.word(i - 1) != "}":
         return None
     return t.suggestion(i, i + 1, WORDS["elif"].reason, t.replace(i, i + 1, "else if"))
 
 
 def suggest_duration(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`every 5 minutes`, `after 2 days`, `ttl(30 s)`"""
+    """Rewrite a duration such as `5 minutes`, `2 days` or `30 s` as one token."""
     unit = _UNITS.get(t.word(i)) or _UNITS.get(t.word(i).removesuffix("s"))
     if unit is None or t.kind(i - 1) != "number" or t.lines[i] != t.lines[i - 1]:
         return None
@@ -106,14 +106,14 @@ def suggest_duration(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def suggest_leading_zero(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`.5`"""
+    """Add the missing zero to `.5`."""
     if t.word(i) != "." or t.kind(i + 1) != "number" or t.kind(i - 1) != "op":
         return None
     return t.suggestion(i, i + 2, "a number begins with a digit: `0.5`", t.insert(i, "0"))
 
 
 def suggest_integer_division(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`print(n // 2)`: the comment takes the rest of its line away."""
+    """Rewrite `n // 2` as `idiv` where the resulting comment hides the rest of the line."""
     found = _DIVIDED.match(t.text, t.end(i))
     if found is None or (t.kind(i) == "op" and t.word(i) not in CLOSERS):
         return None

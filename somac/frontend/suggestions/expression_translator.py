@@ -1,4 +1,4 @@
-"""Translates an expression of another language, as `expression_parser.py` reads it, to Soma."""
+"""Translates a foreign expression, as parsed by `expression_parser.py`, to Soma."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ from .library_equivalents import (
 from .type_names import parse_declaration, parts_of
 
 Named = tuple[str, int, str]
-"""The same with the template that it was made of."""
+"""A translated expression's text and precedence, and the template that produced it."""
 
 _GIVES = {
     **dict.fromkeys(
@@ -115,7 +115,7 @@ _GIVES = {
     ),
     **dict.fromkeys(["groupby", "with", "without", "merge"], "map"),
 }
-"""What functions and methods give."""
+"""The result types of foreign functions and methods."""
 
 _GIVES_TEXTS = frozenset(["split", "lines", "words", "splitlines", "chars", "keys"])
 _GETTER = re.compile(r"get([A-Z])(\w*)")
@@ -167,10 +167,12 @@ _PROPERTIES = {
         ]
     ),
 }
-"""What others read like a field. A text may be the JSON of a map, with any other field."""
+"""Methods that other languages call without parentheses. The set for strings is small, because a
+string may be the JSON of a map with arbitrary fields.
+"""
 
 _TAKEN = frozenset(name for name, _ in table(CHANGES)) - {"push", "append", "add", "sort"}
-"""What takes something out: a slot of a List only grows."""
+"""Methods that remove items, which an append-only List slot does not support."""
 
 _COMPARES = frozenset(["localecompare", "compareto", "cmp", "compare"])
 _PAIRED = frozenset(["eachwithindex", "withindex", "entries", "items", "enumerate", "iter"])
@@ -179,15 +181,18 @@ _IS_LIST = re.compile(r"\.(?:keys|values|items)(?:\(\))?\Z")
 
 
 class ForeignTranslator:
-    """`write` returns the Soma text of a node and its precedence; `reasons` collects the foreign
-    constructs that were found."""
+    """Translates `ForeignNode` trees to Soma.
+
+    `write` returns the text of a node and its precedence. `reasons` collects the foreign constructs
+    that were found.
+    """
 
     def __init__(self, text: str) -> None:
         self.text, self.names = text, declared_names(text)
         self.reasons: list[SuggestionReason] = []
-        self.above = 0  # where in the program a text begins whose holes are read
-        self.texts: set[str] = set()  # parameters of functions that go through texts
-        self.bound: dict[str, str] = {}  # parameters of functions, as they are read here
+        self.above = 0  # offset in the program of the string being interpolated
+        self.texts: set[str] = set()  # lambda parameters known to be strings
+        self.bound: dict[str, str] = {}  # the Soma expression for each bound name
 
     def note(self, node: ForeignNode, reason: str, place: tuple[int, int] | None = None) -> None:
         start, end = place or (node.start, node.end)
@@ -197,24 +202,24 @@ class ForeignTranslator:
         return self.text[node.start : node.end]
 
     def at(self, node: ForeignNode, level: int) -> str:
-        """The text of a node where it must hold together so tightly."""
+        """Translate a node, parenthesized if its precedence is lower than `level`."""
         text, own = self.write(node)
         return f"({text})" if own < level else text
 
     def free(self, node: ForeignNode) -> str:
-        """The text of a node where anything may stand."""
+        """Translate a node for a position that needs no parentheses."""
         return self.write(node)[0]
 
     def write(self, node: ForeignNode) -> Made:
         known = len(self.reasons)
         writes = getattr(self, f"_{node.kind}", None)
-        if writes is None:  # what stands only inside of something else
+        if writes is None:  # valid only as part of another node
             raise Untranslatable(node.kind)
         text, level = writes(node)
         if len(self.reasons) == known and without_whitespace(text) == without_whitespace(
             self.source(node)
         ):
-            text = self.source(node)  # as it was laid out
+            text = self.source(node)  # keep the original formatting
         return text, level
 
     def known(self, name: str, place: int) -> bool:
@@ -225,7 +230,7 @@ class ForeignTranslator:
         )
 
     def kind(self, node: ForeignNode) -> str:
-        """What a value is, as far as the text tells."""
+        """Guess the type of a value from the source text. Return "" if it is unknown."""
         if node.kind == "name":
             if node.word in self.texts:
                 return "text"
@@ -265,18 +270,18 @@ class ForeignTranslator:
         return ""
 
     def listed(self, node: ForeignNode) -> bool:
-        """Whether a slot holds a List, not a Map."""
+        """Return whether a slot holds a List rather than a Map."""
         return self.names.slots.get(node.word) in ("List", "Set")
 
     def opened(self, node: ForeignNode, of_map: str = "") -> ForeignNode:
-        """What is in a slot: a slot is no value. That of a Map may stay as it is."""
+        """Replace a slot, which is not a value, with its `.list` or, for a Map, `.{of_map}`."""
         if self.kind(node) != "slot" or node.kind != "name":
             return node
         inside = "list" if self.listed(node) else of_map
         return node._replace(word=f"{node.word}.{inside}") if inside else node
 
     def is_string_list(self, node: ForeignNode) -> bool:
-        """Whether a list is one of texts."""
+        """Return whether an expression is known to yield a list of strings."""
         return node.kind in ("method", "call") and normalize_name(node.word) in _GIVES_TEXTS
 
     # --- names, collections and anonymous functions ---
@@ -312,7 +317,7 @@ class ForeignTranslator:
             return plain_number, ATOM
 
     def _pattern(self, node: ForeignNode) -> Made:
-        """`/ /g`: one that says no more than a text."""
+        """Translate a regex literal that matches a fixed string, such as `/ /g`, to that string."""
         if not re.fullmatch(r"(?:[\w @:,;=_-]|\\[.+*?()/-]|\\s\+?)+", node.word):
             raise Untranslatable("a pattern")
         self.note(node, "there are no patterns outside of [native]: write a text")
@@ -441,7 +446,7 @@ class ForeignTranslator:
         return text, PIPE if " |> " in text else ATOM
 
     def map_comprehension(self, node: ForeignNode) -> Made:
-        """`{k: v * 2 for k, v in m.items()}`"""
+        """Translate a dict comprehension, `{k: v * 2 for k, v in m.items()}`."""
         value, source, *tests = node.parts
         self.note(node, "a map is made of a list with `reduce` and `with`")
         before = dict(self.bound)
@@ -455,7 +460,7 @@ class ForeignTranslator:
         return f"{text} |> reduce(map(), s => {step})", PIPE
 
     def over(self, source: ForeignNode, names: Sequence[str]) -> tuple[str, str]:
-        """What is gone through and the variable for it; other names are bound to parts of it."""
+        """Return the iterable and the loop variable, and bind other `names` to its parts."""
         if self.is_string_list(source):
             self.texts.update(names[:1])
         if len(names) == 1 and names[0][0] != ".":
@@ -578,7 +583,7 @@ class ForeignTranslator:
         return self.holes(re.split(holes, inner), quotes)
 
     def holes(self, parts: list[str], quotes: int = 1) -> Made:
-        """A text of plain parts and, between them, expressions."""
+        """Build a string from `parts`, which alternates between literal text and expressions."""
         written = []
         for number, part in enumerate(parts):
             if number % 2 == 0:
@@ -593,7 +598,7 @@ class ForeignTranslator:
         return '"' + "".join(f"{{{w}}}" if n % 2 else w for n, w in enumerate(written)) + '"', ATOM
 
     def hole(self, part: str) -> str:
-        """An expression in a text, with what some languages put behind it: `x:.2f`, `x!r`."""
+        """Translate an interpolation, including a format specifier as in `x:.2f` or `x!r`."""
         found = re.fullmatch(r"(.*?)(?:![rsa])?(?::([^:?\"']*))?=?", part, re.DOTALL)
         inner, form = (found[1], found[2]) if found and "?" not in part else (part, None)
         writer = type(self)(inner)
@@ -605,7 +610,7 @@ class ForeignTranslator:
         return format_number(text if level >= PREFIX or not form else f"({text})", form or "")
 
     def filled(self, text: ForeignNode, values: Sequence[ForeignNode], node: ForeignNode) -> Made:
-        """`"%s is %d" % (a, b)`, `format!("{} is {}", a, b)`: the values in their places."""
+        """Translate `"%s is %d" % (a, b)` or `format!("{} is {}", a, b)` to interpolation."""
         self.note(node, "filled")
         named = {v.word: v.parts[0] for v in values if v.kind == "named"}
         plain_values = [v for v in values if v.kind != "named"]
@@ -639,7 +644,7 @@ class ForeignTranslator:
         return " + ".join(pieces), SUM
 
     def concatenation(self, node: ForeignNode) -> Made:
-        """`"a" + 1` fails; a name is left as it is, since it may hold a text."""
+        """Translate `"a" + 1`, converting numbers. Variables may be strings and are unchanged."""
         left, right = node.parts
         texts = []
         for number, side in enumerate((left, right)):
@@ -743,7 +748,7 @@ class ForeignTranslator:
         return self.overloaded_operator(node) or self.operation(node)
 
     def overloaded_operator(self, node: ForeignNode) -> Made | None:
-        """Operators that mean something else beside a text, a list or a type."""
+        """Translate an operator that has a special meaning for strings, lists or types."""
         (left, right), word = node.parts, node.word
         if word in ("=~", "matches"):
             return self.regex_test(right, left, node)
@@ -775,7 +780,7 @@ class ForeignTranslator:
         return None
 
     def type_test(self, value: ForeignNode, types: ForeignNode, node: ForeignNode) -> Made:
-        """`isinstance(v, (int, float))`, `typeof v === "number"`"""
+        """Translate `isinstance(v, (int, float))` or `typeof v === "number"`."""
         self.note(node, "the type of a value is `type_of(v)`")
         names = []
         for one in types.parts if types.kind == "tuple" else (types,):
@@ -788,13 +793,13 @@ class ForeignTranslator:
         return f"{asked} == {listed}", COMPARE
 
     def sql_like(self, pattern: ForeignNode, value: ForeignNode, node: ForeignNode) -> Made:
-        """SQL: `name LIKE 'A%'`"""
+        """Translate SQL's `name LIKE 'A%'`."""
         inner = pattern.word[1:-1]
         word = "^" * (inner[:1] != "%") + re.escape(inner.strip("%")) + "$" * (inner[-1:] != "%")
         return self.regex_test(pattern._replace(word=word.replace("\\ ", " ")), value, node)
 
     def regex_test(self, pattern: ForeignNode, value: ForeignNode, node: ForeignNode) -> Made:
-        """A regular expression that says no more than `starts_with` and its like."""
+        """Translate a regex test that reduces to `starts_with`, `ends_with`, `contains` or `==`."""
         word = pattern.word.strip("\"'") if pattern.kind == "text" else pattern.word
         found = re.fullmatch(
             r"(\^|\\A)?((?:[\w @:,_-]|\\[.+*?()/-])+)(\$|\\z|\\Z)?", word.lstrip("r\"'")
@@ -839,7 +844,7 @@ class ForeignTranslator:
         first, known = self.at(left, loose), len(self.reasons)
         second = self.at(right, level + 1)
         if sign != node.word and second == "()":
-            del self.reasons[known:]  # `is None`, `=== null`: one mistake
+            del self.reasons[known:]  # report `is None` or `=== null` as one mistake
         return f"{first} {sign} {second}", level
 
     def membership_test(self, item: ForeignNode, where: ForeignNode) -> str:
@@ -967,7 +972,7 @@ class ForeignTranslator:
     def special(
         self, node: ForeignNode, target: ForeignNode, arguments: Sequence[ForeignNode]
     ) -> Made | None:
-        """Methods that no template describes."""
+        """Translate the methods that no template covers, or return None."""
         name, place = normalize_name(node.word), (target.end, node.end)
         if target.word == "status" and name in ("json", "send") and len(target.parts) == 2:
             self.note(node, "an answer with a status is `response(404, body)`")
@@ -1033,7 +1038,7 @@ class ForeignTranslator:
         return None
 
     def method(self, node: ForeignNode, parts: Sequence[ForeignNode]) -> Made | None:
-        """A method by what its value is: None for those that are the same here."""
+        """Translate a method call by its receiver's type. Return None if nothing changes."""
         target, *arguments = parts
         kind, name = self.kind(target), normalize_name(node.word)
         if self.is_string_list(target):
@@ -1098,7 +1103,7 @@ class ForeignTranslator:
     def with_pair(
         self, node: ForeignNode, target: ForeignNode, arguments: Sequence[ForeignNode]
     ) -> Made | None:
-        """Methods that take a function of two values."""
+        """Translate a method call that takes a lambda with two parameters."""
         function = next((a for a in arguments if a.kind == "function" and len(a.names) == 2), None)
         if function is None or any(name[0] == "." for name in function.names):
             return None
@@ -1165,7 +1170,7 @@ class ForeignTranslator:
         return None
 
     def sorted_by(self, node: ForeignNode, target: ForeignNode, function: ForeignNode) -> Made:
-        """`(a, b) => b.price - a.price`"""
+        """Translate a sort with a comparator such as `(a, b) => b.price - a.price`."""
         two, body = function.names[1], function.parts[0]
         if not (body.word in ("-", "<=>", "<", ">") or normalize_name(body.word) in _COMPARES):
             raise Untranslatable("an order")
@@ -1184,7 +1189,7 @@ class ForeignTranslator:
         return self.by_key(target, key, down, "sort")
 
     def by_key(self, items: ForeignNode, key: ForeignNode, down: bool, word: str) -> Made:
-        """A list in the order of what a function gives, or its `min` or `max` by that."""
+        """Translate a sort, `min` or `max` with a key function."""
         key = self.as_function(key)
         if key.kind == "function" and key.parts[0].word == "-" and key.parts[0].kind == "prefix":
             key, down = key._replace(parts=key.parts[0].parts), not down
@@ -1193,7 +1198,7 @@ class ForeignTranslator:
         computed = field is None or field in ("len", "length")
         if computed and (key.kind != "function" or len(key.names) != 1):
             raise Untranslatable("an order")
-        if computed:  # rows are ordered by fields alone, so the key becomes one
+        if computed:  # `sort_by` takes only a field, so store the key in one
             name, _, value = self.lambda_of(key, key.names[0], {}).partition(" => ")
             whole, field = f'{whole} |> map({name} => map("by", {value}, "item", {name}))', "by"
         if word in ("min", "max"):
@@ -1207,7 +1212,7 @@ class ForeignTranslator:
         return node.kind == "name" and known and not self.known(node.word, node.start)
 
     def as_function(self, node: ForeignNode) -> ForeignNode:
-        """A function that is named where others take one, `map(str, xs)`, as `x => str(x)`."""
+        """Wrap a function passed by name, as in `map(str, xs)`, in a lambda: `x => str(x)`."""
         if not self.is_function(node):
             return node
         self.note(node, "a function is no value: write `x => f(x)`")
@@ -1226,7 +1231,7 @@ class ForeignTranslator:
         return None
 
     def made(self, template: str, parts: Sequence[ForeignNode]) -> Made | None:
-        """A template with its values; None if an argument is not of the kind that it takes."""
+        """Instantiate a template. Return None if an argument does not have the required form."""
         known = len(self.reasons)
         pieces, position = [], 0
         for found in ARGUMENT.finditer(template):
@@ -1278,7 +1283,7 @@ class ForeignTranslator:
         return _ADDED.sub(lambda m: str(int(m[1]) + int(m[2])), text), precedence_of(template)
 
     def field_read(self, node: ForeignNode) -> str | None:
-        """The field that a function reads and nothing else."""
+        """Return the field that a key function selects, or None if it does anything else."""
         if node.kind == "getter":
             return node.word
         if node.kind == "field" and node.parts[0].word[:1].isupper():  # Java: `Item::getPrice`
@@ -1308,7 +1313,7 @@ class ForeignTranslator:
     # --- functions ---
 
     def of_module(self, node: ForeignNode, arguments: Sequence[ForeignNode]) -> Made | None:
-        """`json.dumps(x)`, `Math.max(a, b)`, `Enum.map(xs, f)`"""
+        """Translate a qualified call: `json.dumps(x)`, `Math.max(a, b)` or `Enum.map(xs, f)`."""
         path = path_of(node)
         if not path or (
             self.known(path[0], node.start)
@@ -1362,7 +1367,7 @@ class ForeignTranslator:
         return None
 
     def counted(self, node: ForeignNode, count: ForeignNode, function: ForeignNode) -> Made:
-        """`Array.from({ length: n }, (_, i) => i * 2)`"""
+        """Translate `Array.from({ length: n }, (_, i) => i * 2)`."""
         self.note(node, "range")
         step = self.lambda_of(function, function.names[1] if function.names[1:] else "_i", {})
         return f"range(0, {self.free(count)}) |> map({step})", PIPE
@@ -1423,7 +1428,7 @@ class ForeignTranslator:
         return f"{word}({', '.join(map(self.given, arguments))})", ATOM
 
     def in_order(self, handler: str, arguments: Sequence[ForeignNode]) -> list[str]:
-        """Arguments with names in the order of the parameters, with defaults for those between."""
+        """Convert named arguments to positional ones, filling gaps with their defaults."""
         head = re.search(rf"\bon\s+{handler}\s*\(([^()]*)\)", self.text)
         known = [parse_declaration(part) for part in parts_of(head[1] if head else "")]
         named = {a.word: self.free(a) for a in arguments if a.kind == "named"}
@@ -1434,7 +1439,7 @@ class ForeignTranslator:
         return made if not named else [*map(self.free, arguments)]
 
     def given(self, node: ForeignNode) -> str:
-        """An argument. A slot is no value: what is in it is one."""
+        """Translate an argument, replacing a slot with its contents."""
         if node.kind != "name" or node.word in self.bound or self.kind(node) != "slot":
             return self.free(node)
         self.note(node, f"a slot is no value: write `{node.word}.values`, `{node.word}.get(key)` …")
@@ -1454,7 +1459,7 @@ class ForeignTranslator:
         return f"{node.word} {{ {', '.join(made)} }}", ATOM
 
     def called(self, node: ForeignNode) -> Made | None:
-        """A function that other languages have, or that takes other arguments there."""
+        """Translate a call to a foreign function, or to a builtin with foreign arguments."""
         word, arguments = node.word, node.parts
         name, first = normalize_name(word), arguments[0] if arguments else None
         if word.endswith("!") and name in ("format", "println", "print", "eprintln", "eprint"):
@@ -1503,7 +1508,7 @@ class ForeignTranslator:
         return text, level
 
     def special_function(self, node: ForeignNode, arguments: Sequence[ForeignNode]) -> Made | None:
-        """Functions that no template describes."""
+        """Translate the functions that no template covers, or return None."""
         word = node.word
         if word in ("map", "filter") and len(arguments) == 2 and self.is_function(arguments[0]):
             arguments = (self.as_function(arguments[0]), arguments[1])
@@ -1556,7 +1561,7 @@ class ForeignTranslator:
         return None
 
     def library_call(self, node: ForeignNode) -> Made | None:
-        """`timedelta(days=3)`, `defaultdict(int)`, `parseInt(text, 10)`"""
+        """Translate `timedelta(days=3)`, `defaultdict(int)` or `parseInt(text, 10)`."""
         word, arguments = node.word, node.parts
         if word == "timedelta" and all(a.word in _UNITS for a in arguments):
             self.note(node, "a duration is a number of milliseconds with a unit: `3d`, `10min`")
@@ -1575,7 +1580,7 @@ class ForeignTranslator:
         return None
 
     def set_timeout_call(self, node: ForeignNode, done: ForeignNode, delay: ForeignNode) -> Made:
-        """`setTimeout(() => remind(id), 1000)`"""
+        """Translate `setTimeout(() => remind(id), 1000)` to `later` or `sleep`."""
         if done.kind == "call" and done.word in self.names.functions:
             self.note(node, "a handler is called after a while by `later f(x) [in 5s]`")
             return f"later {self.free(done)} [in {self.free(delay)}]", ATOM
@@ -1583,7 +1588,7 @@ class ForeignTranslator:
         return f"sleep({self.free(delay)})  {self.free(done)}", ATOM
 
     def stepped_range(self, node: ForeignNode) -> Made:
-        """`range(0, 10, 2)`"""
+        """Translate a range with a step, `range(0, 10, 2)`."""
         first, last, step = map(self.free, node.parts)
         self.note(node, "`range` counts by ones: leave out what is between with `filter`")
         if step == "-1":
@@ -1594,7 +1599,7 @@ class ForeignTranslator:
     def next_of(
         self, inner: ForeignNode, default: Sequence[ForeignNode], node: ForeignNode
     ) -> Made | None:
-        """`next((x for x in xs if x > 1), None)`"""
+        """Translate `next((x for x in xs if x > 1), None)` to `find`."""
         if inner.kind != "comprehension" or len(inner.parts) != 3 or len(inner.names) != 1:
             return None
         value, source, test = inner.parts
@@ -1606,7 +1611,7 @@ class ForeignTranslator:
         return (text, PIPE) if other == "()" else (f"({text}) ?? {other}", ELSE)
 
     def ordered(self, node: ForeignNode) -> Made | None:
-        """`sorted(xs, key=lambda x: x["price"], reverse=True)`"""
+        """Translate `sorted(xs, key=lambda x: x["price"], reverse=True)` and similar calls."""
         items = node.parts[0]
         options = {a.word: a.parts[0] for a in node.parts[1:] if a.kind == "named"}
         down = "reverse" in options and self.source(options["reverse"]) in ("True", "true")
@@ -1622,7 +1627,7 @@ class ForeignTranslator:
             return f"sort({keys}{order})", ATOM
         if key is None:
             return f"sort({self.free(items)}{order})", ATOM
-        if self.source(key) == f"{self.source(items)}.get":  # the keys by their values
+        if self.source(key) == f"{self.source(items)}.get":  # sort the keys by their values
             whole = self.at(items, ATOM)
             pairs = f'{keys} |> map(k => map("key", k, "value", {whole}.get(k)))'
             if node.word in ("min", "max"):
@@ -1631,7 +1636,7 @@ class ForeignTranslator:
         return self.by_key(items, key, down, node.word)
 
     def piped(self, left: ForeignNode, right: ForeignNode) -> Made:
-        """`xs |> f(a)`: on the right as it is, or what another language has there."""
+        """Translate `xs |> f(a)`, where `f` may be a foreign function."""
         path = path_of(right)
         arguments = right.parts[1:] if right.kind == "method" else right.parts
         if len(path) > 1 and right.kind == "method":
@@ -1672,8 +1677,10 @@ class ForeignTranslator:
 
 
 def path_of(node: ForeignNode) -> list[str]:
-    """`["os", "environ", "get"]` for `os.environ.get`: names alone, also through calls without
-    arguments such as `datetime.now().isoformat`."""
+    """Return the names in a dotted path: `["os", "environ", "get"]` for `os.environ.get`.
+
+    The path may pass through calls without arguments, as in `datetime.now().isoformat`.
+    """
     if node.kind == "name":
         return [node.word]
     if node.kind == "call" and not node.parts:
@@ -1689,7 +1696,7 @@ def path_of(node: ForeignNode) -> list[str]:
 
 
 def getter_field(name: str) -> str:
-    """The field that a method of Java reads: `price` for `getPrice`."""
+    """Return the field that a Java getter reads: `price` for `getPrice`."""
     found = _GETTER.fullmatch(name)
     return f"{found[1].lower()}{found[2]}" if found else name
 
@@ -1699,13 +1706,13 @@ def without_whitespace(text: str) -> str:
 
 
 def escaped(text: str) -> str:
-    """What stands between other quotes, between double ones."""
+    """Re-escape the contents of a foreign string literal for double quotes."""
     text = text.replace("\\'", "'").replace("\\`", "`").replace("{{", "{").replace("}}", "}")
     return re.sub(r'(?<!\\)"', '\\"', text).replace("\n", "\\n")
 
 
 def interpolatable(text: str) -> str | None:
-    """An expression that may stand in a hole of a text."""
+    """Return `text` if it can be used in an interpolation, otherwise None."""
     return None if re.search(r'["{}:;]', text) else text
 
 
