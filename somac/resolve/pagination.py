@@ -1,9 +1,8 @@
-"""Readers of a slot that want only its first or last entries.
+"""Detection of slot reads that need only the first or last entries.
 
-They are `jobs.keys |> nth(0)`, `events.list |> bottom(20)`, `orders.keys |> filter(k => k > after)
-|> top(100)` and their like.
-
-What takes a part of a list goes on taking it; the slot only gives no more than that.
+Examples are `jobs.keys |> nth(0)`, `events.list |> bottom(20)` and `orders.keys |> filter(k => k >
+after) |> top(100)`. The call that truncates the list still runs; the slot just returns no more than
+it needs.
 """
 
 from __future__ import annotations
@@ -23,8 +22,11 @@ _ENDS = frozenset({"first", "last"})
 
 
 class PagedRead(Frozen):
-    """`read` stands where so many entries are enough: the first ones (after a key), or the last.
-    Without `most` it is one."""
+    """A `read` that needs only `most` entries, or one if `most` is None.
+
+    These are the last entries if `last` is set, or else the first, optionally after the key
+    `after`.
+    """
 
     slot: FoundSlot
     read: n.Node
@@ -34,7 +36,7 @@ class PagedRead(Frozen):
 
 
 def paged_reads(resolution: Resolution, body: Body) -> Iterator[PagedRead]:
-    """Those of one body."""
+    """Yield the paged reads in a body."""
     if body.native:
         return
     finder = _PagedReadFinder(resolution, body)
@@ -55,7 +57,7 @@ def paged_reads(resolution: Resolution, body: Body) -> Iterator[PagedRead]:
 
 
 class _PagedReadFinder:
-    """Questions about one body."""
+    """Finder of the paged reads in one body."""
 
     def __init__(self, resolution: Resolution, body: Body) -> None:
         self.resolution = resolution
@@ -66,7 +68,7 @@ class _PagedReadFinder:
         return isinstance(self.resolution.call(self.body, node, name, args), BuiltinCall)
 
     def part(self, rows: n.Expr, most: n.Int | n.Name | None, last: bool) -> Iterator[PagedRead]:
-        """What gives the rows of which so many are taken, if it is a slot."""
+        """Yield a paged read if `rows` comes from a slot, possibly reversed or filtered by key."""
         parts = pipe_parts(rows) if isinstance(rows, n.Pipe) else None
         if isinstance(rows, n.Call):
             parts = rows, rows.name, rows.args
@@ -88,7 +90,7 @@ class _PagedReadFinder:
             yield PagedRead(slot, rows, most, last, after)
 
     def _after(self, test: n.Expr) -> n.Name | n.Str | None:
-        """The `after` of `k => k > after`."""
+        """Return the `after` operand of `k => k > after`."""
         if not isinstance(test, n.Lambda) or not isinstance(test.body, n.Binary):
             return None
         left, op, right = test.body.left, test.body.op, test.body.right

@@ -1,4 +1,4 @@
-"""Where the modules are that handlers in Python name (decision 026). They are read, never run."""
+"""Lookup of the modules that Python handlers name (decision 026). They are read, never run."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _CACHE = "__pycache__"
 
 
 def python_calls(program: Program) -> Iterator[tuple[n.Handler, n.PythonCall]]:
-    """The handlers of a program that are functions of Python."""
+    """Yield the handlers that are implemented by Python functions, with their calls."""
     for cell in program.all_cells:
         for handler in handlers_of(cell).values():
             call = python_of(handler)
@@ -25,26 +25,25 @@ def python_calls(program: Program) -> Iterator[tuple[n.Handler, n.PythonCall]]:
 
 
 def folder_of(program: Program) -> Path:
-    """The folder of the main file, which holds the program's own modules."""
+    """Return the directory of the main file, which holds the program's own modules."""
     return Path(program.source.path).resolve().parent
 
 
 def own_file(folder: Path, name: str) -> Path | None:
-    """The file of a module in this folder, None if it is none of the program's own."""
+    """Return the file of the module `name` in `folder`, or None if it is not there."""
     base = folder.joinpath(*name.split("."))
     files = (base / "__init__.py", base.with_name(f"{base.name}.py"))
     return next((file for file in files if file.is_file()), None)
 
 
 class FoundModule(NamedTuple):
-    """A module; `file` is None where there is nothing to read, as with one written in C."""
+    """A located module. `file` is None if it has no Python source, as with a C extension."""
 
     file: Path | None
 
 
 def find_module(folder: Path, name: str) -> FoundModule | None:
-    """A module of the program, or else one that is installed here; None when there is neither.
-    A parent is looked into, and not imported."""
+    """Find a module of the program, or else an installed one, without importing its parents."""
     own = own_file(folder, name)
     if own is not None or name in sys.builtin_module_names:
         return FoundModule(own)
@@ -60,8 +59,11 @@ def find_module(folder: Path, name: str) -> FoundModule | None:
 
 
 def own_files(program: Program) -> tuple[Path, ...]:
-    """The files that a package needs: the modules that handlers name, and what these import from
-    the same folder. Of a package in it, everything."""
+    """Return the Python files to include in a generated package.
+
+    These are the modules that handlers name and, transitively, their imports from the same
+    directory. A Python package is included in full.
+    """
     folder = folder_of(program)
     queue = [call.module for _, call in python_calls(program)]
     seen: set[str] = set()
@@ -78,7 +80,7 @@ def own_files(program: Program) -> tuple[Path, ...]:
 
 
 def _files(folder: Path, top: str) -> Iterator[Path]:
-    """The file of a module, or those of a package. Links that lead out are left behind."""
+    """Yield the files of a module or package. Package files linked from outside are skipped."""
     single = folder / f"{top}.py"
     if single.is_file():
         yield single
@@ -89,7 +91,7 @@ def _files(folder: Path, top: str) -> Iterator[Path]:
 
 
 def _imported(file: Path) -> Iterator[str]:
-    """The modules that a file imports by their whole names."""
+    """Yield the modules that a file imports by absolute name."""
     try:
         nodes = list(ast.walk(ast.parse(file.read_bytes())))
     except (SyntaxError, ValueError):

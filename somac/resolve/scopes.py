@@ -1,7 +1,7 @@
-"""Which variable each name of a handler means (core §3.6 with mend 4).
+"""Lexical scoping: the variable that each name in a body refers to.
 
-`let` and pattern bindings belong to their block; `x = e` on an unknown name makes a variable of the
-whole handler; a lambda assigns to copies of its own.
+`let` and pattern bindings are scoped to their block. `x = e` on an unknown name creates a variable
+scoped to the whole handler. A lambda assigns to its own copies of outer variables.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from .call_syntax import pipe_parts
 
 @dataclass(eq=False, repr=False)
 class Var:
-    """A local variable. `loops` are the loops around its declaration."""
+    """A local variable. `loops` are the loops that enclose its declaration."""
 
     name: str
     origin: str  # "param", "let", "assigned", "for", "pattern", "lambda" or "copy"
@@ -30,41 +30,41 @@ class Var:
 
 @dataclass(eq=False, repr=False)
 class FunctionScope:
-    """The body of a handler, or that of a lambda, with the variables that it owns."""
+    """The scope of a handler or lambda, with the variables that it owns."""
 
     parent: FunctionScope | None = None
     variables: list[Var] = field(default_factory=list)
-    captures: list[Var] = field(default_factory=list)  # read here, owned further out
+    captures: list[Var] = field(default_factory=list)  # outer variables that it reads
     copies: dict[Var, Var] = field(default_factory=dict)  # outer variable → own copy
 
 
 @dataclass(eq=False, repr=False)
 class Scopes:
-    """The result: `variables` maps id(node) to what the node reads, writes or calls.
+    """The resolved scopes of a body. All keys are node ids.
 
-    `literal_holes` are the holes of strings that stay text, by their ids: each with the node in it
-    that means nothing here, or itself where strings have no holes at all. `piped` are the calls
-    that a pipe gives one argument more than is written in them.
+    `variables` maps a node to the variable that it reads, writes or calls. `literal_holes` maps
+    each interpolation that stays literal text to its first unresolved node, or to itself in a
+    `[native]` handler. `piped` holds the calls that receive an extra argument from a pipe.
     """
 
     function: FunctionScope
     variables: dict[int, Var] = field(default_factory=dict)
-    functions: dict[int, FunctionScope] = field(default_factory=dict)  # of lambdas
-    loops: dict[int, tuple[int, ...]] = field(default_factory=dict)  # around reads and writes
-    order: dict[int, int] = field(default_factory=dict)  # of reads and writes
+    functions: dict[int, FunctionScope] = field(default_factory=dict)  # scopes of lambdas
+    loops: dict[int, tuple[int, ...]] = field(default_factory=dict)  # loops around each use
+    order: dict[int, int] = field(default_factory=dict)  # source order of reads and writes
     literal_holes: dict[int, n.Node] = field(default_factory=dict)
     piped: set[int] = field(default_factory=set)
 
     def var(self, node: n.Node) -> Var | None:
-        """The variable that a node reads, writes or calls; None when it is about something else."""
+        """Return the variable that `node` reads, writes or calls, if any."""
         return self.variables.get(id(node))
 
     def runs(self, node: n.Node) -> bool:
-        """Whether what is below a node can run: a hole that stays text is no program."""
+        """Return whether the node's children can run. Those of a literal interpolation cannot."""
         return id(node) not in self.literal_holes
 
     def parts(self, node: n.Str) -> tuple[str | n.Hole, ...]:
-        """The pieces of a string: of its holes those that are evaluated; the others are text."""
+        """Return a string's parts, with unevaluated interpolations turned back into text."""
         return tuple(
             (
                 f"{{{part.text}}}"
@@ -82,20 +82,20 @@ class Scopes:
 
 
 class NameEnvironment(Protocol):
-    """What names mean that are no variables."""
+    """Lookup of the names that are not variables."""
 
     def resolves_name(self, name: str, before_dot: bool) -> bool:
-        """Whether a name has a meaning, on its own or before a dot."""
+        """Return whether a name is defined, on its own or before a dot."""
 
     def resolves_call(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
-        """Whether there is something to call, even in a string; `node` carries the name."""
+        """Return whether a call in an interpolation resolves. `node` is the callee node."""
 
     def calls_variable(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> bool:
-        """Whether a call means the variable of that name, which there is."""
+        """Return whether a call refers to the existing variable of that name."""
 
 
 class ScopeResolver:
-    """Walks one body in source order. `native` ones have strings without holes (core §6)."""
+    """Resolver of one body, in source order. A `native` body has no string interpolation."""
 
     def __init__(self, around: NameEnvironment, native: bool = False) -> None:
         self.around = around
@@ -104,13 +104,12 @@ class ScopeResolver:
         self.scopes = Scopes(self.function)
         self.blocks: list[tuple[FunctionScope, dict[str, Var]]] = [(self.function, {})]
         self.loops: list[int] = []
-        self.ground = self.blocks[0][1]  # where `x = e` makes a variable of the whole handler
+        self.ground = self.blocks[0][1]  # where `x = e` creates handler-wide variables
         self.pending: list[tuple[n.Node, str, FunctionScope, dict[str, Var]]] = []
         self.assigned: set[str] = set()
 
     def resolve(self, params: Iterable[str], nodes: Sequence[n.Node]) -> Scopes:
-        """The scopes of a body that begins with these variables; `nodes` are all of it, its root
-        first."""
+        """Return the scopes of a body with these parameters. `nodes` is its tree, root first."""
         body = nodes[0]
         for name in params:
             self._declare(name, "param").writes += 1
@@ -128,7 +127,7 @@ class ScopeResolver:
                 self._read(node, self._capture(var, function), function)
         return self.scopes
 
-    # --- variables ---
+    # --- Variables --------------------------------------------------------------------------------
 
     def _lookup(self, name: str) -> Var | None:
         for _, names in reversed(self.blocks):
@@ -137,7 +136,7 @@ class ScopeResolver:
         return None
 
     def _capture(self, var: Var, function: FunctionScope) -> Var:
-        """The variable, or the copy of it that an enclosing lambda works on."""
+        """Return `var`, or the copy of it that an enclosing lambda uses."""
         inner: FunctionScope | None = function
         while inner is not None and inner is not var.function:
             if var in inner.copies:
@@ -178,7 +177,7 @@ class ScopeResolver:
         self._visit(node.value)
         var = self._lookup(node.name)
         if var is None and node.op != "=" and node.name not in self.assigned:
-            return  # it is bound nowhere: `x += 1` fails as a read of x does
+            return  # The name is never bound, so `x += 1` fails as reading `x` does.
         if var is None:
             var = Var(node.name, "assigned", self.function)
             self.function.variables.append(var)
@@ -200,7 +199,7 @@ class ScopeResolver:
     def _base_names(self) -> dict[str, Var]:
         return next(names for function, names in self.blocks if function is self.function)
 
-    # --- the walk ---
+    # --- Tree traversal ---------------------------------------------------------------------------
 
     def _visit(self, node: n.Node) -> None:
         visitor = _VISITORS.get(type(node))
@@ -244,8 +243,10 @@ class ScopeResolver:
         self._callee(callee, name, args)
 
     def _callee(self, node: n.Node, name: str, args: tuple[n.Expr, ...]) -> None:
-        """What is called: a variable only where no function has its name, so that `let max = …`
-        leaves `max(a, b)` what it was."""
+        """Resolve a callee to a variable only if no function has its name.
+
+        `let max = …` therefore does not change the meaning of `max(a, b)`.
+        """
         var = self._lookup(name)
         if var is not None and self.around.calls_variable(node, name, args):
             self._read(node, var)
@@ -262,8 +263,10 @@ class ScopeResolver:
                     self.scopes.literal_holes[id(part)] = stranger
 
     def _first_unresolved(self, node: n.Node, bound: frozenset[str]) -> n.Node | None:
-        """The first node in a hole whose name means nothing here (mend 2); `bound` are the names
-        that the hole itself binds."""
+        """Return the first node in an interpolation whose name is undefined.
+
+        `bound` holds the names that the interpolation itself binds.
+        """
         below: Iterable[n.Node] = children(node)
         if isinstance(node, n.Name):
             return None if self._is_known(node.name, bound) else node
@@ -323,8 +326,11 @@ class ScopeResolver:
             self._rest(node.rest)
 
     def _rest(self, node: n.Lambda) -> None:
-        """What follows an `each` goes on with the handler's variables, in a function of its own: of
-        those that it assigns it has copies from the start, for a loop may read before it writes."""
+        """Resolve the continuation of an `each`, a separate function over the handler's variables.
+
+        The variables that it assigns are copied on entry, because a loop may read one before
+        writing it.
+        """
         outer, ground = self.function, self.ground
         self.function = self.scopes.functions[id(node)] = FunctionScope(parent=outer)
         self.ground = {}
@@ -365,7 +371,7 @@ class ScopeResolver:
 
 
 def _binds(node: n.Node) -> frozenset[str]:
-    """The names that an expression binds for itself."""
+    """Return the names that an expression binds internally."""
     found = set()
     for inner in walk(node):
         if isinstance(inner, n.Lambda):

@@ -1,4 +1,4 @@
-"""The verifier: what a program's lifecycles, handlers and declarations prove (reference §5)."""
+"""The static verifier for a program's state machines, handlers and declarations."""
 
 from .verify import verify
 

@@ -1,12 +1,13 @@
-"""The cluster itself, single → distributed → partitioned → recovering, as a finite system (§5.8).
+"""A finite model of the cluster phases: single → distributed → partitioned → recovering.
 
-Two or three nodes start, join, crash and come back; links between them are cut and heal; nodes
-write and catch up; under `eventual` and `causal`, whoever has been gone for long is forgotten until
-it is heard of again. Which state a node is in, and whether it acknowledges, is decided by
-`somart.protocols.cluster_phase`, the runtime's own code. Nodes reach each other over others, too. A
-crash cuts all links of a node. Writes are those of one node that is watched, each in turn; under
-`strong` all count as one log, and a write waits for a majority that has all before it: consensus
-keeps that.
+Two or three nodes start, join, crash and restart. Links are cut and heal, and nodes write and catch
+up. Under `eventual` and `causal`, a long-absent member is removed until it is seen again. A node's
+phase, and whether it acknowledges writes, are decided by the runtime's own code in
+`somart.protocols.cluster_phase`. Nodes can reach each other through other nodes. A crash cuts all
+of a node's links.
+
+The model tracks the writes of one watched node at a time. Under `strong` all writes form one log,
+and a write needs a majority that has all earlier writes, as consensus guarantees.
 """
 
 from __future__ import annotations
@@ -45,23 +46,26 @@ WORDS = {
     "catches": "{} catches up",
 }
 
-Action = tuple[str | int, ...]  # what happens, and to which nodes
+Action = tuple[str | int, ...]  # An event and the nodes that it involves.
 
 
 class MembershipState(NamedTuple):
-    """Sets of nodes and of links are bits. A node that has not joined yet counts no members."""
+    """A cluster state, with sets of nodes and links as bitmasks.
+
+    A node that has not joined yet has no members.
+    """
 
     up: int
     cut: int  # links
-    members: tuple[int, ...]  # per node, whom it counts
+    members: tuple[int, ...]  # each node's view of the membership
     behind: int  # nodes that must catch up
-    lacks: int  # nodes that have not got all acknowledged writes that are watched
+    lacks: int  # nodes that miss an acknowledged write of the watched node
 
 
 class MembershipSystem:
-    """Nodes that come, go, lose sight of each other and meet again. Node 0 founds the cluster.
+    """The transition system of joins, crashes and partitions. Node 0 founds the cluster.
 
-    The others are alike, so it is enough to watch the writes of the nodes 0 and 1.
+    The other nodes are symmetric, so watching the writes of nodes 0 and 1 is enough.
     """
 
     def __init__(self, nodes: int, consistency: str, watched: int = 0) -> None:
@@ -71,7 +75,7 @@ class MembershipSystem:
         self.strong = consistency == "strong"
         self.links = list(combinations(range(nodes), 2))
         self._connected: dict[tuple[int, int], list[int]] = {}
-        # per node, the links that it has
+        # The links of each node, as a bitmask.
         self.ends = [
             sum(1 << link for link, ends in enumerate(self.links) if node in ends)
             for node in range(nodes)
@@ -83,7 +87,7 @@ class MembershipSystem:
         yield MembershipState(1, every_link, (1, *(0,) * (self.nodes - 1)), 0, 0)
 
     def connected(self, now: MembershipState) -> list[int]:
-        """Per node, those that it reaches, itself included; nobody for one that is down."""
+        """Return the nodes that each node reaches, including itself; none if it is down."""
         known = self._connected.get((now.up, now.cut))
         if known is None:
             groups = [now.up & 1 << node for node in range(self.nodes)]
@@ -96,12 +100,12 @@ class MembershipSystem:
         return known
 
     def reached(self, now: MembershipState, node: int) -> tuple[int, int]:
-        """How many members a node counts, and how many of them it reaches."""
+        """Return the size of a node's membership, and how many of those members it reaches."""
         members = now.members[node]
         return members.bit_count(), (members & self.connected(now)[node]).bit_count()
 
     def phase(self, now: MembershipState, node: int) -> str:
-        """What a node shows: a state of the cluster, "(down)", or "(outside)" before it joins."""
+        """Return a node's cluster phase, "(down)", or "(outside)" if it has not joined."""
         if not now.members[node]:
             return "(outside)"
         if not now.up >> node & 1:
@@ -109,7 +113,10 @@ class MembershipSystem:
         return phase(*self.reached(now, node), bool(now.behind >> node & 1), self.consistency)
 
     def may_write(self, now: MembershipState, node: int) -> bool:
-        """Whether a node acknowledges, and, under `strong`, a majority has all before its write."""
+        """Return whether a node can acknowledge a write.
+
+        Under `strong` it must also belong to a connected majority that has all earlier writes.
+        """
         shown = self.phase(now, node)
         if shown not in PHASES or not accepts_writes(shown, self.consistency):
             return False
@@ -120,7 +127,7 @@ class MembershipSystem:
         return bool(has_all >> node & 1) and has_all.bit_count() >= enough
 
     def steps(self, now: MembershipState) -> Iterator[tuple[Action, MembershipState]]:
-        """What may happen next; what would change nothing is left out."""
+        """Yield each enabled action with its next state, omitting those that change nothing."""
         up, cut, members, behind, lacks = now
         for link, (a, b) in enumerate(self.links):
             if up >> a & up >> b & 1:
@@ -147,7 +154,7 @@ class MembershipSystem:
     def _after_gossip(
         self, up: int, cut: int, members: tuple[int, ...], behind: int, lacks: int
     ) -> MembershipState:
-        """Who is connected learns of the others' members; each looks whom it reaches."""
+        """Return the state after connected nodes merge memberships and recheck reachability."""
         known = self._seen.get((up, cut, members, behind))
         if known is None:
             now = MembershipState(up, cut, members, behind, lacks)
@@ -170,7 +177,7 @@ class MembershipSystem:
         return tuple(members), behind
 
     def _joins(self, now: MembershipState, node: int) -> Iterator[tuple[Action, MembershipState]]:
-        """A node starts and dials a seed. Under `strong` a majority must take it in."""
+        """Yield the joins of `node` through each seed. Under `strong` a majority must admit it."""
         for seed in _nodes(now.up):
             if self.strong and not self.may_write(now, seed):
                 continue
@@ -188,9 +195,9 @@ class MembershipSystem:
     def _removals(
         self, now: MembershipState, node: int
     ) -> Iterator[tuple[Action, MembershipState]]:
-        """Those that are connected drop a member that they have not reached for long."""
+        """Yield the steps in which a connected group removes an unreachable member."""
         group = self.connected(now)[node]
-        if self.strong or group & -group != 1 << node:  # the first of a group speaks for it
+        if self.strong or group & -group != 1 << node:  # The lowest node acts for its group.
             return
         for gone in _nodes(now.members[node] & ~group):
             members = tuple(
@@ -200,7 +207,7 @@ class MembershipSystem:
             yield ("forgets", node, gone), MembershipState(*now[:2], members, *now[3:])
 
     def _writes(self, now: MembershipState, node: int) -> Iterator[tuple[Action, MembershipState]]:
-        """A write reaches all that are connected at once; the others have to catch up with it."""
+        """Yield a write that reaches connected nodes at once; the others must catch up."""
         joined = sum(1 << k for k, known in enumerate(now.members) if known)
         lacks = now.lacks | joined & ~self.connected(now)[node]
         if lacks != now.lacks and self.may_write(now, node):
@@ -209,7 +216,7 @@ class MembershipSystem:
     def _catches_up(
         self, now: MembershipState, node: int
     ) -> Iterator[tuple[Action, MembershipState]]:
-        """A node gets what those have that it reaches: under `strong`, what a majority decided."""
+        """Yield a catch-up from the reachable nodes. Under `strong` this needs a majority."""
         if not (now.behind | now.lacks) >> node & 1:
             return
         enough = can_finish_catch_up(*self.reached(now, node), self.consistency)
@@ -223,12 +230,12 @@ class MembershipSystem:
             yield ("catches", node), after
 
     def lacking(self, now: MembershipState, node: int) -> bool:
-        """Whether a node lacks an acknowledged write of a member that it counts."""
+        """Return whether a node misses an acknowledged write from one of its members."""
         counted = self.strong or now.members[node] >> self.watched & 1
         return bool(counted and now.lacks >> node & 1)
 
     def has_split_brain(self, now: MembershipState) -> bool:
-        """Whether nodes that do not reach each other acknowledge."""
+        """Return whether nodes that cannot reach each other can both acknowledge writes."""
         groups = self.connected(now)
         return len({groups[k] for k in range(self.nodes) if self.may_write(now, k)}) > 1
 
@@ -247,7 +254,7 @@ def _nodes(bits: int) -> Iterator[int]:
 
 
 class MembershipClaim(NamedTuple):
-    """A claim about the cluster, and the diagram that refutes it, empty when it holds."""
+    """A claim about the cluster and its counterexample diagram, which is empty if it holds."""
 
     claim: str
     diagram: tuple[str, ...]
@@ -263,7 +270,7 @@ AVAILABLE = "a partitioned node goes on acknowledging"
 
 
 def claims(consistency: str) -> Iterator[tuple[str, str, bool]]:
-    """Each claim, its formula for node `k`, and whether it is about the time without faults."""
+    """Yield (claim, formula for node `k`, whether it assumes that faults have stopped)."""
     yield NO_DEADLOCK, "AG EX true", False
     yield (
         ALL_REACHED,
@@ -283,8 +290,10 @@ def claims(consistency: str) -> Iterator[tuple[str, str, bool]]:
 def check_membership(
     consistency: str, sizes: tuple[int, ...] = NODES
 ) -> tuple[int, tuple[MembershipClaim, ...]]:
-    """What is true of clusters of that consistency and of so many nodes: how many states were
-    walked, and each claim."""
+    """Check the claims for a consistency level and the given cluster sizes.
+
+    Return the number of states explored and the result of each claim.
+    """
     found: dict[str, tuple[str, ...]] = {}
     states = 0
     for nodes in sizes:
@@ -301,7 +310,7 @@ def check_membership(
 
 
 def _others_up_to_date(system: MembershipSystem) -> tuple[int, tuple[str, ...]]:
-    """UP_TO_DATE for the writes of a node other than the founder, in a walk that keeps no edges."""
+    """Check `UP_TO_DATE` for the writes of a non-founding node, without storing edges."""
 
     def out_of_date(now: MembershipState) -> list[str]:
         lacking = [k for k in range(system.nodes) if system.lacking(now, k)]
@@ -313,7 +322,7 @@ def _others_up_to_date(system: MembershipSystem) -> tuple[int, tuple[str, ...]]:
 
 
 class _MembershipModel:
-    """The unfolded system: once as it is, once without faults, from all of its states."""
+    """The system's state graph, both in full and without fault actions."""
 
     def __init__(self, system: MembershipSystem) -> None:
         self.system = system
@@ -344,7 +353,10 @@ class _MembershipModel:
         )
 
     def refutation(self, formula: str, calm: bool) -> tuple[str, ...]:
-        """Empty if the formula holds for each node (while calm: in every state); else a diagram."""
+        """Return a counterexample diagram, or () if `formula` holds for every node.
+
+        With `calm`, the formula is checked without faults, starting from every state.
+        """
         product = self.fault_free if calm else self.all
         for node in range(self.system.nodes if "k_" in formula else 1):
             wanted = parse(formula.replace("k_", f"{node}_"))
@@ -361,7 +373,7 @@ class _MembershipModel:
 def diagram(
     system: MembershipSystem, trace: Trace[MembershipState], loop: int | None
 ) -> Iterator[str]:
-    """A trace in space and time: a column per node, a line per step, what happened behind it."""
+    """Yield a space-time diagram of a trace: a column per node and a labelled line per step."""
     yield "".join(f"node {k + 1}".ljust(15) for k in range(system.nodes)).rstrip()
     for action, now in trace:
         cells = "".join(system.phase(now, k).ljust(15) for k in range(system.nodes))
@@ -371,6 +383,6 @@ def diagram(
 
 
 def describe_action(action: Action) -> str:
-    """An action in words; nodes are counted from 1."""
+    """Describe an action, numbering nodes from 1."""
     kind, *nodes = action
     return WORDS[str(kind)].format(*(int(node) + 1 for node in nodes))

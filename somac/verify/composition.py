@@ -1,4 +1,4 @@
-"""How cells fit together: signals inside an interior, and protocols between cells (§5.9)."""
+"""Composition checks: signals inside an interior, and protocols between cells."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ PARENT = "(parent)"
 
 
 def composition_blocks(cell: n.Cell) -> Iterator[ReportBlock]:
-    """One block per interior of a cell whose children exchange, or should exchange, signals."""
+    """Yield a block for each interior whose cells exchange signals or are expected to."""
     for interior in sections(cell, n.Interior):
         checks = tuple(_composition(cell, interior))
         if checks:
@@ -56,7 +56,7 @@ def _composition(parent: n.Cell, interior: n.Interior) -> Iterator[CheckResult]:
 
 
 def _emitted(parent: n.Cell, interior: n.Interior) -> Iterator[tuple[str, str]]:
-    """Who emits what: the children's bodies, then the parent's `runtime`."""
+    """Yield (emitter, signal) for the interior cells' bodies, then the parent's `runtime`."""
     for child in interior.cells:
         for body in statement_bodies(child):
             for node in walk(body.block):
@@ -69,8 +69,7 @@ def _emitted(parent: n.Cell, interior: n.Interior) -> Iterator[tuple[str, str]]:
 
 
 def _exposed(parent: n.Cell) -> set[str]:
-    """The signals that reach children from outside: by the parent's face, or by a `delegate` of
-    the parent."""
+    """Return the signals that reach the interior through the parent's face or a `delegate`."""
     names = {
         d.name
         for face in sections(parent, n.Face)
@@ -85,7 +84,7 @@ def _exposed(parent: n.Cell) -> set[str]:
 
 
 def protocol_blocks(program: Program) -> Iterator[ReportBlock]:
-    """One block per protocol."""
+    """Yield one block per protocol."""
     for protocol in program.protocols:
         checks = tuple(_protocol(program, protocol))
         yield ReportBlock(f"protocol/{protocol.name}", checks=checks)

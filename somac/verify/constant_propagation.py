@@ -1,10 +1,10 @@
-"""Which parameters of private handlers only ever get literals, and which ones: constant propagation
-between handlers (Wegman and Zadeck, 1991), over sets of texts, without regard to conditions.
+"""Interprocedural constant propagation for the parameters of private handlers.
 
-A private handler (`_name`) is called by the program alone. When every call gives a parameter one
-of finitely many literal texts, directly or through parameters and variables of the caller, these
-are all that it can be. A name that is used in any other way gives its handler away: then nothing
-is known.
+The analysis follows Wegman and Zadeck (1991), works on sets of strings and ignores conditions. Only
+the program itself calls a private handler (`_name`). If every call passes one of finitely many
+string literals, directly or through the caller's parameters and variables, those are the
+parameter's only values. If the handler's name is used in any other way, the handler escapes and
+nothing is known.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from ..resolve.call_syntax import calls, literal_string
 
 Values = frozenset[str]
 NOTHING: Mapping[str, Values] = MappingProxyType({})
-VALUES_MAX = 64  # of one parameter; beyond that it counts as computed
+VALUES_MAX = 64  # Per parameter. Beyond this, the parameter counts as computed.
 
 
 class ConstantPropagation:
-    """The known parameters of a program's handlers. Handlers of one name count as one."""
+    """The known parameter values of a program's handlers. Handlers that share a name are merged."""
 
     def __init__(self, program: Program) -> None:
         self._handlers: dict[str, list[n.Handler]] = {}
@@ -37,7 +37,7 @@ class ConstantPropagation:
                 self._bodies.append((handler, [handler.body]))
             others = [s for s in cell.sections if not isinstance(s, n.Handler | n.Interior)]
             self._bodies.append((None, [*others]))
-        self._known: dict[tuple[str, int], Values | None] = {}  # None: anything
+        self._known: dict[tuple[str, int], Values | None] = {}  # None means any value.
         self._open: set[str] = set()
         if any(map(_is_private, self._handlers)):
             self._nodes = [(owner, list(_descendants(roots))) for owner, roots in self._bodies]
@@ -45,7 +45,7 @@ class ConstantPropagation:
             self._solve()
 
     def of(self, handler: n.Handler | None) -> Mapping[str, Values]:
-        """The values of a handler's parameters, for those that have finitely many."""
+        """Return the possible values of those parameters of `handler` that have finitely many."""
         if handler is None or not _is_private(handler.name) or handler.name in self._open:
             return NOTHING
         bound = _bound(handler)
@@ -56,10 +56,10 @@ class ConstantPropagation:
                 found[param.name] = values
         return found
 
-    # --- calls -----------------------------------------------------------------------------------
+    # --- Calls ------------------------------------------------------------------------------------
 
     def _escaping_handlers(self) -> set[str]:
-        """The handlers that are used other than by a call whose arguments are seen."""
+        """Return the private handlers that are used other than by a call with visible arguments."""
         private = {name for name in self._handlers if _is_private(name)}
         found: set[str] = set()
         for _, nodes in self._nodes:
@@ -76,7 +76,7 @@ class ConstantPropagation:
         return found
 
     def _calls(self) -> Iterator[tuple[n.Handler | None, str, tuple[n.Node, ...]]]:
-        """The caller, the handler's name and the arguments of every call."""
+        """Yield (caller, handler name, arguments) for every call."""
         for caller, nodes in self._nodes:
             for name, args, _ in calls(nodes):
                 if name == "delegate" and len(args) >= 2:
@@ -88,7 +88,7 @@ class ConstantPropagation:
                     yield caller, node.name, node.args
 
     def _solve(self) -> None:
-        """The least solution: sets grow until no call adds to them."""
+        """Compute the least fixed point by growing the sets until no call adds a value."""
         sites = [site for site in self._calls() if _is_private(site[1])]
         changed = True
         while changed:
@@ -106,12 +106,12 @@ class ConstantPropagation:
                         self._known[key] = after
                         changed = True
 
-    # --- values ----------------------------------------------------------------------------------
+    # --- Values -----------------------------------------------------------------------------------
 
     def _value(
         self, node: n.Node, caller: n.Handler | None, seen: frozenset[str] = frozenset()
     ) -> Values | None:
-        """What an expression can be; None for anything."""
+        """Return the possible values of an expression, or None if it can be anything."""
         text = literal_string(node)
         if text is not None:
             return frozenset({text})
@@ -167,7 +167,7 @@ def _is_private(name: str) -> bool:
 
 
 def _last(body: n.Node) -> n.Node | None:
-    """The expression whose value a block or an arm yields."""
+    """Return the expression that gives a block or match arm its value."""
     if not isinstance(body, n.Block):
         return body
     last = body.statements[-1] if body.statements else None
@@ -175,7 +175,7 @@ def _last(body: n.Node) -> n.Node | None:
 
 
 def _names(node: n.Node) -> Iterator[str]:
-    """The names of handlers that a node may mean, if they are any."""
+    """Yield the names by which `node` might refer to a handler."""
     if isinstance(node, n.Name | n.Method | n.Call):
         yield node.name
     elif isinstance(node, n.Str):
@@ -187,7 +187,7 @@ def _names(node: n.Node) -> Iterator[str]:
 
 
 def _bound(handler: n.Handler, variables: bool = True) -> set[str]:
-    """The names that a handler binds: loops, lambdas and patterns, and (if asked) variables."""
+    """Return the names bound by loops, lambdas and patterns; with `variables`, assignments too."""
     found: set[str] = set()
     for node in walk(handler.body):
         if isinstance(node, n.For | n.Binding) or (

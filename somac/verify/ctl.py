@@ -1,11 +1,12 @@
-"""Formulas of computation tree logic: their tree, their text, and the parser.
+"""Computation tree logic (CTL) formulas: syntax tree, printing and parsing.
 
     formula = or ("->" formula)?          or = and ("|" and)*          and = unary ("&" unary)*
     unary   = "!" unary | ("EX"|"EF"|"EG"|"AX"|"AF"|"AG") unary
             | ("E"|"A") ("[" | "(") formula "U" formula ("]" | ")") | "(" formula ")"
             | "true" | "false" | state | "'" state "'"
 
-`&&`, `||`, `not`, `and` and `or` are accepted, too. A state is a proposition that holds there only.
+`&&`, `||`, `not`, `and` and `or` are also accepted. A state name is an atomic proposition that
+holds only in that state.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-DEPTH_MAX = 100  # nested operators of a formula; a person writes fewer than ten
+DEPTH_MAX = 100  # Maximum operator nesting. Handwritten formulas stay below ten.
 CHARACTERS_MAX = 10_000
 
 UNARY = ("EX", "EF", "EG", "AX", "AF", "AG")
@@ -23,15 +24,16 @@ _TOKEN = re.compile(r"\s*(?:(->|&&|\|\||[!&|()\[\]])|(\w+)|'([^'\n]*)'|(\S))")
 
 
 class Formula(NamedTuple):
-    """`op` is true false atom ! & | -> EX EF EG AX AF AG EU AU; an atom has a state's `name`.
+    """A CTL formula.
 
-    `&` and `|` have two operands or more.
+    `op` is one of true false atom ! & | -> EX EF EG AX AF AG EU AU. An atom's `name` is a state.
+    `&` and `|` have two or more operands.
     """
 
     op: str
     args: tuple[Formula, ...] = ()
     name: str = ""
-    offset: int = 0  # where an atom stands in the text that was parsed
+    offset: int = 0  # an atom's position in the parsed string
 
     def __str__(self) -> str:
         if self.op in ("true", "false"):
@@ -63,14 +65,14 @@ def negation(formula: Formula) -> Formula:
 
 
 def any_of(names: tuple[str, ...]) -> Formula:
-    """The formula that holds in each of the named states."""
+    """Return the formula that holds in exactly the named states."""
     if len(names) == 1:
         return atom(names[0])
     return Formula("|", tuple(map(atom, names))) if names else FALSE
 
 
 def atoms(formula: Formula) -> list[Formula]:
-    """The atoms of a formula, from left to right."""
+    """Return the atoms of a formula, from left to right."""
     found, todo = [], [formula]
     while todo:
         top = todo.pop()
@@ -81,7 +83,7 @@ def atoms(formula: Formula) -> list[Formula]:
 
 
 class FormulaError(Exception):
-    """A text is no formula. `offset` counts characters of that text, from 0."""
+    """A syntax error in a formula. `offset` is the zero-based character position."""
 
     def __init__(self, message: str, offset: int, hint: str | None = None) -> None:
         super().__init__(message)
@@ -91,7 +93,7 @@ class FormulaError(Exception):
 
 
 def parse(text: str) -> Formula:
-    """The formula that a text means. Raises FormulaError."""
+    """Parse a CTL formula. Raises FormulaError."""
     if len(text) > CHARACTERS_MAX:
         raise FormulaError(f"the formula is longer than {CHARACTERS_MAX} characters", 0)
     return _FormulaParser(text).run()
@@ -115,7 +117,7 @@ class _FormulaParser:
         return formula
 
     def _missing(self) -> str | None:
-        """What may have been meant by a token that does not go on with the formula before it."""
+        """Return a hint for an unexpected token after a complete formula."""
         (before, word, _), (kind, text, _) = self.tokens[self.at - 1], self.tokens[self.at]
         if text == "U":
             return "until is written E[a U b] or A[a U b]"
@@ -128,7 +130,7 @@ class _FormulaParser:
         return None
 
     def peek(self) -> str:
-        """The next token when it is a symbol or a word, else an empty text."""
+        """Return the next token if it is a symbol or a word, or else ""."""
         if self.at < len(self.tokens):
             kind, text, _ = self.tokens[self.at]
             return text if kind != "quoted" else ""

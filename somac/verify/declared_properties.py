@@ -1,4 +1,4 @@
-"""What a program demands that `somac.explore` would look for."""
+"""Queries about the properties that a program declares for `somac.explore` to check."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from ..manifest import DATA_KEYS, Manifest
 
 
 def has_properties(program: Program, manifest: Manifest) -> bool:
-    """Whether there is anything to explore for."""
+    """Return whether the program or its manifest declares a property that needs exploration."""
     if any(sections(cell, n.DataRule) for cell in program.all_cells):
         return True
     machines = {m.name for cell in program.all_cells for m in sections(cell, n.Machine)}
@@ -19,8 +19,7 @@ def has_properties(program: Program, manifest: Manifest) -> bool:
 
 
 def final_states_of(table: Mapping[str, Any], machine: str) -> frozenset[str] | None:
-    """Where `[verify]` lets the entities of a machine rest; None if nothing demands of them that
-    they go on from elsewhere."""
+    """Return a machine's `final` states in `[verify]`, or None if no property requires progress."""
     parts = [part for part in (table, table.get(machine)) if isinstance(part, Mapping)]
     after = [rules for part in parts for rules in part.get("after", {}).values()]
     if not any(part.get("eventually") or part.get("deadlock_free") for part in (*parts, *after)):

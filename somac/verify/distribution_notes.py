@@ -1,4 +1,4 @@
-"""What the lines of §5.8 leave out: they are the paper's, and say the same of all cells."""
+"""Notes that qualify the distribution block, whose lines are the same for all cells."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .distribution import Delivers, ScalePlan, plan_of
 
 
 def notes_on(cell: n.Cell, delivers: Delivers) -> Iterator[str]:
-    """How what the lines of a cell promise is kept, on several replicas."""
+    """Yield notes on how a replicated cell's guarantees are met, and on their limits."""
     plan = plan_of(cell)
     if plan.replicas <= 1:
         return
@@ -31,8 +31,10 @@ def notes_on(cell: n.Cell, delivers: Delivers) -> Iterator[str]:
 
 
 def _schedule(cell: n.Cell, plan: ScalePlan) -> str | None:
-    """Which node runs the blocks of a cell: the line says "lowest node ID", and nothing of `after`
-    and of partitions."""
+    """Describe which node runs a cell's timers.
+
+    The block's line says only "lowest node ID", and covers neither `after` nor partitions.
+    """
     kinds = [
         name for name, kind in (("every", n.Every), ("after", n.After)) if sections(cell, kind)
     ]

@@ -1,9 +1,9 @@
-"""Strong fairness: what is possible again and again happens again and again.
+"""Strong fairness: an action that is enabled infinitely often is taken infinitely often.
 
-A constraint is a set of edges. A path is fair to it when it ends, or visits the source of some edge
-of the set only finitely often, or takes edges of the set infinitely often. Every finite path
-can be continued to a fair one, so fairness changes nothing about what is reachable, and only `EG`
-(with all that is defined by it) looks at it.
+A constraint is a set of edges. A path is fair to it if the path is finite, visits the sources of
+those edges only finitely often, or takes such edges infinitely often. Every finite path extends to
+a fair one, so fairness does not affect reachability. Only `EG` and the operators defined by it
+depend on fairness.
 """
 
 from __future__ import annotations
@@ -21,20 +21,23 @@ Edge = tuple[int, int]
 
 @dataclass(eq=False, repr=False)
 class FairnessConstraint:
-    """One constraint: the edges of which some must be taken if they are offered for ever. `offers`
-    are states that offer them although the edges begin elsewhere."""
+    """A set of edges, some of which must be taken if they are enabled infinitely often.
+
+    `offers` are additional states that enable the constraint, although none of its edges start
+    there.
+    """
 
     edges: frozenset[Edge]
     offers: frozenset[int] = frozenset()
 
     @cached_property
     def enabled_states(self) -> frozenset[int]:
-        """The states that offer it."""
+        """The states in which the constraint is enabled."""
         return self.offers.union(self.targets)
 
     @cached_property
     def targets(self) -> dict[int, list[int]]:
-        """The targets of the edges by their source."""
+        """The targets of the edges, by source."""
         found: dict[int, list[int]] = {}
         for source, target in self.edges:
             found.setdefault(source, []).append(target)
@@ -44,10 +47,10 @@ class FairnessConstraint:
 def fair_components(
     graph: Kripke, inside: States, fair: Sequence[FairnessConstraint]
 ) -> list[list[int]]:
-    """Sets of states that a fair path can visit for ever, all of them, without leaving `inside`.
+    """Return the sets of states within `inside` that a fair path can cycle through forever.
 
-    They are the strongly connected parts with at least one edge in which each constraint is either
-    offered nowhere, or can be taken.
+    They are the strongly connected subgraphs with at least one edge in which each constraint is
+    either never enabled or can be taken.
     """
     found = []
     todo = [component for component in components(graph, inside) if _has_edge(graph, component)]
@@ -58,7 +61,7 @@ def fair_components(
         if not spoiled:
             found.append(component)
             continue
-        if len(component) - len(spoiled) < 2:  # most are that small, and need no search
+        if len(component) - len(spoiled) < 2:  # The common case, which needs no search.
             todo += [[s] for s in component if s not in spoiled and _has_edge(graph, [s])]
             continue
         rest = bytearray(len(graph))
@@ -73,7 +76,7 @@ def _has_edge(graph: Kripke, component: Sequence[int]) -> bool:
 
 
 def _enabled_constraints(fair: Iterable[FairnessConstraint]) -> dict[int, list[FairnessConstraint]]:
-    """The constraints that each state offers. A small component meets few of them."""
+    """Index the constraints by enabling state, so that a small component checks only a few."""
     found: dict[int, list[FairnessConstraint]] = defaultdict(list)
     for constraint in fair:
         for state in constraint.enabled_states:
@@ -84,7 +87,7 @@ def _enabled_constraints(fair: Iterable[FairnessConstraint]) -> dict[int, list[F
 def _unfair_states(
     component: set[int], offers: Mapping[int, Sequence[FairnessConstraint]]
 ) -> set[int]:
-    """The states that offer what cannot be taken within the component."""
+    """Return the states that enable a constraint that cannot be taken within the component."""
     spoiled: set[int] = set()
     for constraint in set().union(*[offers[state] for state in component]):
         offered, targets = component & constraint.enabled_states, constraint.targets
@@ -99,9 +102,9 @@ def _unfair_states(
 def fair_cycle(
     graph: Kripke, component: Sequence[int], fair: Sequence[FairnessConstraint]
 ) -> list[int]:
-    """A cycle through a fair component that takes each constraint offered in it.
+    """Return a cycle through a fair component that takes every constraint enabled in it.
 
-    The states of the cycle in order; an edge leads from the last back to the first.
+    The states are in order, and an edge leads from the last one back to the first.
     """
     inside = bytearray(len(graph))
     for state in component:
@@ -128,7 +131,7 @@ def fair_cycle(
 
 
 def _walk(graph: Kripke, start: int, goal: int, inside: States) -> list[int]:
-    """The states after `start` on a shortest path to the goal."""
+    """Return the states after `start` on a shortest path to `goal`."""
     path = graph.shortest_path(start, lambda state: state == goal and inside[state], inside)
     if path is None:
         raise ValueError("the states are not strongly connected")
@@ -136,7 +139,7 @@ def _walk(graph: Kripke, start: int, goal: int, inside: States) -> list[int]:
 
 
 def _round_trip(graph: Kripke, start: int, goal: int, inside: States) -> list[int]:
-    """The states after `start` on a shortest path of at least one edge to the goal."""
+    """Return the states after `start` on a shortest non-empty path to `goal`."""
     if start != goal:
         return _walk(graph, start, goal, inside)
     following = [state for state in graph.successors[start] if inside[state]]
@@ -145,7 +148,7 @@ def _round_trip(graph: Kripke, start: int, goal: int, inside: States) -> list[in
 
 
 def states_of(size: int, groups: Iterable[Iterable[int]]) -> States:
-    """The set of the states of all groups."""
+    """Return the union of `groups` as a state set."""
     found = bytearray(size)
     for group in groups:
         for state in group:

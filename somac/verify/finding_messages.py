@@ -1,7 +1,7 @@
-"""The report in the words of whoever wrote the program: findings instead of lines.
+"""Conversion of the report's check results to findings in the user's terms.
 
-Lines of one kind about one machine are one finding, what only repeats another line is left out, and
-an entity is called what its machine is named after: the `order_lifecycle` is about orders.
+Results of one kind about one machine are merged into one finding, and redundant ones are dropped.
+Entities are named after their machine: the entities of `order_lifecycle` are orders.
 """
 
 from __future__ import annotations
@@ -25,18 +25,20 @@ from .report import (
 )
 
 _SUFFIX = re.compile(r"_?(lifecycle|life_cycle|machine|states?|status|flow)$")
-_SHORT = 3  # a machine with a shorter name is named after nothing
+_SHORT = 3  # A shorter machine name is not used as a noun.
 _PREFIX = re.compile(r"^(refinement( \(partial[^)]*\))?|composition|soma\.toml): ")
 _REASON = re.compile(r" can (fail with|be refused).*")
 _SILENT = ("told by the verdict on deadlocks", "told by its verdict")
 _GOING_ON = ("deadlock_free", "eventually", "after_eventually")
 STUCK = "nothing gets stuck"
-LISTED = 4  # names in one sentence
+LISTED = 4  # The number of names listed in one sentence.
 
 
 class ReportSummary(Frozen):
-    """What there is to tell: the machines, what was found about them, what helps, and what else is
-    well. `findings` begin with what was demanded."""
+    """A report's machines, findings, hints and other passed checks (`fine`).
+
+    `findings` starts with the properties that the user declared.
+    """
 
     machines: tuple[str, ...]
     findings: tuple[Finding, ...]
@@ -45,12 +47,13 @@ class ReportSummary(Frozen):
 
 
 def summarize_report(report: VerifyReport) -> ReportSummary:
-    """A report as findings, the worst first among what can go wrong."""
+    """Summarize a report. Declared properties come first, and failures lead each group."""
     blocks = {block.name: block for block in report.blocks}
     found = [_of_verdict(m, v) for m in report.temporal for v in m.verdicts]
     demanded = [finding for finding in found if finding.demand]
     others = [finding for finding in found if not finding.demand and finding.status != "pass"]
-    elsewhere: dict[str, str] = {}  # demands that another finding casts doubt on, and what it says
+    # Properties that another finding makes inconclusive, with that finding's sentence.
+    elsewhere: dict[str, str] = {}
     for survival in report.survivals:
         for kind, finding in _of_lines(survival.machine, survival.checks):
             others.append(finding)
@@ -82,7 +85,7 @@ def summarize_report(report: VerifyReport) -> ReportSummary:
 
 
 def _blocked_by_data(report: VerifyReport) -> Iterator[tuple[str, str]]:
-    """The properties that need entities to go on from where data keep them, with what tells it."""
+    """Yield (property, sentence) for each liveness property that a stuck entity undermines."""
     stuck = [(*found.stuck, found.sentence) for found in report.findings if found.stuck]
     for machine, state, sentence in stuck:
         for verdict in (v for m in report.temporal if m.machine == machine for v in m.verdicts):
@@ -92,7 +95,7 @@ def _blocked_by_data(report: VerifyReport) -> Iterator[tuple[str, str]]:
 
 
 def _deduplicate(findings: Iterable[Finding]) -> Iterator[Finding]:
-    """Findings about data, without calls that only fail for the reason of another one."""
+    """Yield the findings, dropping failing calls that repeat an earlier reason."""
     told = set()
     for finding in findings:
         found = _REASON.search(finding.sentence)
@@ -117,11 +120,11 @@ def _of_diagnostic(found: Diagnostic) -> Finding:
     return Finding("warning", text, place=found.span, steps=advice, counted=counted)
 
 
-# --- machines and what is demanded of them -----------------------------------------------------
+# --- Machines and their properties ----------------------------------------------------------------
 
 
 def entity_noun(machine: str) -> str:
-    """What a machine moves: "job" for `job_lifecycle`."""
+    """Return the noun for a machine's entities, such as "job" for `job_lifecycle`."""
     name = _SUFFIX.sub("", machine).replace("_", " ").strip()
     return name if len(name) >= _SHORT else "entity"
 
@@ -131,7 +134,7 @@ def _with_article(what: str) -> str:
 
 
 def join_names(names: Iterable[str], word: str = "or") -> str:
-    """Some names as a sentence lists them; of many, the first."""
+    """Join names into an English list, abbreviating a long one."""
     given = list(names)
     if len(given) > LISTED + 1:
         given = [*given[:LISTED], f"{len(given) - LISTED} more"]
@@ -144,7 +147,7 @@ def _machine(block: ReportBlock, temporal: TemporalResults) -> str:
 
 
 def describe_property(demand: TemporalProperty, what: str) -> str:
-    """A property of soma.toml in words."""
+    """Describe a property from soma.toml in English. `what` is the entity noun."""
     goals = join_names(demand.names)
     match demand.kind:
         case "deadlock_free":
@@ -176,7 +179,7 @@ def _of_verdict(machine: TemporalResults, verdict: PropertyVerdict) -> Finding:
 
 
 def _sentence(verdict: PropertyVerdict, what: str) -> str:
-    """What happens instead of what was demanded."""
+    """Describe a verdict: for a violation, what happens instead."""
     if verdict.passed:
         stuck = verdict.property == "deadlock_free" and verdict.doubtful
         return (
@@ -194,13 +197,13 @@ def _sentence(verdict: PropertyVerdict, what: str) -> str:
     return f"{_with_article(what)} can go {' → '.join(path)}"
 
 
-# --- lines, said in other words ------------------------------------------------------------------
+# --- Rewording of check results -------------------------------------------------------------------
 
 
 def _of_lines(
     machine: str, lines: Iterable[tuple[CheckResult, tuple[str, ...]]]
 ) -> Iterator[tuple[str, Finding]]:
-    """What lines say that are no pass, each with its diagram; those of one kind say it together."""
+    """Yield (kind, finding) for the failed or inconclusive checks, one finding per kind."""
     groups: dict[str, list[tuple[CheckResult, tuple[str, ...]]]] = {}
     for check, diagram in lines:
         if check.status == "fail" or check.doubted:
@@ -302,12 +305,12 @@ def _hints(report: VerifyReport) -> Iterator[str]:
 
 
 def _passed_summary(report: VerifyReport) -> Iterator[str]:
-    """What else is well, what matters most first."""
+    """Yield the kinds of check that passed, most important first."""
     checks = [*report.checks, *(c for s in report.survivals for c, _ in s.checks)]
     bad = {check.about.kind for check in checks if check.about and check.status != "pass"}
     kinds = [check.about.kind for check in checks if check.about and check.status == "pass"]
     if any(v.demand is not None and v.demand.kind == "deadlock_free" for v in report.verdicts):
-        bad.add(STUCK)  # that has been said
+        bad.add(STUCK)  # Already reported as a property.
     yield from dict.fromkeys(kind for kind in kinds if kind not in bad)
     if report.survivals and all(
         check.status == "pass" for s in report.survivals if s.of_cluster for check, _ in s.checks

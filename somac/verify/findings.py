@@ -1,4 +1,4 @@
-"""What a person is told of a program: one sentence each, with its place and how it comes about."""
+"""The findings shown to the user: one sentence each, with a location and a counterexample."""
 
 from __future__ import annotations
 
@@ -9,15 +9,16 @@ from ..frontend.source import Span
 
 
 class Finding(Frozen):
-    """What was demanded, or that can go wrong. Texts are plain, without marks or colours.
+    """The result for a declared property, or a possible problem. All strings are plain text.
 
-    `status` is "pass", "warning" or "fail". `demand` is what the user wrote, in words; it is empty
-    where nobody asked. What is no pass gets a number on the page, its `sentence`, and the line at
-    `place`; a pass that was demanded is listed with its demand and its `extent`: how far was
-    looked, where that is not everywhere. `steps` say how it comes about, and `calls` are those of
-    handlers that lead there, as one types them into the shell.
-    A warning that is no doubt about this program is not `counted`: `--strict` lets it pass.
-    `stuck` names a machine and the state in which data keep its entities, if it is about that.
+    `status` is "pass", "warning" or "fail". `demand` describes the user's property, and is empty
+    for a built-in check. A finding that did not pass is numbered in the summary and shown with its
+    `sentence` and the source line at `place`. A property that passed is listed with its `extent`,
+    which gives the coverage of a bounded search. `steps` explain the counterexample, and `calls`
+    are the shell commands that reproduce it.
+
+    A warning that casts no doubt on this program is not `counted`, so `--strict` accepts it. If
+    data blocks an entity, `stuck` names the machine and the state.
     """
 
     status: str
@@ -32,12 +33,12 @@ class Finding(Frozen):
 
     @property
     def refused(self) -> bool:
-        """Whether `--strict` refuses a program for it."""
+        """Whether `--strict` rejects the program because of this finding."""
         return self.status == "fail" or (self.status == "warning" and self.counted)
 
 
 def finding_lines(findings: Sequence[Finding], marks: dict[str, str]) -> list[str]:
-    """Findings in the report for programs: all of each, one below the other."""
+    """Return the "Rules" section of the detailed report, with each finding in full."""
     lines = ["", "  Rules:"] if findings else []
     for found in findings:
         lines.append(f"  {marks[found.status]} {found.demand or found.sentence}")

@@ -1,9 +1,10 @@
-"""Replicas on a *free* lifecycle, in which each step leads to a state of its own: a *place*.
+"""Replica models over a *free* state machine, in which each step leads to a new state, a *place*.
 
-Replicas decide by stamps, by revisions, and by who has heard of what, never by the state that an
-entity is in. So what they do with a lifecycle is what they do with the free one, with states for
-places; one state may stand at several places. The free systems are small and depend on the
-consistency alone: they are explored once, and `named` has the rest.
+Replicas decide by timestamps, revisions and the writes that they have seen, never by an entity's
+state. Their behavior on any machine is therefore their behavior on the free one with states
+substituted for places; one state may fill several places. The free systems are small and depend
+only on the consistency level, so they are explored once. `replica_instantiation` does the
+substitution.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from .replica_model import (
     Proposal,
 )
 
-# How much happens in the systems that are examined.
+# The bounds of the models that are checked.
 RUNS = (
     ModelBounds(replicas=2, transitions=2, crash=True),
     ModelBounds(replicas=2, transitions=2, client=True),
@@ -38,31 +39,33 @@ RUNS = (
     ModelBounds(replicas=2, transitions=3),
 )
 AMISS = "amiss"
-"""What the log must never let happen."""
+"""The finding for a safety violation of the replicated log."""
 
 
 def merge_results(memory: ModelCache, setting: ModelBounds, causal: bool, histories: bool) -> Any:
-    """What replicas do that acknowledge alone, as `explore_merge_system` has it."""
+    """Return the cached result of `explore_merge_system`."""
     question = ["merging", causal, setting, histories]
     return memory.recall(question, lambda: explore_merge_system(setting, causal, histories))
 
 
 def log_results(memory: ModelCache, setting: ModelBounds, histories: bool) -> Any:
-    """What replicas do that share a log, as `explore_log_system` has it."""
+    """Return the cached result of `explore_log_system`."""
     question = ["logging", setting, histories]
     return memory.recall(question, lambda: explore_log_system(setting, histories))
 
 
 class _FreeObserver(HistoryObserver):
-    """Notes what is shown after what, instead of judging it. With `histories` it also keeps which
-    places have been shown, as bits."""
+    """An observer that records which place is shown after which, instead of checking it.
+
+    With `histories` it also tracks the places shown so far, as a bitmask.
+    """
 
     def __init__(self, histories: bool) -> None:
         super().__init__(Kripke(["free"], [[0]]), ())
         self.histories = histories
 
     def starts(self, state: int) -> int:
-        """The place that a place adds to a history."""
+        """Return the bit that a place adds to a history."""
         return 1 << state if self.histories else 0
 
 
@@ -78,13 +81,13 @@ class _OrderedStates(_FreeObserver):
 
 
 class FreeMergeSystem(MergeSystem):
-    """Places are those of the writes, and 0 what all agreed on."""
+    """The free merge system. Place 0 is the agreed initial state, and each write adds a place."""
 
     def __init__(self, setting: ModelBounds, causal: bool, histories: bool) -> None:
         super().__init__(_VisibleStates(histories), setting, causal)
 
     def repeats(self, now: Merging) -> tuple[Finding, ...]:
-        """The last write with each that its replica had not heard of."""
+        """Pair the last write with each earlier one that its replica had not seen."""
         *before, last = (self.table[number] for number in now[0])
         steps = [(last.source, last.target, w.source, w.target) for w in before[1:]]
         return tuple(
@@ -102,8 +105,10 @@ class FreeMergeSystem(MergeSystem):
             yield ("acknowledges", at, shown.target, place), self.number(write), place
 
     def _reads(self, now: Merging, found: list[tuple[Action, Merging]]) -> None:
-        """Notes what the client has seen before: where one state stands at two places, a read
-        may change nothing."""
+        """Add the client's reads, each recording what the client saw before.
+
+        If one state fills two places, a read may turn out to change nothing.
+        """
         writes, shown, heard, started, down, cut, (saw, token, watching), _ = now
         for at in range(self.replicas):
             if at != down and self._can_serve(writes, heard[at], token):
@@ -116,18 +121,19 @@ class FreeMergeSystem(MergeSystem):
 
 
 def explore_merge_system(setting: ModelBounds, causal: bool, histories: bool) -> list[Any]:
-    """What replicas do that acknowledge alone, as JSON: per *script* (from which place each write
-    starts) the states with their number, and what is to be judged with the first way to it.
+    """Explore replicas that acknowledge writes locally, and return the result as JSON data.
 
-    States that differ only in what was shown, what the client knows and what the last step did are
-    one group: with states for places, some of them become the same.
+    For each *script* (the place that each write starts from), the result counts the states and
+    lists each observation to check, with the first trace that leads to it. States that differ only
+    in their history, the client's knowledge and the last step's observations form one group,
+    because substituting states for places can make some of them equal.
     """
     system = FreeMergeSystem(setting, causal, histories)
     queue = list(system.initial())
     found: dict[Merging, tuple[int, int]] = dict.fromkeys(queue, (-1, -1))
     groups: dict[Any, set[Any]] = {}
     firsts: dict[tuple[int, ...], dict[Finding, list[Any]]] = {}
-    for number, state in enumerate(queue):  # grows while it is walked
+    for number, state in enumerate(queue):  # The queue grows during iteration.
         writes, shown, heard, started, down, cut, client, wrong = state
         groups.setdefault((writes, shown, heard, down, cut), set()).add((started, client, wrong))
         script = tuple(system.table[write].source for write in writes[1:])
@@ -156,8 +162,11 @@ def _choices_to(
     found: dict[Merging, tuple[int, int]],
     number: int,
 ) -> list[tuple[int, int, int]]:
-    """The steps to a state: the number of each among those possible, and for a write, its place
-    and which of the clock's readings it has. The numbers are of the first reading."""
+    """Return the steps that lead to a state, each as (index, place, clock reading).
+
+    The index is that among the enabled steps; for a write it is that of the first clock reading.
+    Other steps have 0 for the place and the reading.
+    """
     way = []
     while (came := found[queue[number]])[0] >= 0:
         before, index = came
@@ -171,17 +180,17 @@ def _choices_to(
 
 
 class FreeLogSystem(LogSystem):
-    """Places are those of the log, and 0 what all agreed on.
+    """The free log system. Place 0 is the agreed initial state, and each log entry adds a place.
 
-    Of the proposals that a replica has made at one place, only the first may take effect: the
-    others are like it. They have negative places.
+    Of a replica's proposals at one place, only the first may take effect, since the others are
+    symmetric to it. The others have negative places.
     """
 
     def __init__(self, setting: ModelBounds, histories: bool) -> None:
         super().__init__(_OrderedStates(histories), setting)
 
     def steps(self, now: Logging) -> list[tuple[Action, Logging]]:
-        """All that may happen next."""
+        """Return the enabled steps, except those that commit a symmetric proposal."""
         return [s for s in super().steps(now) if s[0][0] != "takes" or int(s[0][3]) > 0]
 
     def _proposes(self, now: Logging, at: int, found: list[tuple[Action, Logging]]) -> None:
@@ -197,14 +206,16 @@ class FreeLogSystem(LogSystem):
 
 
 def explore_log_system(setting: ModelBounds, histories: bool) -> list[Any] | None:
-    """What replicas do that share a log, as JSON: how many states there are of each kind. A kind
-    is the length of the log, the proposals at each place by their replica (how many, and whether
-    one has taken effect), and what was shown. None when something is amiss."""
+    """Explore replicas that share a log, and count the states of each kind, as JSON data.
+
+    A kind consists of the log's length, the proposals per place and replica (their number, and
+    whether one took effect), and the history shown. Return None if the log violates safety.
+    """
     system = FreeLogSystem(setting, histories)
     queue = list(system.initial())
     found = set(queue)
     groups: dict[Any, set[Any]] = {}
-    for state in queue:  # grows while it is walked
+    for state in queue:  # The queue grows during iteration.
         if system.breaks(state):
             return None
         groups.setdefault((*state[:5], *state[6:9]), set()).add((state[5], state[9]))

@@ -1,7 +1,7 @@
-"""What the shape of a machine shows, without any property (§5.2, lines 1 to 9).
+"""Structural checks of a state machine, which need no user-defined property.
 
-What is counted is the drawing. Whether lives get stuck or go round for ever is judged on the steps
-that handlers take (`conduct`).
+Counts refer to the declared graph. Deadlocks and liveness are checked on the transitions that
+handlers take (see `handler_graph`).
 """
 
 from __future__ import annotations
@@ -14,17 +14,16 @@ from .report import CheckResult, CheckSubject, advisory, failed, passed, warned
 from .report_format import format_states
 from .state_graph import MachineGraph
 
-NEED_A_GUARD = ("sent", "approved", "deployed")  # besides terminal states
-ENDLESS = (  # a room, a seat, a lease: handlers that lead round for ever are written on purpose
+NEED_A_GUARD = ("sent", "approved", "deployed")  # In addition to terminal states.
+ENDLESS = (  # Cyclic machines, such as a room, a seat or a lease, are usually intended.
     " — if an entity may rest in '{0}', say so: `final = [\"{0}\"]` under [verify] in soma.toml"
 )
 TOLD_BY_VERDICTS = CheckSubject("told by the verdict on deadlocks")
-STEPS_MAX = 50_000_000  # for line 9, which walks the graph once per terminal state
+STEPS_MAX = 50_000_000  # Limits `_unreachable_terminals`, which searches once per terminal state.
 
 
 def structural_checks(conduct: EffectiveMachine, demanded: bool = False) -> Iterator[CheckResult]:
-    """The lines on a machine's graph, in the order of the report. `demanded` says that the user
-    wants no deadlocks."""
+    """Yield the structural checks in report order. `demanded` means `deadlock_free` is set."""
     life = conduct.drawn
     start = life.machine.initial
     yield passed(f"{len(life.names)} states, {len(life.edges)} transitions")
@@ -53,8 +52,11 @@ def _terminals(life: MachineGraph) -> CheckResult:
 
 
 def _deadlocks(conduct: EffectiveMachine, demanded: bool) -> CheckResult:
-    """Line 4. Where nobody has said where lives may end, a state that only lacks a handler is a
-    doubt, not a failure."""
+    """Check for deadlocks.
+
+    Without `final` or `deadlock_free`, a state that only lacks a handler is inconclusive, not a
+    failure.
+    """
     stranded = conduct.stuck_states
     if not stranded:
         return passed("no deadlocks", CheckSubject("nothing gets stuck"))
@@ -69,7 +71,7 @@ def stuck_message(states: list[str]) -> str:
 
 
 def _liveness(conduct: EffectiveMachine) -> CheckResult:
-    """Line 5. With `final`, what every state must be able to reach are the final states."""
+    """Check that every state can reach a terminal state or, with `final`, a final state."""
     drawn, graph = conduct.drawn, conduct.graph
     kind = "terminal" if drawn.final is None else "final"
     holds = f"liveness: every state can eventually reach a {kind} state"
@@ -95,7 +97,7 @@ def _is_live(life: MachineGraph) -> bool:
 
 
 def _cycle(graph: Kripke, start: int) -> list[str]:
-    """A cycle that first edges lead into; the whole walk if it ends in a sink instead."""
+    """Follow first edges from `start`. Return the cycle, or the whole path if it ends in a sink."""
     path, seen = [start], {start: 0}
     while following := graph.successors[path[-1]]:
         state = following[0]
@@ -122,7 +124,7 @@ def _guards(life: MachineGraph) -> Iterator[CheckResult]:
 
 
 def _unreachable_terminals(life: MachineGraph) -> Iterator[CheckResult]:
-    """Line 9: per terminal state, the states that have no way to it."""
+    """Report, for each terminal state, the states that cannot reach it."""
     graph = life.graph
     free = set(life.wildcard_targets)
     terminals = [name for name in life.terminal if name not in free]

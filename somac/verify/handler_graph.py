@@ -1,13 +1,14 @@
-"""Which graph of a lifecycle is judged: the steps that handlers take.
+"""The effective graph of a state machine: the transitions that handlers take.
 
-A drawn arrow that no handler takes leads nobody on, and nobody astray. So properties, deadlocks,
-liveness, fairness and replicas are all judged on what `effective_machine` gives. Where a target is
-computed, or nothing moves the machine, the drawing is all there is to judge;
-`EffectiveMachine.reason` says so.
+A declared transition that no handler takes can neither satisfy nor violate a property. Properties,
+deadlocks, liveness, fairness and replicas are therefore all checked on the result of
+`effective_machine`. If a target is computed, or nothing drives the machine, the declared graph is
+used instead, and `EffectiveMachine.reason` says why.
 
-A handler may take a step only right after another one: `fail` brings a job to `failed` and, while
-it has tries left, back to `queued`. A job that was left in `failed` has no such way on. Where that
-matters, the graph has the state twice: as one to stay in, and as one that a run passes through.
+A handler may take a transition only directly after another: `fail` moves a job to `failed` and,
+while it has attempts left, back to `queued`. A job that is left in `failed` cannot take that
+transition. Where this matters, the graph has the state twice: as a resting state, and as a
+transient state within a handler run.
 """
 
 from __future__ import annotations
@@ -27,11 +28,13 @@ from .transition_calls import THE_ARROW, TransitionCall
 
 @dataclass(eq=False, repr=False)
 class EffectiveMachine:
-    """A lifecycle as it is drawn, and as it is judged. `reason` says why these are the same; it is
-    empty when the judged one has the steps of handlers only. `moved` says whether anything moves
-    instances at all. `graph` is the judged one with the states that runs pass through; the states
-    of the lifecycle come first in it. In `stays` an instance is left for good, since no stored call
-    leads it on; `remarks` say why (`awaited`)."""
+    """A state machine as declared (`drawn`) and as checked (`judged`).
+
+    `reason` says why the two are the same. It is empty if `judged` has only the transitions that
+    handlers take. `moved` says whether anything drives the machine at all. `graph` is `judged` plus
+    the transient states, which come after the machine's own. In the states `stays`, an instance is
+    stuck because no job advances it; `remarks` say why (see `job_liveness`).
+    """
 
     drawn: MachineGraph
     judged: MachineGraph
@@ -43,8 +46,11 @@ class EffectiveMachine:
 
     @cached_property
     def ends(self) -> list[int]:
-        """Where a life may end: in final states, or (without `final`) in those that nothing leaves
-        and no arrow of their own was drawn from. `* -> x` is short for "whatever is unfinished"."""
+        """The states in which a path may end.
+
+        These are the `final` states or, without `final`, the sinks that have no declared transition
+        of their own. `* -> x` does not count, because it stands for "any unfinished state".
+        """
         if self.drawn.final is not None:
             index = self.judged.graph.index
             return [index[name] for name in self.drawn.final if name in index]
@@ -53,15 +59,14 @@ class EffectiveMachine:
 
     @cached_property
     def stuck_states(self) -> list[str]:
-        """The states that instances come to and nobody leads them on from, although they may not
-        rest there; sorted."""
+        """The sorted names of the reachable sinks in which an instance may not rest."""
         ends, reachable = set(self.ends), self.graph.reachable
         stuck = [s for s in self._sinks if reachable[s] and s not in ends]
         return sorted(self.graph.names[state] for state in stuck)
 
     @cached_property
     def nonterminating_states(self) -> list[int]:
-        """The states that instances come to and from which no life can end."""
+        """The reachable states from which no end state can be reached."""
         able = self.graph.backward(self.ends)
         return [state for state in members(self.graph.reachable) if not able[state]]
 
@@ -75,10 +80,10 @@ class EffectiveMachine:
 
 
 def effective_machine(driver: MachineOwner, life: MachineGraph) -> EffectiveMachine:
-    """What handlers, timers, effects and guards that can run make of a drawn lifecycle."""
+    """Restrict a machine to the transitions of reachable handlers, timers, effects and guards."""
     moves = [move for _, found in driver.reachable_transitions_of(life.name) for move in found]
     if not moves:
-        idle = driver.transitions_of(life.name)  # by private handlers that nobody calls
+        idle = driver.transitions_of(life.name)  # Those of private handlers that are never called.
         reason = "no handler that ever runs moves it" if idle else "no handler moves it"
         return EffectiveMachine(life, life, life.graph, reason, moved=False)
     computed = next((move for move in moves if move.target is None), None)
@@ -95,7 +100,7 @@ def effective_machine(driver: MachineOwner, life: MachineGraph) -> EffectiveMach
 
 
 def _feasible_transitions(moves: list[TransitionCall], life: MachineGraph) -> list[TransitionCall]:
-    """The moves without those that only follow calls which always fail."""
+    """Return `moves` without those that only follow calls that always fail."""
     while True:
         works = {(id(m.body.root), m.number) for m in moves if edges_taken(m, life)}
         kept = [
@@ -111,31 +116,31 @@ def _feasible_transitions(moves: list[TransitionCall], life: MachineGraph) -> li
 
 
 class _RunGraphBuilder:
-    """Makes the graph of what runs do, one call of `transition` after the other."""
+    """Builder of the graph that accounts for consecutive `transition` calls in one run."""
 
     def __init__(self, life: MachineGraph, moves: Sequence[TransitionCall]) -> None:
         self.life = life
         self.moves = moves
         self.followers: dict[int, list[TransitionCall]] = (
             {}
-        )  # by the identity of a call, or of an effect
-        self.last: set[int] = set()  # those among them that nothing follows in some runs
+        )  # Keyed by the id of a call or an effect.
+        self.last: set[int] = set()  # Keys of `followers` that nothing follows in some runs.
         calls = {(id(move.body.root), move.number): id(move) for move in moves}
         for move in moves:
             block = id(move.body.root)
             for number in move.follows:
                 key = block if number == THE_ARROW else calls.get((block, number))
                 if key is None:
-                    continue  # that call always fails
+                    continue  # That call always fails.
                 self.followers.setdefault(key, []).append(move)
                 if number in move.last:
                     self.last.add(key)
-        self.states = list(range(len(life.names)))  # which state of the lifecycle each node is
+        self.states = list(range(len(life.names)))  # The machine state of each node.
         self.successors: list[list[int]] = [[] for _ in life.names]
-        self.passed: dict[tuple[int, int], int] = {}  # nodes that runs pass through
+        self.passed: dict[tuple[int, int], int] = {}  # The nodes of transient states.
 
     def graph(self) -> Kripke:
-        """The lifecycle's own graph when every way on is there for those that stay, too."""
+        """Return the graph. It is the machine's own if no state has to be split."""
         life = self.life
         self.twofold = self._split_states() if self.followers else set()
         if not self.twofold:
@@ -146,9 +151,9 @@ class _RunGraphBuilder:
                     self.step(source, target, source, move)
         self.undo()
         for state in life.loops:
-            if self.successors[state] == [state]:  # there an instance rests
+            if self.successors[state] == [state]:  # Only a self-loop, so an instance rests here.
                 self.successors[state] = []
-        for node, targets in enumerate(self.successors):  # searches try them as they are drawn
+        for node, targets in enumerate(self.successors):  # Search in declaration order.
             drawn = {state: at for at, state in enumerate(life.graph.successors[self.states[node]])}
             targets.sort(key=lambda target: drawn.get(self.states[target], -1))
         rests = [life.graph.index[name] for name in life.final or () if name in life.graph.index]
@@ -156,8 +161,11 @@ class _RunGraphBuilder:
         return Kripke(names, self.successors, life.graph.initial, rests)
 
     def _split_states(self) -> set[int]:
-        """The states in which an instance can stay, and which runs leave by ways of their own; and
-        those where runs come to nothing, since no arrow leads on as they want."""
+        """Return the states to split into a resting and a transient node.
+
+        These are the states where an instance can rest but that have exits available only mid-run,
+        and the states where a run fails because its next transition is not declared.
+        """
         free = {e for move in self.moves if not move.follows for e in edges_taken(move, self.life)}
         tied = {e for move in self.moves if move.follows for e in edges_taken(move, self.life)}
         staying, vain = set(), set()
@@ -175,20 +183,20 @@ class _RunGraphBuilder:
         return staying & {source for source, _ in tied - free} | vain
 
     def leave(self, state: int, moves: Iterable[TransitionCall]) -> bool:
-        """Whether some arrow leads from a state to where some moves want to go."""
+        """Return whether one of `moves` can take a declared transition out of `state`."""
         return any(state == edge[0] for move in moves for edge in edges_taken(move, self.life))
 
     def after(
         self, move: TransitionCall, source: int, target: int
     ) -> Iterator[tuple[int, list[TransitionCall]]]:
-        """What follows a step: in the handler that takes it, and in the effect of its arrow."""
+        """Yield the calls that follow a transition, in its handler and in its effect."""
         yield id(move), self.followers.get(id(move), [])
         arrow = self.life.arrows.get((source, target))
         if arrow is not None and arrow.effect is not None:
             yield id(arrow.effect), self.followers.get(id(arrow.effect), [])
 
     def step(self, source: int, target: int, node: int, move: TransitionCall) -> None:
-        """A call takes an instance from a state, which is at a node, to another state."""
+        """Add the edges for `move` taking `source -> target`, starting at `node`."""
         stays = True
         if target in self.twofold:
             for key, followers in self.after(move, source, target):
@@ -199,7 +207,7 @@ class _RunGraphBuilder:
             self.successors[node].append(target)
 
     def passing(self, key: int, state: int, followers: Iterable[TransitionCall]) -> int:
-        """The node of a state that a run passes through after a call, with its ways on."""
+        """Return the transient node for `state` after the call `key`, creating it if needed."""
         node = self.passed.get((key, state))
         if node is None:
             node = self.passed[key, state] = len(self.states)
@@ -212,7 +220,7 @@ class _RunGraphBuilder:
         return node
 
     def undo(self) -> None:
-        """Takes out the steps of runs that always fail further on: these change nothing."""
+        """Remove the edges of runs that always fail later, because those runs are rolled back."""
         while True:
             failing = {node for node in self.passed.values() if not self.successors[node]}
             if not any(not failing.isdisjoint(targets) for targets in self.successors):

@@ -1,12 +1,12 @@
-"""Instances that only a stored call leads on: whether one is under way, and both its ends do.
+"""Liveness of states that only a job can leave.
 
-A handler such as `charge_done` runs when `later charge(…)` has been carried out, and never else. An
-instance that came to a state without such a call is left there, however many handlers could lead it
-on. So is one whose call may fail for good, or end without a transition. Such a state is in the
-graph twice: as one that is left, and as one that an instance stays in for ever.
+A callback such as `charge_done` runs only after `later charge(…)` has completed. An instance that
+enters a state without such a job being enqueued is stuck there, however many handlers could advance
+it. So is one whose job may fail permanently or finish without a transition. Such a state appears
+twice in the graph: once with its exits, and once as a sink.
 
-What a call does is read from the text: a transition that surely runs counts, one under a condition
-does not. A handler of the program that is called later is taken to succeed, as all are.
+The analysis is syntactic: a transition counts if it always runs, and not if it is conditional. A
+job that runs an ordinary handler is assumed to succeed, as all handlers are.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ Wanted = Callable[[n.Node], bool]
 
 
 class JobProgress:
-    """The stored calls of a program, and the moves by which their ends lead instances on."""
+    """The jobs of a program, and the transitions by which their outcomes advance instances."""
 
     def __init__(
         self,
@@ -49,8 +49,9 @@ class JobProgress:
         self.remarks: list[Diagnostic] = []
 
     def graph_with_stuck_states(self, graph: Kripke) -> tuple[Kripke, frozenset[int]]:
-        """The graph, with a state to stay in for each that an instance may be left in for good; and
-        which those are."""
+        """Return `graph` with a sink for each state where an instance may be stuck, and the
+        sinks.
+        """
         waiting = self._waiting(graph) if self.calls else []
         if not waiting:
             return graph, frozenset()
@@ -74,8 +75,7 @@ class JobProgress:
         return Kripke(names, successors, graph.initial, rests), frozenset(stays)
 
     def _waiting(self, graph: Kripke) -> list[int]:
-        """The states of the lifecycle that are left by the ends of stored calls only, and in which
-        nothing stores another one."""
+        """Return the states that only a job can leave and in which no such job is enqueued."""
         free = {
             source
             for move in self.moves
@@ -94,15 +94,15 @@ class JobProgress:
         ]
 
     def _is_enqueued_in(self, call: JobCall, state: int) -> bool:
-        """Whether somebody may store a call for an instance that has come to a state already."""
+        """Return whether `call` can enqueue an advancing job for an instance already in `state`."""
         moving = {id(move.body.root) for move in self.moves}
         runs = self.running.runs_without_job(call.caller.root)
         return runs and id(call.caller.root) not in moving and not self._stuck_reason(call, state)
 
-    # --- coming to a state -----------------------------------------------------------------------
+    # --- Entering a state -------------------------------------------------------------------------
 
     def _may_be_stuck(self, graph: Kripke, source: int, state: int) -> bool:
-        """Whether some way into a state has no call with it that surely leads on."""
+        """Return whether `state` can be entered from `source` without a job that advances it."""
         start = self.life.graph.index[graph.names[source]]
         moves = [m for m in self.moves if (start, state) in edges_taken(m, self.life)]
         arrow = self.life.arrows.get((start, state))
@@ -122,8 +122,10 @@ class JobProgress:
         return bool(left)
 
     def _has_advancing_job(self, body: Body, place: Span, state: int, seen: set[int]) -> bool:
-        """Whether a call that leads on from a state is stored with what stands at a place of a
-        body: beside it or around it, or by whoever calls the body."""
+        """Return whether a job that leaves `state` is enqueued with the code at `place`.
+
+        It may be enqueued by an enclosing block or, for a private handler, by all its callers.
+        """
         assert self.graph is not None
         if id(body.root) in seen:
             return False
@@ -148,7 +150,7 @@ class JobProgress:
         )
 
     def _always_enqueues(self, node: n.Node, state: int) -> bool:
-        """Whether a call that leads on from a state is surely stored."""
+        """Return whether `node` always enqueues a job that leaves `state`."""
 
         def stores(found: n.Node) -> bool:
             call = self.calls.get(id(found))
@@ -156,10 +158,10 @@ class JobProgress:
 
         return self._always_runs(node, stores, self._enclosing_body(node), set())
 
-    # --- the ends of a call ----------------------------------------------------------------------
+    # --- Job outcomes -----------------------------------------------------------------------------
 
     def _stuck_reason(self, call: JobCall, state: int) -> str:
-        """Why a call may end and leave an instance in a state; empty if it surely leads on."""
+        """Return why a job may end with the instance still in `state`, or "" if it cannot."""
         callee = call.callee
         assert callee is not None
         if not is_outside(callee):
@@ -179,8 +181,7 @@ class JobProgress:
         return "" if self._always_advances(call.failed, state) else f"{who} may leave it there"
 
     def _always_advances(self, body: Body, state: int) -> bool:
-        """Whether a body surely moves an instance on that is in a state, or stores a call that
-        does."""
+        """Return whether `body` always moves an instance out of `state`."""
         moved = {
             (id(move.body.root), move.call)
             for move in self.moves
@@ -193,7 +194,7 @@ class JobProgress:
         return self._always_runs(body.root, leads, body, set())
 
     def _always_runs(self, node: n.Node, wanted: Wanted, body: Body | None, seen: set[int]) -> bool:
-        """Whether something wanted runs whenever a part of a body does, and ends well."""
+        """Return whether every successful run of `node` runs a node that satisfies `wanted`."""
         if wanted(node):
             return True
 
@@ -225,7 +226,7 @@ class JobProgress:
                     return True
         return any(again(part) for part in children(node))
 
-    # --- telling it ------------------------------------------------------------------------------
+    # --- Diagnostics ------------------------------------------------------------------------------
 
     def _enclosing_body(self, node: n.Node) -> Body | None:
         assert self.graph is not None
@@ -249,7 +250,7 @@ class JobProgress:
 
 
 def _is_exhaustive(arms: Sequence[n.Arm]) -> bool:
-    """Whether one arm of a `match` surely runs."""
+    """Return whether a `match` ends with an unguarded catch-all arm."""
     last = arms[-1] if arms else None
     return (
         last is not None

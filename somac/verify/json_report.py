@@ -1,7 +1,7 @@
-"""The report for machines: `verify --json`, and what a certificate says.
+"""The machine-readable report: `verify --json` and the summary in a certificate.
 
-The keys of §5.1 are always there. The others (`notes`, `replicas`, `cluster`, `steps`, `warnings`)
-are there when there is something to say.
+`passed`, `state_machines` and `temporal` are always present. Other keys, such as `notes`,
+`replicas`, `cluster`, `steps` and `warnings`, are omitted when empty.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ Data = dict[str, Any]
 
 
 def json_report(report: VerifyReport) -> str:
-    """Pretty, keys ascending; one fixed line when there is nothing to report."""
+    """Return the report as indented JSON with sorted keys, or one fixed line if it is empty."""
     if report.is_empty:
         return NOTHING
     data: Data = {
@@ -53,10 +53,10 @@ def json_report(report: VerifyReport) -> str:
 
 
 def summary(report: VerifyReport) -> Data:
-    """What a certificate says of a verification: counts, each property with its verdict, and what
-    else was found. No path of the machine that builds is in it, so that builds are reproducible.
+    """Return the summary for a certificate: counts, each property's verdict, and other findings.
 
-    `mistakes` are errors in the manifest; with any, nothing was verified.
+    It contains no paths of the build machine, so that builds are reproducible. `mistakes` lists
+    errors in the manifest; if there are any, nothing was verified.
     """
     wrong = [d.message for d in report.diagnostics if d.severity is Severity.ERROR]
     doubtful = [d for d in report.diagnostics if d.severity is Severity.WARNING]
@@ -125,7 +125,7 @@ def _inconclusive(verdict: PropertyVerdict) -> Data:
 
 
 def _step(step: TraceStep, short: bool = False) -> Data:
-    """Who takes a step, and where; `short` leaves of the file only its name."""
+    """Return a step with its handlers and location. `short` omits the file's directory."""
     data: Data = {"from": step.source, "to": step.target, "handlers": list(step.takers)}
     return {**data, **_location(step.place, short)}
 
@@ -148,7 +148,7 @@ def _finding(found: Finding, short: bool = False) -> Data:
 
 
 def _replication_report(found: ReplicationReport) -> Data:
-    """What becomes of a machine, or of the cluster, with the diagrams of what goes wrong."""
+    """Return the replication checks of a machine or the cluster, with their diagrams."""
     return {
         "name": found.machine,
         "title": found.title,

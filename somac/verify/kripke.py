@@ -1,8 +1,8 @@
-"""Finite transition graphs, and the walks over them that all checks share.
+"""Kripke structures (finite transition graphs) and the traversals that all checks share.
 
-States are numbers from 0. A path of the graph ends where an entity may rest: in a state without
-successors, or in one of `rests`. No function here recurses over states, and each is linear in
-states plus transitions.
+States are numbered from 0. A path may end where an entity may rest: in a state without successors,
+or in one of `rests`. No function here is recursive, and each is linear in the number of states plus
+transitions.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from functools import cached_property
 
 from somart.base.graphs import strongly_connected_components
 
-States = bytearray  # one byte per state: 1 when the state belongs to the set
+States = bytearray  # One byte per state, 1 if the state is in the set.
 
 
 class Kripke:
@@ -44,18 +44,17 @@ class Kripke:
 
     @cached_property
     def index(self) -> dict[str, int]:
-        """The number of each state by name."""
+        """The number of each state, by name."""
         return {name: number for number, name in enumerate(self.names)}
 
     def named(self, name: str) -> tuple[int, ...]:
-        """The numbers of all states of a name: a lifecycle's state may be there more than once
-        (`conduct`)."""
+        """Return the numbers of all states called `name`; `handler_graph` may split a state."""
         last = self.index.get(name)
         return () if last is None else (*self._earlier.get(name, ()), last)
 
     @cached_property
     def _earlier(self) -> dict[str, list[int]]:
-        """By name, the states that `index` does not give."""
+        """The duplicate states that `index` omits, by name."""
         found: dict[str, list[int]] = {}
         if len(self.index) < len(self.names):
             for number, name in enumerate(self.names):
@@ -65,8 +64,11 @@ class Kripke:
 
     @cached_property
     def predecessors(self) -> Sequence[Sequence[int]]:
-        """Per state, where its edges come from, ascending. Most states have one such, and a tuple
-        of numbers, unlike a list, is nothing that the garbage collector goes through again."""
+        """The predecessors of each state, in ascending order.
+
+        Most states have only one. It is stored in a tuple because the garbage collector stops
+        tracking tuples of integers, unlike lists.
+        """
         found: list[list[int] | tuple[int, ...]] = [()] * len(self)
         for source, targets in enumerate(self.successors):
             for target in targets:
@@ -81,27 +83,27 @@ class Kripke:
 
     @cached_property
     def reachable(self) -> States:
-        """The states that some path from the initial state visits."""
+        """The states that are reachable from the initial state."""
         return self.forward([self.initial])
 
     def forward(self, starts: Iterable[int], inside: States | None = None) -> States:
-        """The starts and all that they lead to, without leaving `inside`."""
+        """Return `starts` and all states reachable from them within `inside`."""
         return _closure(starts, self.successors, len(self), inside)
 
     def backward(self, goals: Iterable[int], inside: States | None = None) -> States:
-        """The goals and all that leads to them, by paths whose other states are `inside`."""
+        """Return `goals` and all states that reach them through states in `inside`."""
         return _closure(goals, self.predecessors, len(self), inside)
 
     def shortest_path(
         self, start: int, goal: Callable[[int], object], inside: States | None = None
     ) -> list[int] | None:
-        """A path with the fewest edges from `start` to a goal; all but its last are `inside`."""
+        """Return a shortest path from `start` to a goal, all but its last state in `inside`."""
         if goal(start):
             return [start]
         came_from = [-1] * len(self)
         came_from[start] = start
         queue = [start]
-        for state in queue:  # grows while it is walked: breadth first
+        for state in queue:  # Breadth first: the queue grows during iteration.
             if inside is not None and not inside[state]:
                 continue
             for target in self.successors[state]:
@@ -141,7 +143,7 @@ def _reconstruct_path(came_from: Sequence[int], last: int) -> list[int]:
 
 
 def members(states: States) -> Iterator[int]:
-    """The numbers of the states in a set, ascending."""
+    """Yield the numbers of the states in a set, in ascending order."""
     found = states.find(1)
     while found >= 0:
         yield found

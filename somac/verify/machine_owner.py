@@ -1,4 +1,4 @@
-"""A cell with state machines, and the calls of `transition` that can move their instances."""
+"""A cell's state machines and the `transition` calls that drive them."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .transition_calls import TransitionCall, transition_calls
 
 @dataclass(eq=False, repr=False)
 class MachineOwner:
-    """A cell whose machines are judged, with all that can move their instances."""
+    """A cell whose state machines are verified, with all the code that can drive them."""
 
     program: Program
     cell: n.Cell
@@ -31,7 +31,7 @@ class MachineOwner:
 
     @cached_property
     def states(self) -> dict[str, str]:
-        """The name of the machine that a target belongs to: the first that has it (§2.3)."""
+        """The machine that each state belongs to, which is the first one that has it."""
         owner: dict[str, str] = {}
         for machine in self.machines:
             for name in state_names(machine):
@@ -40,9 +40,9 @@ class MachineOwner:
 
     @cached_property
     def moves(self) -> list[tuple[str, list[TransitionCall]]]:
-        """The moves of each body that has some, under the name that the report gives it.
+        """The `transition` calls of each body that has any, under the body's name in the report.
 
-        The only machine of a program is also moved by cells that have none (§2.3).
+        If the program has only one machine, cells without a machine drive it too.
         """
         found = [
             (body.name, self._transition_calls(body))
@@ -60,7 +60,10 @@ class MachineOwner:
         return resolve(self.program).machine_cell(cell) is self.cell
 
     def _transitioning_bodies(self, cell: n.Cell) -> list[Body]:
-        """What can move an instance by itself. A handler that a guard calls is a body anyway."""
+        """Return the bodies that may call `transition` directly, including such guards.
+
+        A handler that a guard calls is a body of its own.
+        """
         resolution = resolve(self.program)
         guards = [
             body
@@ -86,34 +89,34 @@ class MachineOwner:
 
     @cached_property
     def _effect_states(self) -> dict[int, str]:
-        """The state in which each effect finds its instance, where `get_status` speaks of it."""
+        """The state in which each effect of the first machine finds its instance."""
         arrows = self.machines[0].transitions if self.machines else ()
         return {id(arrow.effect): arrow.target for arrow in arrows if arrow.effect is not None}
 
     @cached_property
     def _timeout_states(self) -> dict[int, str]:
-        """The state in which each `after` finds its instance, where `get_status` speaks of it."""
+        """The state in which each state timeout of the first machine finds its instance."""
         timers = [timer for cell in self.program.live for timer in sections(cell, n.After)]
         return {id(t.body): t.state for t in timers if t.state and t.state in self._status_values}
 
     @cached_property
     def _status_values(self) -> frozenset[str]:
-        """The states that `get_status` can answer: those of the first machine."""
+        """The states that `get_status` can return: those of the first machine."""
         return frozenset(state_names(self.machines[0]))
 
     @cached_property
     def _effects_may_transition(self) -> bool:
-        """Whether the effect of an arrow may cause another transition."""
+        """Whether the effect of a transition may cause another transition."""
         effects = [a.effect for m in self.machines for a in m.transitions if a.effect is not None]
         return any(map(self.running.may_transition, effects))
 
     def transitions_of(self, machine: str) -> list[tuple[str, list[TransitionCall]]]:
-        """The moves of one machine, with those whose target is computed or no state at all."""
+        """Return the calls on one machine, including those with a computed or unknown target."""
         kept = [
             (name, [m for m in moves if self.states.get(m.target or "", machine) == machine])
             for name, moves in self.moves
         ]
-        if machine != self.machines[0].name:  # `get_status` does not speak of this one
+        if machine != self.machines[0].name:  # `get_status` describes only the first machine.
             kept = [
                 (name, [m._replace(sources=None, follows=frozenset()) for m in moves])
                 for name, moves in kept
@@ -121,7 +124,7 @@ class MachineOwner:
         return [(name, moves) for name, moves in kept if moves]
 
     def reachable_transitions_of(self, machine: str) -> list[tuple[str, list[TransitionCall]]]:
-        """The moves of one machine by what can run at all."""
+        """Return the calls on one machine that are in reachable code."""
         return [
             (name, moves)
             for name, moves in self.transitions_of(machine)

@@ -1,12 +1,12 @@
-"""Models that were explored once are not explored again.
+"""A cache of model checking results.
 
-What replicas do with a lifecycle depends on its graph and on what is asked of it, not on names,
-handlers or places. So a memory has the answers under exactly that, with traces as ways through the
-model (`explorer.Way`). Twenty cells of one shape are explored once, and so is a program whose
-handlers change.
+The behavior of replicas depends on a machine's graph and properties, not on names, handlers or
+source locations. Results are keyed by exactly that, and traces are stored as sequences of choices
+(`state_space.Way`). Twenty cells of the same shape are explored once, and editing a handler does
+not repeat the exploration.
 
-A memory that outlives a run belongs to one version of the compiler and of the runtime, by whose
-rules the models decide; `somac.cli` sees to that.
+A persisted cache is valid for only one version of the compiler and the runtime, whose rules the
+models use. `somac.cli` enforces this.
 """
 
 from __future__ import annotations
@@ -20,8 +20,11 @@ from .kripke import Kripke
 
 
 class ModelCache:
-    """Answers of models as JSON, under what they depend on. `more` has others, for the first
-    question that is new; `changed` tells that a model was explored."""
+    """Model checking results as JSON data, keyed by their inputs.
+
+    `more` supplies precomputed results and is called on the first miss. `changed` is set once a
+    model has been explored.
+    """
 
     def __init__(
         self,
@@ -35,11 +38,11 @@ class ModelCache:
 
     @property
     def own(self) -> dict[str, Any]:
-        """The answers that `more` does not have: others need not be kept."""
+        """The results that did not come from `more`; only these need to be saved."""
         return {key: answer for key, answer in self.answers.items() if key not in self._given}
 
     def recall(self, question: Sequence[Any], answer: Callable[[], Any]) -> Any:
-        """The answer to a question; it is only looked for when the question is new."""
+        """Return the cached result for `question`, calling `answer` on a miss."""
         key = json.dumps(question, separators=(",", ":"))
         if key not in self.answers and self.more is not None:
             self._given, self.more = self.more(), None
@@ -51,12 +54,12 @@ class ModelCache:
 
 
 def shape(graph: Kripke) -> list[Any]:
-    """A graph without the names of its states."""
+    """Return a graph's structure without its state names."""
     return [[list(targets) for targets in graph.successors], graph.initial, list(graph.ends)]
 
 
 def anonymize_formula(formula: Formula, graph: Kripke) -> list[Any]:
-    """A formula with the numbers of states for their names."""
+    """Return a formula with its state names replaced by state numbers."""
     if formula.op == "atom":
         return ["atom", *graph.named(formula.name)]
     return [formula.op, *(anonymize_formula(part, graph) for part in formula.args)]

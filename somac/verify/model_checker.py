@@ -1,7 +1,8 @@
-"""The model checker: in which states of a graph a formula holds.
+"""The CTL model checker, which computes the states of a graph that satisfy a formula.
 
-One worklist walk per operator, linear in states plus transitions; the sets of subformulas are kept.
-Paths are maximal: infinite and fair, or ending where an entity may rest (`Kripke.ends`).
+Each operator takes one worklist pass, linear in states plus transitions, and the results of
+subformulas are cached. Paths are maximal: either infinite and fair, or ending where an entity may
+rest (`Kripke.ends`).
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ def _number_to_states(number: int, size: int) -> States:
 
 
 class CtlChecker:
-    """Decides formulas over one graph, under strong fairness constraints if there are any."""
+    """A CTL model checker for one graph, with optional strong fairness constraints."""
 
     def __init__(self, graph: Kripke, fair: Sequence[FairnessConstraint] = ()) -> None:
         self.graph = graph
@@ -46,11 +47,11 @@ class CtlChecker:
         self._parts: dict[bytes, list[list[int]]] = {}
 
     def holds(self, formula: Formula, state: int | None = None) -> bool:
-        """Whether a formula holds in a state, the initial one if none is given."""
+        """Return whether `formula` holds in `state`, by default the initial state."""
         return bool(self.states(formula)[self.graph.initial if state is None else state])
 
     def states(self, formula: Formula) -> States:
-        """The states in which a formula holds. The result must not be changed."""
+        """Return the states that satisfy `formula`. The caller must not modify the result."""
         known = self._known.get(formula)
         if known is None:
             known = self._known[formula] = self._decide(formula)
@@ -95,14 +96,14 @@ class CtlChecker:
         return self._on_all_paths_until(*args)
 
     def _on_all_paths_until(self, left: Formula, right: Formula) -> States:
-        """A[p U q] is: no path avoids q for ever, and none reaches a ¬p∧¬q before a q."""
+        """Compute A[p U q]: no path avoids q forever, and none reaches ¬p∧¬q before q."""
         avoids = complement(self.states(right))
         broken = intersect_states(complement(self.states(left)), avoids)
         spoiled = self.graph.backward(members(broken), avoids)
         return complement(union_states(self.always_within(avoids), spoiled))
 
     def before(self, goal: States) -> States:
-        """The states with an edge to a goal."""
+        """Return the states that have an edge into `goal`."""
         found = bytearray(len(self.graph))
         for state in members(goal):
             for source in self.graph.predecessors[state]:
@@ -110,7 +111,7 @@ class CtlChecker:
         return found
 
     def fair_parts(self, inside: States) -> list[list[int]]:
-        """`fair_components`; what refutes a formula lies where deciding it has looked."""
+        """Return `fair_components`, cached because finding a counterexample needs them again."""
         key = bytes(inside)
         found = self._parts.get(key)
         if found is None:
@@ -118,14 +119,14 @@ class CtlChecker:
         return found
 
     def always_within(self, inside: States) -> States:
-        """EG: the states from which some maximal fair path stays `inside`."""
+        """Compute EG: the states from which some maximal fair path stays in `inside`."""
         graph = self.graph
         if self.fair:
             cores = states_of(len(graph), self.fair_parts(inside))
             starts = union_states(cores, intersect_states(inside, graph.ends))
             return graph.backward(members(starts), inside)
         found = bytearray(inside)
-        left = array("l", [0]) * len(graph)  # ways on, still
+        left = array("l", [0]) * len(graph)  # remaining successors per state
         leaving, ends = [], graph.ends
         for state, targets in enumerate(graph.successors):
             if found[state]:
@@ -146,10 +147,10 @@ class CtlChecker:
 
 
 def vacuous(checker: CtlChecker, formula: Formula) -> Formula | None:
-    """The antecedent of some implication of the formula that no reachable state satisfies.
+    """Return the antecedent of an implication in `formula` that no reachable state satisfies.
 
-    Such a formula holds whatever stands behind its arrow. Only implications that the formula
-    asserts count, not those below a negation.
+    Such an implication holds vacuously, whatever its consequent. Implications under a negation are
+    ignored.
     """
     todo = [formula]
     while todo:

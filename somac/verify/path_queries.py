@@ -1,7 +1,7 @@
-"""Questions about the paths of an explored system, put to the model checker.
+"""CTL queries over the state space of a transition system.
 
-The system is unfolded into a graph; propositions are sets of its states, and fairness is about
-steps with a name: "whatever the network keeps offering to deliver is delivered at last".
+The system is unfolded into a graph. Propositions are sets of its states, and fairness applies to
+named steps, as in "a message that is deliverable infinitely often is eventually delivered".
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ S = TypeVar("S", bound=Hashable)
 
 
 class LabelledChecker(CtlChecker):
-    """A checker whose atoms are labels: sets of states. An unknown one holds nowhere."""
+    """A checker whose atoms are labels for sets of states. An unknown label holds nowhere."""
 
     def __init__(
         self, graph: Kripke, fair: Iterable[FairnessConstraint], labels: Mapping[str, States]
@@ -39,10 +39,9 @@ class LabelledChecker(CtlChecker):
 class ProductGraph(Generic[S]):
     """The graph of an unfolded system, with labels, resting states and fairness.
 
-    `fair` names the constraint that a step belongs to (None: to none). Each constraint is strongly
-    fair: what is offered again and again is taken again and again; `offers` names the constraints
-    that a state offers although no step of them leaves it. `kept` tells which steps there are at
-    all; the states stay the same.
+    `fair` returns the names of the strong fairness constraints that an action belongs to. `offers`
+    names the constraints that a state enables although none of their steps start there. `kept`
+    filters the steps; the states stay the same.
     """
 
     def __init__(
@@ -70,17 +69,19 @@ class ProductGraph(Generic[S]):
         self.checker = LabelledChecker(self.graph, _constraints(steps, fair, offered), labels)
 
     def holds(self, formula: Formula) -> bool:
-        """Whether a formula holds in every initial state."""
+        """Return whether `formula` holds in every initial state."""
         return self.first_violating_state(formula) is None
 
     def first_violating_state(self, formula: Formula) -> int | None:
-        """The first initial state in which a formula does not hold."""
+        """Return the first initial state that violates `formula`, if any."""
         states = self.checker.states(formula)
         at = states.find(0, 0, self.unfolded.initial)
         return at if at >= 0 else None
 
     def counter_example(self, formula: Formula, start: int) -> tuple[Trace[S], int | None]:
-        """Why a formula fails in a state: a trace and where in it a lasso begins again."""
+        """Return a counterexample from `start` and, for a lasso, the index where its loop
+        starts.
+        """
         path: Path = TraceFinder(self.checker).explain(Formula("!", (formula,)), start)
         return self.unfolded.trace(path.states), path.loop
 
@@ -91,7 +92,8 @@ def _constraints(
     offered: Mapping[Hashable, set[int]],
 ) -> list[FairnessConstraint]:
     edges: dict[Hashable, set[tuple[int, int]]] = {}
-    by_action: dict[Action, list[tuple[int, int]]] = defaultdict(list)  # few, and steps are many
+    # Actions are few, steps many.
+    by_action: dict[Action, list[tuple[int, int]]] = defaultdict(list)
     for source, leaving in enumerate(steps):
         for action, target in leaving:
             by_action[action].append((source, target))

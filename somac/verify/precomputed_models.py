@@ -1,8 +1,8 @@
-"""What models that depend on the consistency alone say under the rules of this version.
+"""Precomputed results for the models that depend only on the consistency level.
 
-These are the model of the cluster, and replicas of a free lifecycle. They take a second to explore.
-`models.json` has the answers with a digest of all files that decide them: where one has changed,
-nothing is shipped.
+These are the cluster model and the replicas of the free state machine, which take about a second to
+explore. `models.json` stores the results with a digest of the source files that determine them, and
+is ignored if any of those has changed.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ LEVELS = ("strong", "causal", "eventual")
 
 
 def precomputed_results() -> dict[str, Any]:
-    """The answers, for a `ModelCache`; empty when they are of other rules."""
+    """Return the stored results for a `ModelCache`, or {} if they are missing or stale."""
     try:
         found = json.loads(FILE.read_text("utf-8"))
     except (OSError, ValueError):
@@ -42,14 +42,14 @@ def precomputed_results() -> dict[str, Any]:
 
 
 def digest() -> str:
-    """A digest of the rules, and of the models that they are examined with."""
+    """Return a digest of the source files of the protocol rules and the models."""
     here = Path(__file__).parent
     files = [*(here.parent.parent / rule for rule in _RULES), *(here / f"{m}.py" for m in _MODELS)]
     return hashlib.sha256(b"\0".join(file.read_bytes() for file in files)).hexdigest()
 
 
 def recompute_results() -> str:
-    """The text of the file by the rules as they are."""
+    """Explore the models and return the new contents of `models.json`."""
     memory = ModelCache()
     for level in LEVELS:
         for sizes in (NODES[:1], NODES):

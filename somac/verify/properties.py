@@ -1,7 +1,7 @@
-"""What the user demands in `[verify]` of soma.toml, read for one machine (§5.3, §7).
+"""The properties that `[verify]` in soma.toml declares for each state machine.
 
-`[verify]` speaks of all machines, `[verify.NAME]` of one. The types of the values have been
-checked where the manifest is read; here the names are.
+`[verify]` applies to all machines and `[verify.NAME]` to one. The manifest loader has validated the
+types of the values; this module validates the names.
 """
 
 from __future__ import annotations
@@ -20,15 +20,18 @@ from .ctl import Formula, FormulaError, any_of, atom, atoms, negation, parse
 
 _ARROW = re.compile(r"\s*(\*|\w+)\s*->\s*(\w+)\s*")
 
-COMPARED_MAX = 2000  # states that a misspelt one is compared with: a tenth of a second
-LISTED_MAX = 8  # states that advice lists
+COMPARED_MAX = 2000  # Most states to search for a spelling suggestion (about 0.1 s).
+LISTED_MAX = 8  # Most states to list in a hint.
 
 Arrow = tuple[str, str]
 
 
 class TemporalProperty(Frozen):
-    """One property. `kind` is eventually, never, always, after_eventually, after_never or ctl; for
-    the `after` kinds `start` is the state that it begins at. (A verdict's may be deadlock_free.)"""
+    """A temporal property.
+
+    `kind` is eventually, never, always, after_eventually, after_never or ctl; in a verdict it may
+    also be deadlock_free. For the `after` kinds, `start` is the state that triggers the property.
+    """
 
     kind: str
     names: tuple[str, ...] = ()
@@ -40,7 +43,7 @@ class TemporalProperty(Frozen):
 
     @property
     def to_formula(self) -> Formula:
-        """The formula that the property stands for."""
+        """The CTL formula for the property."""
         if self.formula is not None:
             return self.formula
         goals = any_of(self.names)
@@ -50,14 +53,14 @@ class TemporalProperty(Frozen):
             goals = Formula("AG", (negation(goals),))
             if self.kind == "never":
                 return goals
-            goals = Formula("AX", (goals,))  # after one step or more
+            goals = Formula("AX", (goals,))  # After at least one step.
         else:
             goals = Formula("AF", (goals,))
         return Formula("AG", (Formula("->", (atom(self.start), goals)),)) if self.start else goals
 
 
 class MachineProperties(Frozen):
-    """All that is demanded of one machine."""
+    """The properties, final states and fairness constraints of one machine."""
 
     properties: tuple[TemporalProperty, ...] = ()
     final: tuple[str, ...] | None = None
@@ -67,7 +70,7 @@ class MachineProperties(Frozen):
 
 @dataclass(eq=False, repr=False)
 class _VerifySection:
-    """`[verify]` or `[verify.NAME]`: its table, and where it stands."""
+    """A `[verify]` or `[verify.NAME]` table and its dotted path."""
 
     path: str
     table: Mapping[str, Any]
@@ -76,11 +79,10 @@ class _VerifySection:
 
 
 class VerifyConfig:
-    """The `[verify]` part of a manifest, read against the machines of a program.
+    """The `[verify]` part of a manifest, validated against a program's machines.
 
-    `machines` maps the name of each machine to its states; those of cells in an `interior` are
-    `inner`. `diagnostics` has what is wrong or doubtful; with an error among them, nothing should
-    be verified.
+    `machines` maps each machine's name to its states, and `inner` names the machines of interior
+    cells. `diagnostics` holds errors and warnings. If it has an error, nothing should be verified.
     """
 
     def __init__(
@@ -101,7 +103,7 @@ class VerifyConfig:
         self._check_final_and_fair()
 
     def count(self) -> int:
-        """How many properties the user has defined: names, formulas, and `deadlock_free`."""
+        """Return the number of declared properties: state names, formulas and `deadlock_free`."""
         total = 0
         for section in self._sections:
             total += section.table.get("deadlock_free") is True
@@ -110,7 +112,7 @@ class VerifyConfig:
         return total
 
     def of(self, machine: str) -> MachineProperties:
-        """What is demanded of a machine: `[verify]` first, then its own section."""
+        """Return a machine's properties, from `[verify]` first and then from its own section."""
         states = self.machines[machine]
         properties: list[TemporalProperty] = []
         final: tuple[str, ...] | None = None
@@ -128,7 +130,7 @@ class VerifyConfig:
             if wanted is not None:
                 known = tuple(name for name in wanted if name in states)
                 elsewhere = section.machine is None and not self.everywhere.isdisjoint(wanted)
-                if known or not elsewhere:  # else it is about other machines
+                if known or not elsewhere:  # Otherwise it applies to other machines.
                     final = known
             fair += [arrows for arrows, _ in self._fair(section)]
         ordered = [d for d in properties if d.kind != "ctl"]
@@ -136,7 +138,7 @@ class VerifyConfig:
         return MachineProperties(tuple(ordered), final, tuple(fair), deadlock_free)
 
     def unknown(self, machine: str, demand: TemporalProperty) -> Iterator[Diagnostic]:
-        """Warnings about names of a property that the machine does not have."""
+        """Yield warnings for the states in a property that the machine does not have."""
         states = self.machines[machine]
         mentioned = [*demand.names, *([demand.start] if demand.start else [])]
         if demand.formula is not None:
@@ -161,7 +163,7 @@ class VerifyConfig:
                 fix=fix,
             )
 
-    # --- reading ---------------------------------------------------------------------------------
+    # --- Parsing ----------------------------------------------------------------------------------
 
     def _find_sections(self, table: Mapping[str, Any]) -> None:
         for key, value in table.items():
@@ -230,11 +232,11 @@ class VerifyConfig:
             )
 
     def _applies_to(self, demand: TemporalProperty, machine: str) -> bool:
-        """Whether a property of `[verify]` is about a machine.
+        """Return whether a property in `[verify]` applies to a machine.
 
-        A formula is about the machines that have its states, any other property about all; both are
-        about all when they fit none. Machines in an interior are left out where that is possible:
-        only what fits them is about them, or what would be about nobody.
+        A formula applies to the machines that have its states, and any other property to all. Both
+        apply to all if they fit no machine. An interior machine gets only the properties that fit
+        it, or that would otherwise apply to no machine.
         """
         wanted = {*demand.names, *([demand.start] if demand.start else [])}
         wanted |= {a.name for a in atoms(demand.formula)} if demand.formula is not None else set()
@@ -247,7 +249,7 @@ class VerifyConfig:
         return not inside or self.inner == self.machines.keys() or not wanted.isdisjoint(states)
 
     def _fair(self, section: _VerifySection) -> Iterator[tuple[tuple[Arrow, ...], str]]:
-        """The constraints of a section: an arrow, or a list of arrows of which one is taken."""
+        """Yield a section's fairness constraints: each a transition or a list of alternatives."""
         for item in section.table.get("fair", ()):
             texts = [item] if isinstance(item, str) else item
             found = [_ARROW.fullmatch(text) for text in texts]
@@ -281,7 +283,7 @@ class VerifyConfig:
 
 
 def _suggestion(name: str, states: Collection[str]) -> str | None:
-    """Advice on an unknown state: one that looks alike, or which ones there are."""
+    """Return a hint for an unknown state: a similar name, or the list of states."""
     if len(states) > COMPARED_MAX:
         return None
     same = [state for state in states if state.lower() == name.lower()]
@@ -292,8 +294,11 @@ def _suggestion(name: str, states: Collection[str]) -> str | None:
 
 
 class ManifestLocations:
-    """Where keys and texts of soma.toml stand. tomllib keeps no positions: this looks at the
-    text, and falls back to the section or the beginning."""
+    """Source locations of keys and strings in soma.toml.
+
+    tomllib records no positions, so this searches the text, falling back to the section or the
+    start of the file.
+    """
 
     def __init__(self, source: Source | None) -> None:
         self.source = source
@@ -303,7 +308,7 @@ class ManifestLocations:
             return None
         text = self.source.text
         head = re.search(rf"^[ \t]*\[{re.escape(section)}\]", text, re.M)
-        if head is None and "." in section:  # an inline table or dotted keys
+        if head is None and "." in section:  # An inline table or dotted keys.
             above, _, last = section.rpartition(".")
             outer = self.key(above, last)
             start = outer.start if outer is not None else 0
@@ -317,7 +322,7 @@ class ManifestLocations:
         return Span(self.source, head.start() if head else 0, start) if start else None
 
     def text(self, after: Span | None, text: str, offset: int = 0) -> Span | None:
-        """The place of a character of a text that is written behind a key."""
+        """Return the span of `text`, from its character `offset`, following the key at `after`."""
         if self.source is None or after is None:
             return after
         found = re.compile(rf"(?<!\w){re.escape(text)}(?!\w)").search(self.source.text, after.end)

@@ -1,8 +1,8 @@
-"""Which parts of a program can run at all once it is served.
+"""Reachability of code in a served program.
 
-Requests, other programs and timers come in at top-level cells, and never at private handlers. All
-else runs when something that runs calls it: private handlers, the cells of an interior, guards,
-effects and invariants. Tests and a developer's shell may call anything; they do not count.
+Requests, other programs and timers enter at top-level cells, never at private handlers. Everything
+else runs only if reachable code calls it: private handlers, interior cells, guards, effects and
+invariants. Tests and the developer's shell can call anything, and are ignored.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from .callgraph import CallGraph
 
 
 class Reachability:
-    """The parts of one program that can run, found on its graph of calls."""
+    """The reachable bodies of one program, computed from its call graph."""
 
     def __init__(self, program: Program, graph: CallGraph) -> None:
         self.program = program
@@ -28,7 +28,7 @@ class Reachability:
         self._found = self._reached(later=True) if self._stored else self._unasked
 
     def _reached(self, later: bool) -> set[int]:
-        """The parts that can run, with or without the calls that are stored."""
+        """Return the reachable bodies, following jobs only if `later` is set."""
         graph, number = self.graph, self._number
         todo = [number[id(root)] for root in _entry_points(self.program)]
         found: set[int] = set()
@@ -43,29 +43,29 @@ class Reachability:
         return found
 
     def runs_without_job(self, root: n.Node) -> bool:
-        """Whether a part can run without a stored call that runs it."""
+        """Return whether a body is reachable other than through a job."""
         at = self._number.get(id(root))
         return at is None or at in self._unasked
 
     def can_run(self, root: n.Node) -> bool:
-        """Whether a part of the program can run. What is no part of the graph by itself can."""
+        """Return whether a body is reachable. A node that is not a body counts as reachable."""
         at = self._number.get(id(root))
         return at is None or at in self._found
 
     def may_transition(self, root: n.Node) -> bool:
-        """Whether what runs with this part may call `transition`."""
+        """Return whether a body may call `transition`, directly or indirectly."""
         found = [self.graph.pieces[at] for at in self.graph.called_from(self._number[id(root)])]
         return any(self.graph.calls_builtin(piece, "transition") for piece in found)
 
     def _socket_targets(self, piece: Body) -> Iterator[n.Node]:
-        """All handlers when a part listens to a socket, whose other side names what it calls."""
+        """Yield all handlers if `piece` subscribes to a socket, as the peer chooses the handler."""
         if self.graph.calls_builtin(piece, "subscribe"):
             for cell in self.program.live:
                 yield from (handler.body for handler in handlers_of(cell).values())
 
 
 def _job_targets(program: Program) -> dict[int, list[n.Node]]:
-    """By the root of a body, what its stored calls run: their handlers, and those that are told."""
+    """Map the id of each body's root to the handlers and callbacks of the jobs it enqueues."""
     found: dict[int, list[n.Node]] = {}
     for call in job_calls(program):
         bodies = () if call.cancels else (call.callee, call.done, call.failed)
@@ -82,7 +82,7 @@ def _entry_points(program: Program) -> Iterator[n.Node]:
         for section in cell.sections:
             if isinstance(section, n.Every | n.After):
                 yield section.body
-    for cell in program.all_cells:  # `soma run` lets a parent's `runtime` speak to its interior
+    for cell in program.all_cells:  # Under `soma run`, a parent's `runtime` signals its interior.
         spoken = {
             entry.name
             for runtime in sections(cell, n.Runtime)

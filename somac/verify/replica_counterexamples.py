@@ -1,4 +1,4 @@
-"""What goes wrong on replicas: the traces behind the lines, and what they do to verdicts."""
+"""Counterexamples of the replica checks, and their conversion to paths and events."""
 
 from __future__ import annotations
 
@@ -15,21 +15,24 @@ from .state_graph import MachineGraph
 from .state_space import Trace
 from .trace_steps import StepResolver, TraceStep
 
-DOWN = "(down)"  # what a replica shows while it is away
+DOWN = "(down)"  # The state shown for a crashed replica.
 
 
 class TraceableSystem(Protocol):
-    """What a story asks of the system that its trace walks."""
+    """The interface that a counterexample needs from its transition system."""
 
     replicas: int
 
     def view(self, now: Any) -> Sequence[str]:
-        """What each replica shows."""
+        """Return the state that each replica shows."""
 
 
 class ReplicaCounterexample(Frozen):
-    """A trace of a system at the end of which something is wrong: `text` says what, and `refutes`
-    which property of the user it refutes, if one."""
+    """A trace that ends in a violation.
+
+    `text` describes the violation, and `refutes` names the user's property that it violates, if
+    any.
+    """
 
     text: str
     refutes: str
@@ -40,18 +43,20 @@ class ReplicaCounterexample(Frozen):
 
     @property
     def shown(self) -> list[list[str]]:
-        """What each replica shows, at first and after each event."""
+        """The state that each replica shows, initially and after each event."""
         return [list(self.system.view(state)) for _, state in self.trace]
 
     @property
     def causal(self) -> bool:
-        """Whether messages wait for what their senders had seen."""
+        """Whether delivery is causal: a message waits for the writes that its sender had seen."""
         return isinstance(self.system, MergeSystem) and self.system.causal
 
     @property
     def path(self) -> tuple[str, ...]:
-        """The states of an entity from the beginning, as one replica shows them: the replica that
-        the last event changes. Empty when that changes none, but what a client has seen."""
+        """The entity's states from the start, as seen by the replica that the last event changes.
+
+        It is empty if the last event changes only what a client has seen.
+        """
         rows = self.shown
         changed = [
             at for at, states in enumerate(zip(*rows[-2:], strict=True)) if len({*states}) > 1
@@ -67,8 +72,11 @@ class ReplicaCounterexample(Frozen):
 
 
 class ReplicaEvent(Frozen):
-    """One event of a story; replicas and acknowledged writes count from 1. A replica that
-    `acknowledges` takes `step` with its clock at `clock`; one that `hears` is told of `write`."""
+    """One event of a counterexample. Replicas and acknowledged writes are numbered from 1.
+
+    A replica that `acknowledges` takes `step` with its clock at `clock`. One that `hears` receives
+    `write`.
+    """
 
     kind: str
     replica: int
@@ -78,7 +86,7 @@ class ReplicaEvent(Frozen):
 
 
 def prefix_steps(story: ReplicaCounterexample) -> tuple[TraceStep, ...]:
-    """How an entity comes to where all replicas agree, when the story begins."""
+    """Return the steps from the initial state to the agreed state where the trace begins."""
     graph = story.life.graph
     agreed = graph.index[story.shown[0][0]]
     path = graph.shortest_path(graph.initial, lambda state: state == agreed) or []
@@ -86,8 +94,10 @@ def prefix_steps(story: ReplicaCounterexample) -> tuple[TraceStep, ...]:
 
 
 def events(story: ReplicaCounterexample) -> list[ReplicaEvent]:
-    """The events of a story, for running programs to go through. Raises ValueError for stories of
-    the log: replicas without a cluster have none."""
+    """Return a counterexample's events, for replay on running programs.
+
+    Raises ValueError for a trace of the replicated log, which replicas without a cluster lack.
+    """
     if not isinstance(story.system, MergeSystem):
         raise ValueError("it is about the log of a cluster, which programs on their own lack")
     found = []

@@ -1,9 +1,9 @@
-"""What replicas do with a lifecycle, by what they do with the free one (`free`).
+"""Instantiation of the free replica models (`generic_replica_model`) for a concrete machine.
 
-A *naming* gives each place of the free lifecycle a state, so that each step of the free one is an
-arrow. How many states the replicas have, and what goes wrong in them, depends only on which places
-have the same name, and on which names lead to which. So there are few kinds of namings, and nothing
-is explored. The ways to what goes wrong are those that a search of the whole system finds first.
+A *naming* assigns a state to each place of the free machine, such that each free step is a
+transition. The size of the state space and its violations depend only on which places share a name
+and which names can reach which. There are therefore few classes of namings, and nothing has to be
+explored. The counterexamples are those that a search of the whole system would find first.
 """
 
 from __future__ import annotations
@@ -20,25 +20,25 @@ from .replica_model import NO_CLIENT, Finding, HistoryObserver, MergeSystem, Mer
 from .state_space import Trace
 
 NAMINGS_MAX = 30_000
-"""Of one lifecycle: half a second. A person's have hundreds."""
+"""Maximum namings per machine (about 0.5 s). Handwritten machines have hundreds."""
 
 States = tuple[int, ...]
-Way = Sequence[Sequence[int]]  # of a free system, as `free` has it
+Way = Sequence[Sequence[int]]  # A trace of a free system, as `generic_replica_model` encodes it.
 Course = tuple[Finding, States, Way]
-"""What goes wrong, on which way, and the naming that makes it a way of the lifecycle."""
+"""A violation, a naming and the free trace that the naming turns into a counterexample."""
 
 
 class _NamingViolation(NamedTuple):
-    """Something that goes wrong with each naming of a kind: `places` are to be named."""
+    """A violation shared by all namings of a class. `places` still have to be named."""
 
     kind: Finding
     places: States
-    rank: tuple[int, int]  # of all that goes wrong in one state
+    rank: tuple[int, int]  # order among the violations in one state
     way: Way
 
 
 class NamedSystem:
-    """The lifecycle and the properties of an observer."""
+    """The replica models instantiated for an observer's state machine and properties."""
 
     def __init__(self, observer: HistoryObserver) -> None:
         self.observer = observer
@@ -47,7 +47,7 @@ class NamedSystem:
 
     @cached_property
     def _relation(self) -> list[list[int]]:
-        """Per pair of states: 0 for the same, 1 if steps lead from one to the other, else 2."""
+        """For each pair of states: 0 if equal, 1 if the first reaches the second, or else 2."""
         return [
             [0 if a == b else 2 - found[b] for b in range(len(found))]
             for a, found in enumerate(self.observer.reachable_sets)
@@ -55,18 +55,20 @@ class NamedSystem:
 
     @cached_property
     def _marks(self) -> list[tuple[int, int]]:
-        """Per state, the watches that it starts, and those that forbid it."""
+        """For each state, the bitmasks of the watches that it starts and that forbid it."""
         forbidden = [
             sum(1 << k for k, watch in enumerate(self.observer.watches) if watch.forbidden == state)
             for state in range(len(self.successors))
         ]
         return list(zip(self._starts, forbidden, strict=True))
 
-    # --- replicas that acknowledge alone ---------------------------------------------------------
+    # --- Replicas that acknowledge locally --------------------------------------------------------
 
     def merging(self, free: Sequence[Any]) -> tuple[int, list[Course]] | None:
-        """How many states there are, and what goes wrong, in the order in which a search finds it.
-        None when there are too many namings."""
+        """Return the state count and the violations, in the order that a search finds them.
+
+        Return None if there are too many namings.
+        """
         scripts = {tuple(script): (groups, firsts) for script, groups, firsts in free}
         best: dict[Finding, tuple[Any, Course]] = {}
         known: dict[Any, tuple[int, list[_NamingViolation]]] = {}
@@ -91,8 +93,7 @@ class NamedSystem:
         return states, [course for _, course in sorted(best.values(), key=itemgetter(0))]
 
     def _namings(self, scripts: Any) -> Iterator[tuple[int, States, States, States]]:
-        """Where all replicas agree at first, a script, names for its places, and the number of
-        each among the targets of its arrow."""
+        """Yield each naming as (index of the agreed state, script, names, successor indexes)."""
         todo: list[tuple[int, States, States, States]] = [
             (start, (), (state,), (0,))
             for start, state in enumerate(members(self.observer.graph.reachable))
@@ -108,7 +109,7 @@ class NamedSystem:
                         todo.append((start, *longer))
 
     def _equivalence_key(self, names: States) -> tuple[Any, ...]:
-        """All that it depends on what happens with some names."""
+        """Return a key that is equal for namings that behave identically."""
         relation = self._relation
         pairs = tuple([relation[a][b] for a in names for b in names])
         return (pairs, *(self._marks[a] for a in names)) if self.observer.watches else (pairs,)
@@ -116,7 +117,7 @@ class NamedSystem:
     def _check_naming(
         self, groups: Sequence[Any], firsts: Sequence[Any], names: States
     ) -> tuple[int, list[_NamingViolation]]:
-        """The number of states with some names, and what goes wrong."""
+        """Return the state count and the violations under one naming."""
         wrongs = [
             _NamingViolation(kind, places, (order, sub), way)
             for finding, order, way in firsts
@@ -124,12 +125,13 @@ class NamedSystem:
         ]
         states = 0
         for count, group in groups:
-            alone = len(group) == 1 and not group[0][2]  # and nothing is wrong in it: it stays
+            # A lone state without findings always counts once.
+            alone = len(group) == 1 and not group[0][2]
             states += count if alone else count * len(self._distinct(group, names))
         return states, wrongs
 
     def _distinct(self, group: Sequence[Any], names: States) -> set[Any]:
-        """The states that are left of a group with some names."""
+        """Return the states of a group that remain distinct under a naming."""
         found = set()
         for started, client, wrong in group:
             judged = []
@@ -140,7 +142,7 @@ class NamedSystem:
             if wrong and wrong[0][0] == "read" and not judged:
                 _, saw, _, token, watching = wrong[0]
                 if self._client((saw, token, watching), names) == knows:
-                    continue  # nobody notices such a read
+                    continue  # The read has no observable effect.
             begun = tuple([self._started_watches(history, names) for history in started])
             found.add((begun, knows, tuple(judged)))
         return found
@@ -150,7 +152,7 @@ class NamedSystem:
         return (names[saw] if saw >= 0 else saw, token, self._started_watches(watching, names))
 
     def _started_watches(self, history: int, names: States) -> int:
-        """The watches that were started by what has been shown."""
+        """Return the watches that the places in `history` have started."""
         found = 0
         if not (history and self.observer.watches):
             return found
@@ -162,7 +164,7 @@ class NamedSystem:
     def _violations(
         self, finding: Sequence[Any], names: States
     ) -> Iterator[tuple[Finding, States]]:
-        """What is wrong about what a free system has noted, if anything."""
+        """Yield the violations that an observation of the free system becomes under a naming."""
         what, *about = finding
         if what == "lost":
             if names[about[1]] != names[about[3]]:
@@ -184,10 +186,10 @@ class NamedSystem:
         else:
             yield (what,), tuple(about)
 
-    # --- replicas that share a log ---------------------------------------------------------------
+    # --- Replicas that share a log ----------------------------------------------------------------
 
     def logging(self, free: Sequence[Any]) -> int | None:
-        """How many states there are; None when there are too many namings."""
+        """Return the state count, or None if there are too many namings."""
         longest = max(length for _, length, *_ in free)
         kinds: list[list[Any]] = [[] for _ in range(longest + 1)]
         for count, length, choices, variants in free:
@@ -195,7 +197,7 @@ class NamedSystem:
         todo: list[States] = [(state,) for state in members(self.observer.graph.reachable)]
         known: dict[Any, int] = {}
         states = 0
-        for number, names in enumerate(todo):  # grows while it is walked
+        for number, names in enumerate(todo):  # The list grows during iteration.
             if number == NAMINGS_MAX:
                 return None
             degrees = tuple([len(self.successors[name]) for name in names])
@@ -208,8 +210,10 @@ class NamedSystem:
         return states
 
     def _count(self, kinds: Sequence[Any], degrees: States, names: States) -> int:
-        """The states in which the log leads through some names. Whoever has made several proposals
-        at one place has chosen among its arrows."""
+        """Count the states in which the log passes through `names`.
+
+        A replica with several proposals at one place has chosen among that state's transitions.
+        """
         return sum(
             count
             * prod(comb(max(degrees[place] - took, 0), n - took) for place, n, took in choices)
@@ -227,7 +231,7 @@ class NamedSystem:
 
 
 def replay_named(names: States, way: Way, system: MergeSystem, histories: bool) -> Trace[Merging]:
-    """What happens on a course, in a system of the lifecycle itself."""
+    """Replay a free trace under a naming, and return the trace in the concrete `system`."""
     free = FreeMergeSystem(system.setting, system.causal, histories)
     place = next(iter(free.initial()))
     at = next(state for state in system.initial() if _same(free, place, system, state, names))
@@ -244,7 +248,7 @@ def replay_named(names: States, way: Way, system: MergeSystem, histories: bool) 
 def _same(
     free: FreeMergeSystem, place: Merging, system: MergeSystem, state: Merging, names: States
 ) -> bool:
-    """Whether a state is one of the free system with names."""
+    """Return whether `state` is the free state `place` under the naming `names`."""
     last, other = free.table[place[0][-1]], system.table[state[0][-1]]
     saw, token, _ = place[6]
     return (
