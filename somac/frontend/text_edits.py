@@ -1,4 +1,4 @@
-"""Edits of a text: everything outside them stays as it was, byte for byte."""
+"""Text edits, which leave everything outside their ranges unchanged."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from .lazy_dataclass import Frozen
 
 
 class Edit(Frozen):
-    """Puts `text` in the place of the characters from `start` to `end`."""
+    """A replacement of the characters in [`start`, `end`) with `text`."""
 
     start: int
     end: int
@@ -16,9 +16,9 @@ class Edit(Frozen):
 
 
 def apply_edits(text: str, edits: Iterable[Edit]) -> str:
-    """The text with all edits made. Insertions at one place keep their order.
+    """Return `text` with all edits applied. Insertions at the same offset keep their order.
 
-    Raises ValueError when two edits overlap.
+    Raise `ValueError` if two edits overlap.
     """
     parts: list[str] = []
     position = 0

@@ -1721,7 +1721,7 @@ def to_string_call(value: str) -> str:
 
 
 def format_number(value: str, form: str) -> str:
-    """A number with so many digits behind the point."""
+    """Return an expression that rounds or zero-pads `value` as the specifier `form` requires."""
     if zeros := re.match(r"0([0-9]+)d?\Z", form):
         return f'join(range(len("{{{value}}}"), {zeros[1]}) |> map(_i => "0")) + to_string({value})'
     digits = re.search(r"\.([0-9]+)f?", form)
@@ -1732,7 +1732,7 @@ def format_number(value: str, form: str) -> str:
 
 
 def precedence_of(template: str) -> int:
-    """How tightly a template holds together."""
+    """Return the precedence of a template's outermost operator."""
     bare = re.sub(r'"[^"]*"', "", template)
     while re.search(r"\([^()]*\)|\[[^\[\]]*\]", bare):
         bare = re.sub(r"\([^()]*\)|\[[^\[\]]*\]", "", bare)

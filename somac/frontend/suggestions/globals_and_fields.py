@@ -1,5 +1,8 @@
-"""Constants, globals and fields of objects. Here they are handlers and slots, so the repair of
-a declaration is also that of each place that uses it."""
+"""Suggestions for constants, globals and instance fields.
+
+In Soma these become handlers and slots, so each suggestion rewrites the uses as well as the
+declaration.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from .tokens import Suggestion
 from .type_names import parse_declaration
 
 Declared = tuple[str, str, str]
-"""A name, its type here, and its first value."""
+"""A declaration's name, Soma type and initial value."""
 
 _SLOT = "a slot is `name: Type`, without a value"
 _SINGLE = "a slot holds its values under keys, also a single one"
@@ -32,7 +35,7 @@ _CELL = re.compile(r"\bcell\s+(?!type\b|test\b)\w+\s*\{")
 
 
 def _uses(lines: BlockScanner, name: str, beside: range) -> Iterator[tuple[int, int]]:
-    """The uses of a name outside of its declaration: the token, and where its `self.` begins."""
+    """Yield the token index and start offset (including `self.`) of each use outside `beside`."""
     hidden = False
     for place, token in enumerate(lines.tokens):
         before, following = lines.word(place - 1), lines.word(place + 1)
@@ -42,13 +45,13 @@ def _uses(lines: BlockScanner, name: str, beside: range) -> Iterator[tuple[int, 
         if before == "." and lines.word(place - 2) in ("self", "this"):
             yield place, lines.start(place - 2)
         elif before in ("let", "const", "var", "for") or (before in "(," and following == ":"):
-            hidden = True  # by a variable or a parameter
+            hidden = True  # shadowed by a variable or parameter
         elif not hidden and before not in (".", "global") and following not in ("(", ":"):
             yield place, token.start
 
 
 def rename_uses(lines: BlockScanner, name: str, beside: range, text: str) -> Iterator[Edit]:
-    """Puts a text in the place of each use of a name."""
+    """Yield edits that replace each use of `name` with `text`."""
     for place, start in _uses(lines, name, beside):
         yield Edit(start, lines.tokens[place].end, text)
     yield from _in_interpolations(lines, name, text)
@@ -67,7 +70,7 @@ def _is_assigned(lines: BlockScanner, name: str, beside: range) -> bool:
 
 
 def _slot_of(lines: BlockScanner, made: Declared, beside: range) -> tuple[str, list[Edit]]:
-    """The declaration of a slot, and what its uses become: a single value gets a key."""
+    """Return a slot's declaration and the edits to its uses. A scalar is stored under a key."""
     name, kind, first = made
     uses = [u for u in _uses(lines, name, beside) if lines.word(u[0] + 1) != "."]
     if kind.partition("<")[0] in ("Map", "List") or not uses:
@@ -93,7 +96,7 @@ def _slot_of(lines: BlockScanner, made: Declared, beside: range) -> tuple[str, l
 
 
 def suggest_slot(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`stock: dict[str, int] = {}`, `private Map<String, Integer> stock;` in `memory`"""
+    """Rewrite a field such as `stock: dict[str, int] = {}` in `memory` or a record type."""
     around = lines.around(head)
     section = lines.word(head) in ("invariant", "variants", "}")
     if around not in ("memory", "record", "struct") or section:
@@ -118,7 +121,7 @@ def suggest_slot(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def suggest_scalar_slot(text: str, position: int) -> Iterator[Suggestion]:
-    """`count += 1`, where `count` is a slot of the type Int."""
+    """Rewrite a scalar slot that is used like a variable, as in `count += 1`, to a Map slot."""
     lines = BlockScanner(text)
     place = lines.at(position)
     name = lines.word(place + 2 * (lines.word(place) in ("self", "this")))
@@ -137,7 +140,7 @@ def suggest_scalar_slot(text: str, position: int) -> Iterator[Suggestion]:
 
 
 def suggest_cell_instance(text: str, position: int) -> Iterator[Suggestion]:
-    """`let mailer = new Mailer()`, where `Mailer` is a cell."""
+    """Remove `let mailer = new Mailer()`, where `Mailer` is a cell, and its `mailer.` prefixes."""
     start = text.rfind("\n", 0, position) + 1
     found = _INSTANCE.match(text, start)
     if found is None or found[3] not in declared_names(text).cells:
@@ -149,7 +152,7 @@ def suggest_cell_instance(text: str, position: int) -> Iterator[Suggestion]:
 
 
 def suggest_constant(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`const MAX = 5` and `todos = {}` outside of all cells"""
+    """Move a top-level `const MAX = 5` or `todos = {}` into the first cell."""
     cell = _CELL.search(lines.text)
     _, row = lines.row(head)
     made = parse_declaration(row)
@@ -164,9 +167,9 @@ def suggest_constant(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def suggest_field(lines: BlockScanner, head: int) -> Suggestion | None:
-    """Fields directly in a cell."""
+    """Rewrite fields declared directly in a cell as slots or constant handlers."""
     if lines.around(head) not in CELLS | {"cell"} or lines.word(head + 1) == "{":
-        return None  # the latter is a misspelt section
+        return None  # a name before `{` is a misspelled section
     rows, last = list[Declared](), head
     while lines.word(last) not in SECTIONS | FUNCTIONS | {"}", "@", ""}:
         after, row = lines.row(last)
@@ -180,7 +183,7 @@ def suggest_field(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def suggest_constructor(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`def __init__(self): self.items = {}`: one that only gives fields their first values."""
+    """Replace a constructor that only initializes fields, as in `self.items = {}`, with slots."""
     name = head + (lines.word(head) in ("def", "on"))
     if lines.word(name) not in ("constructor", "__init__") or lines.word(name + 1) != "(":
         return None
@@ -205,7 +208,7 @@ def _in_place(lines: BlockScanner, head: int, rows: Sequence[Declared], end: int
 def _replacement_sections(
     lines: BlockScanner, rows: Sequence[Declared], place: range
 ) -> tuple[str, list[Edit], str]:
-    """The sections that take the place of some variables, what their uses become, and why."""
+    """Return the sections that replace some variables, the edits to their uses, and the reason."""
     slots, sections, edits, reason = list[str](), list[str](), list[Edit](), _FIELDS
     for name, kind, value in rows:
         if re.search(rf"\bmemory\s*\{{[^{{}}]*\b{name}\s*:", lines.text):

@@ -1,4 +1,4 @@
-"""Characters that begin no token here: what they are elsewhere, and what to write."""
+"""Suggestions for characters that start no Soma token but have a meaning in other languages."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ _TEMPLATE = re.compile(r"`([^`]*)`")
 
 
 def suggest_symbol(text: str, position: int) -> Suggestion | None:
-    """What a character that is no token was meant to be."""
+    """Return a suggestion for the invalid character at `position`, or None."""
     make = _SIGNS.get(text[position : position + 1])
     return make(text, position) if make else None
 
 
 def suggest_comment(text: str, position: int) -> Iterator[Suggestion]:
-    """`-- a comment`, which reads as two minus signs, if a place is in one."""
+    """Yield a suggestion if `position` is in a `-- comment`, which lexes as two minus signs."""
     start = text.rfind("\n", 0, position) + 1
     found = _REMARK.match(text, start)
     if found is not None and found.start(1) <= position:
@@ -61,7 +61,7 @@ def _template(text: str, position: int) -> Suggestion | None:
         return None
     reason = 'strings have double quotes and holes without a sign before them: "{name}"'
     holes = _HOLE.findall(found[1])
-    if any(sign in hole for hole in holes for sign in "\"'?:"):  # holes have none of these
+    if any(sign in hole for hole in holes for sign in "\"'?:"):  # not allowed in interpolations
         parts = enumerate(_HOLE.split(found[1]))
         made = [_interpolated_expression(p) if k % 2 else _quoted(p) for k, p in parts if p]
         inner = " + ".join(made)
@@ -75,7 +75,7 @@ def _quoted(text: str) -> str:
 
 
 def _interpolated_expression(hole: str) -> str:
-    """What stands in a hole, as a text of its own."""
+    """Translate the contents of a `${…}` to a `to_string` call."""
     hole = _QUOTED.sub(lambda found: _quoted(found[1]), hole.strip())
     with suppress(ForeignParseError, Untranslatable, LookupError):
         hole = ForeignTranslator(hole).free(ForeignParser(hole, 0).expression())
@@ -100,7 +100,7 @@ def _comment(text: str, position: int) -> Suggestion:
 
 
 def _bar(text: str, position: int) -> Suggestion | None:
-    """`a | b`, and `|x| x + 1`"""
+    """Rewrite `a | b` with `||`, or the closure `|x| x + 1` with `=>`."""
     if found := _CLOSURE.match(text, position):
         edit = Edit(position, found.end(), f"{found[1]} =>")
         return Suggestion(position, found.end(), "a function without a name is `x => …`", (edit,))
@@ -108,7 +108,7 @@ def _bar(text: str, position: int) -> Suggestion | None:
 
 
 def _dollar(text: str, position: int) -> Suggestion:
-    """`$total`, and `$item->price`"""
+    """Remove the sigil from `$total`, and rewrite `$item->price` with a dot."""
     edits = [Edit(position, position + 1)]
     if found := re.match(r"\$\w+(->)(?=\w)", text[position:]):
         edits.append(Edit(position + found.start(1), position + found.end(1), "."))

@@ -1,7 +1,7 @@
-"""Words and signs of Python, JavaScript, SQL and their like, with what they are here.
+"""Keywords and operators of Python, JavaScript, SQL and others, with their Soma equivalents.
 
-A word is only looked at where the text is no program, or where its name means nothing: a program
-may call its handlers and variables as it likes.
+These tables are consulted only after a syntax error or for an unresolved name, so programs remain
+free to use the words as identifiers.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 
 class WordReplacement(NamedTuple):
-    """What to write in its place, and why."""
+    """The Soma replacement for a foreign word, with an explanation."""
 
     instead: str
     reason: str
@@ -47,7 +47,7 @@ WORDS: dict[str, WordReplacement] = {
 BINDERS = frozenset(
     ["const", "var", "val", "final", "auto", "mut", "my", "local", "dim", "Dim", "DECLARE"]
 )
-"""Words before a new variable."""
+"""Keywords that declare a variable."""
 
 FUNCTIONS = frozenset(["def", "func", "fn", "fun", "function", "sub", "proc", "method", "handler"])
 CELLS = frozenset(
@@ -68,7 +68,7 @@ ADORNMENTS = frozenset(
         "default",
     ]
 )
-"""Words before a declaration that say nothing here."""
+"""Declaration modifiers that have no meaning in Soma."""
 
 BEFORE = ADORNMENTS | frozenset(
     [
@@ -91,7 +91,7 @@ BEFORE = ADORNMENTS | frozenset(
         "abstract",
     ]
 )
-"""The same with those that may be names, too."""
+"""All declaration modifiers, including those that may also be identifiers."""
 
 SECTIONS = frozenset(
     [
@@ -120,7 +120,7 @@ SECTIONS = frozenset(
         "initial",
     ]
 )
-"""Words that begin something in a cell here."""
+"""Soma keywords that start an item, a section or an entry of one."""
 
 PRINTERS = frozenset(["print", "echo", "puts", "println", "printf", "log"])
 TYPES = {
@@ -132,7 +132,7 @@ TYPES = {
     **dict.fromkeys(("dict", "object", "hash", "Dict", "Object", "HashMap"), "Map"),
     **dict.fromkeys(("any", "var", "void", "Object"), "Any"),
 }
-"""What other languages call the types."""
+"""The Soma type for each foreign type name."""
 
 CALLS: dict[str, str] = {
     **dict.fromkeys(("str", "String", "toString", "string", "repr"), "to_string"),
@@ -165,4 +165,4 @@ CALLS: dict[str, str] = {
     **dict.fromkeys(("getenv",), "env"),
     **dict.fromkeys(("datetime", "time", "Date"), "now"),
 }
-"""What other languages call the builtins."""
+"""The Soma builtin for each foreign function name."""

@@ -1,4 +1,4 @@
-"""The tokens that most languages have."""
+"""A lenient lexer for the tokens that most programming languages share."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ class ForeignToken(NamedTuple):
     word: str
     start: int
     end: int
-    first: bool  # in its line
+    first: bool  # whether it starts a line
 
 
 @lru_cache(maxsize=8)
 def tokenize_foreign(text: str) -> list[ForeignToken]:
-    """The tokens of a text of any language."""
+    """Tokenize text in any common language, skipping whitespace and comments."""
     found, first = [], True
     for match in _TOKEN.finditer(text):
         kind = match.lastgroup or ""

@@ -1,9 +1,16 @@
-"""Methods and functions of other languages, with what they are here.
+"""Templates that translate the methods and functions of other languages to Soma.
 
-In a template `$0` is the value before the dot and `$1`, `$2` are the arguments; `$*` are all of
-them. `@1` is the field that a function reads: `"price"` for `x => x.price`; `!1` a function that
-denies what the argument says; `&1` a function, and `~1` a negative number without its sign. Names
-are compared in small letters and without `_ ? !`, so one line has `to_upper`, `ToUpper`, `toUpper`.
+The placeholders are:
+
+* `$0`: the receiver
+* `$1`, `$2`: the arguments, and `$*`: all of them
+* `@1`: the field that a key function selects, such as `"price"` for `x => x.price`
+* `!1`: the negation of a predicate
+* `&1`: an argument that must be a function
+* `~1`: a negative number, without its sign
+
+Names are compared in lowercase and without `_`, `?` and `!`, so one entry covers `to_upper`,
+`ToUpper` and `toUpper`.
 """
 
 from __future__ import annotations
@@ -14,7 +21,7 @@ from functools import cache
 _COLUMNS = re.compile(r"\s{2,}")
 
 Table = dict[tuple[str, int], list[str]]
-"""Templates by name and number of arguments, the first that fits first."""
+"""Templates by name and arity, in order of preference."""
 
 LISTS = """
 $0 |> filter($1)                    filter where findall keepif select
@@ -165,7 +172,7 @@ $0.len > 0                          isnotempty any present
 to_json($0.list)                    tojson tojsonstring jsonserialize
 $0.list                             tolist toarray items iter stream collect
 """
-"""What slots of Maps have, and what those of Lists have, too: else they are as the List in them."""
+"""Methods of both Map and List slots. Other methods apply to the slot's contents as a List."""
 ANY = """
 to_string($0)                       tostring tos str string inspect
 to_int($0)                          toint toi tointeger parseint intvalue tolong parse int
@@ -424,7 +431,7 @@ OWNERS = frozenset(
         "sort",
     ]
 )
-"""Modules whose functions take first what methods have before the dot: `Enum.map(xs, f)`."""
+"""Modules whose functions take the receiver as first argument, as in `Enum.map(xs, f)`."""
 
 CHANGES = """
 $0 = push($0, $1)                   push append add pushback
@@ -449,17 +456,17 @@ $0 = $0 |> without($1)              delete remove pop
 $0 = merge($0, $1)                  update putall merge
 $0 = map()                          clear
 """
-"""Methods that change a variable, where one stands alone as a statement."""
+"""Mutating methods, which become assignments when they are used as statements."""
 
 
 def normalize_name(name: str) -> str:
-    """A name as the tables have it."""
+    """Normalize a name for lookup in the tables."""
     return name.lower().replace("_", "").rstrip("?!").lstrip("@$")
 
 
 @cache
 def table(lines: str) -> Table:
-    """A table from its text: the template, at least two blanks, the names."""
+    """Parse a table. Each line is a template, two or more spaces, and a list of names."""
     found: Table = {}
     for line in filter(None, lines.splitlines()):
         template, names = _COLUMNS.split(line, 1)
@@ -469,7 +476,7 @@ def table(lines: str) -> Table:
 
 
 def arity(template: str) -> int:
-    """How many arguments a template takes: -1 for any number."""
+    """Return the number of arguments that a template takes, or -1 if it is variadic."""
     if "$*" in template:
         return -1
     return max((n for n in range(1, 4) if any(f"{s}{n}" in template for s in "$@!&~")), default=0)

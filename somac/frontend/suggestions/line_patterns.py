@@ -1,4 +1,4 @@
-"""Habits of whole lines: how functions, classes, loops and blocks begin elsewhere."""
+"""Line-level suggestions for foreign function headers, variable declarations and blocks."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def first_in_line(t: ForeignTokens, i: int) -> bool:
 
 
 def suggest_block(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`if a:` or `if a` with an indented block below, and `if (a) return b`."""
+    """Add braces to an indented block after `if a:` or `if a`, or to `if (a) return b`."""
     stop = t.line_stop(i)
     section = t.word(i) in _SECTIONS and (t.word(stop - 1) == ":" or t.word(i + 2) == "{")
     if not (section or t.word(i) in _HEADS) or not first_in_line(t, i):
@@ -36,7 +36,7 @@ def suggest_block(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def braces(t: ForeignTokens, i: int, stop: int) -> tuple[Edit, ...]:
-    """Puts braces around what stands below a line, or behind its colon."""
+    """Return edits that put braces around a line's indented block or the text after its colon."""
     colon = next((k for k in range(i, stop) if t.word(k) == ":" and _ends_head(t, i, k)), None)
     if colon is not None and colon < stop - 1:
         others = [k for k in range(colon, stop - 1) if t.words[k : k + 2] == ["else", ":"]]
@@ -65,12 +65,12 @@ def braces(t: ForeignTokens, i: int, stop: int) -> tuple[Edit, ...]:
 
 
 def _ends_head(t: ForeignTokens, i: int, colon: int) -> bool:
-    """Whether a colon is that behind the head of a line, not one inside of brackets."""
+    """Return whether a colon ends the line's header, rather than being inside brackets."""
     return not any(i <= t.partner.get(k, -1) < colon < k for k in range(colon, t.line_stop(colon)))
 
 
 def suggest_handler(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`def add(a, b):`, `async function add(a, b) {`, `int add(int a) {`"""
+    """Rewrite `def add(a, b):`, `function add(a, b) {` or `int add(int a) {` as a handler."""
     name = i if _is_method(t, i) else i + 1
     close = t.partner.get(name + 1)
     if not t.is_name(name) or t.word(name + 1) != "(" or close is None:
@@ -97,7 +97,7 @@ def suggest_handler(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def _is_method(t: ForeignTokens, i: int) -> bool:
-    """`run(a) { … }` directly in a cell or class."""
+    """Return whether a method such as `run(a) { … }` starts here, directly in a cell or class."""
     close, first = t.partner.get(i + 1, -9), i
     while t.word(first - 1) in ADORNMENTS:
         first -= 1
@@ -109,7 +109,7 @@ def _is_method(t: ForeignTokens, i: int) -> bool:
 
 
 def _result(t: ForeignTokens, close: int, stop: int) -> tuple[Edit, ...]:
-    """`): number {` and `-> int:` name the result's type."""
+    """Return the edits that translate a result type such as `): number {` or `-> int:`."""
     place = close + 1
     if t.word(place) in (":", "->") and t.is_name(place + 1) and place + 1 < stop:
         return (t.replace(place, place + 2, f" -> {_type(t.word(place + 1))}"),)
@@ -123,7 +123,7 @@ def _type(word: str) -> str:
 
 
 def _param(t: ForeignTokens, first: int, stop: int) -> str:
-    """A parameter with its type: guessed from its default, else `Any`."""
+    """Translate a parameter. A missing type is guessed from the default, or else is `Any`."""
     words = t.words[first:stop]
     if not words or words[0] in ("self", "this"):
         return ""
@@ -145,7 +145,7 @@ def _param(t: ForeignTokens, first: int, stop: int) -> str:
 
 
 def suggest_let(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`const x = 1`, `let x: Int = 1`, `int x = 1`, `x: int = 1`, `x := 1`"""
+    """Rewrite `const x = 1`, `let x: Int = 1`, `int x = 1`, `x: int = 1` or `x := 1`."""
     word, reason = t.word(i), "a variable is `let x = …`, without a type"
     if (word in BINDERS or word in TYPES) and t.is_name(i + 1) and t.word(i + 2) in ("=", ":"):
         edits = [t.replace(i, i + 1, "let")]
@@ -172,13 +172,13 @@ def suggest_let(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def _assignment(t: ForeignTokens, i: int) -> int:
-    """Behind the first `=` of a line, or behind the line."""
+    """Return the index after the line's first `=`, or after the line if it has none."""
     stop = t.line_stop(i)
     return next((k + 1 for k in range(i, stop) if t.word(k) == "="), stop)
 
 
 def suggest_print(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`print x`, `console.log(x)`, `echo x`"""
+    """Rewrite `print x`, `console.log(x)` or `echo x` as `print(x)`."""
     word, stop = t.word(i), t.line_stop(i)
     reason = "values are printed by `print(…)`"
     if (
@@ -202,7 +202,7 @@ def suggest_print(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def suggest_arm_arrow(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`1 => "one"` in a match"""
+    """Replace the `=>` of a match arm such as `1 => "one"` with `->`."""
     if t.word(i) != "=>" or (t.is_name(i - 1) and t.word(i - 1) != "_"):
         return None
     reason = "an arrow between states, or of a `match`, is written `->`"
@@ -210,7 +210,7 @@ def suggest_arm_arrow(t: ForeignTokens, i: int) -> Suggestion | None:
 
 
 def suggest_deletion(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`pass`"""
+    """Replace Python's `pass` with `()`."""
     if t.word(i) != "pass" or not first_in_line(t, i):
         return None
     return t.suggestion(

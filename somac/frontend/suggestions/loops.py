@@ -1,4 +1,4 @@
-"""Loops of other languages."""
+"""Suggestions for foreign loops."""
 
 from __future__ import annotations
 
@@ -26,17 +26,17 @@ _AS = re.compile(r"foreach\s*\(\s*(.+?)\s+as\s+(?:\$?(\w+)\s*=>\s*)?\$?(\w+)\s*\
 
 
 class _LoopHeader(NamedTuple):
-    """What a loop goes through, and with which names."""
+    """The parsed header of a `for` loop: its variables and its iterable."""
 
     names: tuple[str, ...]
     source: ForeignNode
-    place: int  # the token behind
-    go: bool  # with `:= range`
-    usual: bool  # written as it is here
+    place: int  # index of the next token
+    go: bool  # uses Go's `:= range`
+    usual: bool  # already in Soma's syntax
 
 
 def suggest_for_loop(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`for (const x of xs)`, `for k, v in m.items()`, `for _, x := range xs`"""
+    """Rewrite `for (const x of xs)`, `for k, v in m.items()` or `for _, x := range xs`."""
     text, start = lines.text, lines.start(head)
     if found := _COUNTED.match(text, lines.tokens[head].end + 1):
         high = found[4].strip() + " + 1" * (found[3] == "<=")
@@ -71,7 +71,7 @@ def _read_head(lines: BlockScanner, head: int) -> _LoopHeader | None:
         "in",
         "of",
     ):
-        reader.take()  # a type
+        reader.take()  # skip the type
     colon = go = False
     try:
         names = reader.names()
@@ -91,7 +91,7 @@ def _read_head(lines: BlockScanner, head: int) -> _LoopHeader | None:
 
 
 def _slot_iteration(lines: BlockScanner, read: _LoopHeader) -> Suggestion | None:
-    """`for order in orders {`, where `orders` is a slot"""
+    """Fix `for order in orders {`, where `orders` is a slot and so not iterable."""
     writer, source = ForeignTranslator(lines.text), read.source
     if source.kind != "name" or writer.kind(source) != "slot":
         return None
@@ -105,7 +105,7 @@ def _slot_iteration(lines: BlockScanner, read: _LoopHeader) -> Suggestion | None
 def _with_bound(
     lines: BlockScanner, block: ForeignBlock, head: int, made: str, bound: list[str]
 ) -> Iterator[Edit]:
-    """The head of a loop, and its block, in which more names are bound."""
+    """Yield edits that replace a loop's header and start its body with the `bound` statements."""
     text, margin = lines.text, f"{lines.margin(head)}    "
     start, opens = lines.start(head), _trimmed(text, block.opens)
     below = "\n" in text[block.opens : block.start] or text[block.start :].lstrip(" \t")[:1] == "\n"
@@ -122,12 +122,12 @@ def _with_bound(
 
 
 def _trimmed(text: str, position: int) -> int:
-    """Behind the last sign before a position."""
+    """Return the offset after the last non-whitespace character before `position`."""
     return len(text[:position].rstrip())
 
 
 def _pair_in_bracket(lines: BlockScanner, place: int) -> bool:
-    """`for (k, v) in m {`: the bracket holds names, not the whole head."""
+    """Return whether the parentheses hold only the variables, as in `for (k, v) in m {`."""
     close = lines.partner(place)
     return lines.word(close + 1) in ("in", "of")
 
@@ -140,8 +140,8 @@ def _names_ahead(lines: BlockScanner, place: int) -> bool:
 def _iteration_parts(
     writer: ForeignTranslator, source: ForeignNode, names: tuple[str, ...], go: bool, text: str
 ) -> tuple[str, str, list[str]]:
-    """The variable of a loop, what it goes through, and what is bound in its block."""
-    if go and len(names) == 1:  # `for i := range xs` counts
+    """Return the loop variable, the iterable, and `let` statements for the other names."""
+    if go and len(names) == 1:  # `for i := range xs` yields indexes
         whole = writer.free(source)
         number = source.kind == "number" or writer.kind(source) == "number"
         mapped = writer.kind(source) == "map"
@@ -201,7 +201,7 @@ def _iteration_parts(
 
 
 def suggest_with_open(lines: BlockScanner, head: int) -> Suggestion | None:
-    """Python: `with open("a.txt") as f:`"""
+    """Rewrite Python's `with open("a.txt") as f:` to use `read_file` and `write_file`."""
     reader = ForeignParser(lines.text, head + 1)
     source = reader.expression()
     name = reader.take().word if reader.has("as") else "held"
@@ -221,7 +221,7 @@ def suggest_with_open(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def suggest_infinite_loop(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`loop { … }`, `loop do … end`"""
+    """Rewrite `loop { … }` or `loop do … end` as `while true`."""
     if lines.word(head + 1) not in ("{", "do", ":"):
         return None
     reason = "a loop without an end is `while true { … }`"
@@ -231,7 +231,7 @@ def suggest_infinite_loop(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def _while(lines: BlockScanner, head: int) -> Suggestion | None:
-    """Go: `for { … }`, `for n > 0 { … }`"""
+    """Rewrite Go's `for { … }` or `for n > 0 { … }` as `while`."""
     if lines.word(head + 1) == "{":
         return make_suggestion(
             lines,
@@ -252,7 +252,7 @@ def _while(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def suggest_for_each(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`xs.forEach(x => { … })`, `xs.each do |x| … end`, `3.times { |i| … }`"""
+    """Rewrite `xs.forEach(x => { … })`, `xs.each do |x| … end` or `3.times { … }` as `for`."""
     begin = head
     while begin and not lines.tokens[begin].first and lines.word(begin - 1) not in ("{", "}", ";"):
         begin -= 1
@@ -299,11 +299,11 @@ def suggest_for_each(lines: BlockScanner, head: int) -> Suggestion | None:
     text = f"for {variable} in {items} {{{inner}}}"
     return make_suggestion(
         lines, head - 1, _LOOP, Edit(node.start, node.end, text)
-    )  # told at the dot
+    )  # reported at the dot
 
 
 def suggest_numeric_for(lines: BlockScanner, head: int) -> Suggestion | None:
-    """Lua and Basic: `for i = 1, 3 do`, `for i = 1 to 3`"""
+    """Rewrite Lua's `for i = 1, 3 do` or Basic's `for i = 1 to 3`."""
     if lines.word(head + 2) != "=":
         return None
     reader, writer = ForeignParser(lines.text, head + 3, closures=False), ForeignTranslator(

@@ -1,5 +1,4 @@
-"""What is said of the repairs of a text: one message for each mistake, with its lines as they have
-to be when everything is repaired."""
+"""Turns repairs into diagnostics: one for each mistake, showing its lines with all repairs made."""
 
 from __future__ import annotations
 
@@ -15,18 +14,18 @@ from .tokens import ForeignTokens, Suggestion, SuggestionPart
 
 CODE = "E040"
 SEPARATOR = "statements need no separator: leave it out"
-_SHOWN = 12  # lines of a repair that one message shows
-_NAMED = 5  # lines with the same mistake that one message names
+_SHOWN = 12  # repaired lines shown in one diagnostic
+_NAMED = 5  # other lines with the same mistake listed in one diagnostic
 _REASONS = 3
 
 
 class RepairStep(NamedTuple):
-    """One repair: what there is to say, in positions of the original, and what it has changed."""
+    """One repair: its diagnostic and the ranges that it changed, both at original offsets."""
 
     problem: SyntaxProblem
     places: tuple[tuple[int, int], ...]
     upon: frozenset[int] = frozenset()
-    """The earlier repairs whose text it changes: they are about the same mistake."""
+    """The earlier repairs whose text this one modifies, and which thus concern the same mistake."""
 
     @property
     def reason(self) -> str:
@@ -36,10 +35,11 @@ class RepairStep(NamedTuple):
 def steps_of(
     suggestion: Suggestion, before: TrackedText, stumbled: SyntaxProblem | None
 ) -> list[RepairStep]:
-    """A habit as a step, or as several where there are several things to say.
+    """Return a repair step for each part of a suggestion.
 
-    Where the grammar stumbles over a sign of the habit, it keeps its words, and the habit is the
-    hint; a foreign word, or an error that shows itself later, has a message of its own.
+    If the parser failed at punctuation within the suggestion, its message is kept and the
+    suggestion becomes the hint. A foreign keyword, or a mistake that makes the parser fail later,
+    gets its own message.
     """
     places = tuple(map(before.place, suggestion.edits))
     upon = frozenset[int]().union(*map(before.authors, suggestion.edits))
@@ -69,8 +69,11 @@ def _part_problem(part: SuggestionPart, before: TrackedText) -> SyntaxProblem:
 def report_repairs(
     original: str, repaired: TrackedText, steps: Sequence[RepairStep]
 ) -> list[SyntaxProblem]:
-    """One problem for each mistake. Steps that build on one another are one, and so are those of
-    the same kind in several lines."""
+    """Return one problem for each mistake.
+
+    Steps that build on one another are merged, and so are mistakes of the same kind on different
+    lines.
+    """
     groups = _merge_semicolons(
         [_RepairGroup(original, part) for part in _connected(steps)], original
     )
@@ -81,7 +84,7 @@ def report_repairs(
 
 
 class _RepairGroup:
-    """The steps of one mistake."""
+    """The repair steps that belong to one mistake."""
 
     def __init__(self, original: str, steps: Sequence[RepairStep]) -> None:
         self.problem = steps[0].problem
@@ -95,7 +98,7 @@ class _RepairGroup:
 
     @property
     def shown(self) -> range:
-        """The lines of its advice, if that has room for all; else the first one."""
+        """The lines that the suggestion shows: all of them if they fit, otherwise the first."""
         first, last = min(self.lines), max(self.lines)
         return range(first, (last if last - first < _SHOWN else first) + 1)
 
@@ -105,8 +108,7 @@ class _RepairGroup:
 
 
 def _by_lines(groups: Iterable[_RepairGroup]) -> list[_RepairGroup]:
-    """Mistakes are told together if they begin in the same line, or if the advice for one shows the
-    other one repaired: a line is written anew only once."""
+    """Merge groups that start within the lines that an earlier one shows, to show each once."""
     found: list[_RepairGroup] = []
     for group in groups:
         first = min(group.lines)
@@ -119,7 +121,7 @@ def _by_lines(groups: Iterable[_RepairGroup]) -> list[_RepairGroup]:
 
 
 def _connected(steps: Sequence[RepairStep]) -> list[list[RepairStep]]:
-    """The steps, those together that change what another one has written."""
+    """Group the steps, joining each with those whose text it modifies."""
     leader = list(range(len(steps)))
     for number, one in enumerate(steps):
         joined = {leader[k] for k in one.upon if k < number} | {number}
@@ -129,7 +131,7 @@ def _connected(steps: Sequence[RepairStep]) -> list[list[RepairStep]]:
 
 
 def _merge_semicolons(groups: list[_RepairGroup], original: str) -> list[_RepairGroup]:
-    """Semicolons in what is repaired anyway are no mistake of their own."""
+    """Merge stray semicolons into the enclosing mistake, if there is one."""
     marks = [g for g in groups if g.reasons == [SEPARATOR]]
     others = [g for g in groups if g.reasons != [SEPARATOR]]
     if not marks or not others:
@@ -143,14 +145,14 @@ def _merge_semicolons(groups: list[_RepairGroup], original: str) -> list[_Repair
             around[-1].take(mark)
         else:
             alone.append(mark)
-    if alone:  # they have their message
+    if alone:  # semicolons already get their own diagnostic
         for group in others:
             group.reasons = [r for r in group.reasons if r != SEPARATOR]
     return alone + others
 
 
 def _end(original: str, group: _RepairGroup) -> int:
-    """The last line of what a mistake begins: that of a handler for its head."""
+    """Return the last line of the construct that a mistake starts, such as a whole handler."""
     first, last = min(group.lines), max(group.lines)
     t = ForeignTokens(original)
     opened = [
@@ -175,7 +177,7 @@ def _problem(same: list[_RepairGroup], original: str, repaired: TrackedText) -> 
 
 
 def _edits(group: _RepairGroup, original: str, repaired: TrackedText) -> Iterator[Edit]:
-    """Whole lines of the original, as they are in the repaired text."""
+    """Yield edits that replace whole lines of the original with their repaired versions."""
     starts = [0, *(k + 1 for k, sign in enumerate(original) if sign == "\n"), len(original) + 1]
     for first, last in _runs(sorted(group.lines)):
         start, end = starts[first], starts[last + 1] - 1
@@ -184,15 +186,15 @@ def _edits(group: _RepairGroup, original: str, repaired: TrackedText) -> Iterato
 
 
 def _runs(numbers: list[int]) -> Iterator[tuple[int, int]]:
-    """Numbers in a row as their first and last."""
+    """Yield the first and last number of each consecutive run."""
     for _, run in groupby(enumerate(numbers), key=lambda pair: pair[1] - pair[0]):
         row = [number for _, number in run]
         yield row[0], row[-1]
 
 
 def _advice_text(group: _RepairGroup, original: str, repaired: TrackedText) -> str:
-    """What to write, as advice."""
-    group.lines |= set(group.shown)  # with what stands between
+    """Return the text of the suggestion, which shows the repaired lines."""
+    group.lines |= set(group.shown)  # include the lines in between
     parts = [edit.text.split("\n") for edit in _edits(group, original, repaired)]
     shown = [line for part in parts for line in [*part, "…"]][:-1]
     shown = [line.rstrip() for line in shown if line.strip()]

@@ -1,4 +1,4 @@
-"""What is taken out of a list or a map and used: `let job = queue.pop(0)`."""
+"""Suggestions for removing an item and using its value, as in `let job = queue.pop(0)`."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ _TAKES = frozenset(
         "poll",
     ]
 )
-"""What gives the item that it removes."""
+"""Methods that return the item that they remove."""
 _REASON = "a value is read first, then what holds it is written without it"
 
 
 def suggest_pop(text: str, index: int, stop: int) -> Suggestion | None:
-    """The line at a token, if it names or returns what it takes out."""
+    """Split a line that assigns or returns a popped item into a read and a removal."""
     tokens = tokenize_foreign(text)
     place = index
     while place < stop and tokens[place].word not in ("=", ":=", "return"):
@@ -75,7 +75,7 @@ def suggest_pop(text: str, index: int, stop: int) -> Suggestion | None:
             return None
         if place == index:
             rows = [f"let taken = {value}", changed[0], "return taken"]
-        else:  # a variable that there is stays the same one
+        else:  # an assignment to an existing variable gets no `let`
             binds = "let " if place > index + 1 or tokens[place].word == ":=" else ""
             rows = [f"{binds}{tokens[place - 1].word} = {value}", changed[0]]
         edit = Edit(start, reader.last, f"\n{margin}".join(rows))

@@ -1,4 +1,4 @@
-"""Statements of SQL, on slots and on lists: bare, or as the text that a driver is given."""
+"""Translates SQL statements, inline or passed to a driver, to operations on slots and lists."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ _PLAIN = frozenset(["Int", "Float", "String", "Bool"])
 
 
 def suggest_sql(text: str, position: int) -> Iterator[Suggestion]:
-    """The statement of SQL that a place belongs to."""
+    """Yield suggestions for the SQL statement at an offset."""
     lines = BlockScanner(text)
     place = min(lines.at(position), len(lines.tokens) - 1)
     if place < 0:
@@ -81,14 +81,14 @@ def suggest_sql(text: str, position: int) -> Iterator[Suggestion]:
 
 
 def _procedure(found: re.Match[str]) -> Suggestion:
-    """`IF c THEN RETURN a; ELSE … END IF;`"""
+    """Rewrite procedural SQL's `IF c THEN RETURN a; ELSE … END IF;`."""
     made = re.sub(r"END IF;?|;|\b[A-Z]+\b", lambda word: _WORDS.get(word[0], word[0]), found[0])
     reason = "a condition is `if c { … } else { … }`, in small letters"
     return Suggestion(*found.span(), reason, (Edit(*found.span(), made),))
 
 
 def _continues_statement(lines: BlockScanner, place: int) -> bool:
-    """Whether the first word of a line continues a statement of SQL."""
+    """Return whether the first token of a line continues an SQL statement."""
     word, following = lines.word(place), lines.word(place + 1)
     variable = word.islower() and (lines.first(place + 1) or following in (".", "=", "+=", "|>"))
     return (word.lower() in _GOES_ON and not variable) or lines.word(place - 1) == ","
@@ -114,7 +114,7 @@ def _bare_sql(lines: BlockScanner, head: int) -> Suggestion | None:
 
 
 def _driver_call(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`db.suggest_sql("SELECT … WHERE id = ?", [id])`"""
+    """Translate a driver call such as `db.query("SELECT … WHERE id = ?", [id])`."""
     if lines.word(head + 1) != "." or lines.word(head + 2) not in _RUNS:
         return None
     first = head - (lines.word(head - 1) == "await")
@@ -143,7 +143,7 @@ def _suggestion(lines: BlockScanner, start: int, end: int, words: Words) -> Sugg
 
 
 def _split(words: Words, *at: str) -> list[Words]:
-    """The parts between some words outside of brackets; each begins with its word."""
+    """Split `words` before each of the separators `at` that is outside parentheses."""
     depth, marks = 0, [0]
     for place, word in enumerate(words):
         depth += (word == "(") - (word == ")")
@@ -161,7 +161,7 @@ def _quoted_names(names: Sequence[str]) -> str:
 
 
 class _SqlStatement:
-    """A statement by its clauses. Its methods `select`, `insert` … write it anew."""
+    """An SQL statement split into clauses. The method named after its verb translates it."""
 
     def __init__(self, lines: BlockScanner, start: int, words: Words) -> None:
         self.writer, self.start = ForeignTranslator(lines.text), start
@@ -173,10 +173,10 @@ class _SqlStatement:
             0
         ]
         held = re.search(rf"\b{self.table}\s*:\s*Map<\s*\w+\s*,\s*(\w+)", lines.text)
-        self.plain = held is not None and held[1] in _PLAIN  # a key and a value, no rows
+        self.plain = held is not None and held[1] in _PLAIN  # the values are scalars, not rows
 
     def value(self, words: Words, column: str = "row.{}") -> str:
-        """An expression. A name is a column before a comparison, and where it is no variable."""
+        """Translate an expression. A name is a column if it is compared or is not a variable."""
         made = []
         words = [w for k, w in enumerate(words) if "." not in words[k : k + 2]]  # `u.age`
         for word, following in zip(words, [*words[1:], ""], strict=True):
@@ -201,7 +201,7 @@ class _SqlStatement:
 
     @property
     def key(self) -> str | None:
-        """The key, if the condition names one row by it."""
+        """The key that the WHERE clause selects, or None if it is not a lookup by key."""
         where = self.clauses.get("where", [])
         single = where[1:2] == ["="] and len(_split(where, "and", "or")) == 1
         named = single and (where[0] in ("id", "key") or (self.plain and not where[2].isdigit()))
@@ -238,7 +238,7 @@ class _SqlStatement:
         return self.writer.opened(ForeignNode("name", self.start, self.start, table), "values").word
 
     def _joined(self) -> str:
-        """Each row with the fields of its partner."""
+        """Return the pipeline stage that merges each row with its match in the joined table."""
         other, on = self.clauses["join"], self.clauses["on"]
         mine, _, theirs = (on[:3], on[3], on[4:7]) if on[4] in other else (on[4:7], "", on[:3])
         found = f"{self._rows(other[0])} |> find(other => other.{theirs[-1]} == row.{mine[-1]})"
@@ -255,7 +255,7 @@ class _SqlStatement:
         return f"({made}).{column}" if what in ("min", "max") else made
 
     def _order_and_limit(self, text: str) -> str:
-        """Order, offset and limit. Equals keep their order, so the last key is sorted by first."""
+        """Append ORDER BY, HAVING, OFFSET and LIMIT. Sorting is stable, so keys go in reverse."""
         for order in reversed(
             _split_commas(self.clauses["order"]) if "order" in self.clauses else []
         ):
@@ -300,7 +300,7 @@ class _SqlStatement:
         return self._for_rows(f"{self.table}.delete({self.key or 'key'})")
 
     def _for_rows(self, done: str) -> str:
-        """What is done for each row that the condition holds for."""
+        """Apply the statement `done` to each row that matches the WHERE clause."""
         if self.key is not None:
             return done
         if "where" in self.clauses:

@@ -1,4 +1,4 @@
-"""Lines of other languages: which expressions stand in them, and what is done with these."""
+"""Suggestions for foreign statements and for the expressions within a line."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from .type_names import parse_declaration
 _CONDITIONS = frozenset(
     ["if", "elif", "elsif", "elseif", "while", "unless", "until", "match", "switch", "case", "when"]
 )
-"""Words before a condition."""
+"""Keywords that precede a condition."""
 _SKIPPED = _CONDITIONS | frozenset(
     [
         "{",
@@ -48,12 +48,12 @@ _GOES_ON = frozenset(
 )
 _OPENS = frozenset(["(", "[", ",", "+", "&&", "||", "=", "|>", "=>", "->", "?", ":", "and", "or"])
 _VALUES = frozenset(["=", "return", "(", ",", ":=", "+=", "["])
-"""Behind these a brace begins a map."""
+"""Tokens after which a brace starts a map literal."""
 _DECLARATIONS = frozenset(["cell", "memory", "state", "on", "face", "scale", "use", "signal"])
 
 
 def suggest_expressions(text: str, position: int) -> Iterator[Suggestion]:
-    """The expressions of the line at a place that are written otherwise here."""
+    """Yield suggestions for the foreign expressions on the line at an offset."""
     tokens = tokenize_foreign(text)
     index = _begin(tokens, _index(tokens, position))
     stop = _stop(tokens, index)
@@ -85,14 +85,14 @@ def suggest_expressions(text: str, position: int) -> Iterator[Suggestion]:
 
 
 def _is_map(tokens: list[ForeignToken], index: int) -> bool:
-    """Whether a brace where a statement or an arm begins has a key behind it: `{"id": …`."""
+    """Return whether a brace that starts a statement or arm body is followed by a map key."""
     begins = tokens[index].first or tokens[index - 1].word in ("->", "=>", "{")
     words = [token.word for token in tokens[index + 1 : index + 3]]
     return begins and (words[1:] == [":"] or words[:1] in (["..."], ["**"]))
 
 
 def _declares(tokens: list[ForeignToken], index: int) -> bool:
-    """Whether a section begins at a token: `on f() {`. Elsewhere its word is a name."""
+    """Return whether a declaration such as `on f() {` starts here, rather than an identifier."""
     begins = index == 0 or tokens[index].first or tokens[index - 1].word in ("{", "}")
     following = tokens[index + 1] if index + 1 < len(tokens) else tokens[index]
     named = following.kind == "name" or following.word == "{"
@@ -111,7 +111,7 @@ def _index(tokens: list[ForeignToken], position: int) -> int:
 
 
 def _begin(tokens: list[ForeignToken], index: int) -> int:
-    """The first token of the line that a token belongs to, and of those that it continues."""
+    """Return the first token of the logical line that contains a token."""
     depth, index = 0, min(index, len(tokens) - 1)
     while index > 0:
         token, before = tokens[index], tokens[index - 1].word
@@ -123,7 +123,7 @@ def _begin(tokens: list[ForeignToken], index: int) -> int:
 
 
 def _stop(tokens: list[ForeignToken], index: int) -> int:
-    """Behind the last token of the line, and of those that continue it."""
+    """Return the index after the logical line, including its continuation lines."""
     depth, index = 0, index
     while index < len(tokens):
         token = tokens[index]
@@ -140,7 +140,7 @@ def _stop(tokens: list[ForeignToken], index: int) -> int:
 
 
 def _after_target(tokens: list[ForeignToken], index: int, stop: int) -> int:
-    """Behind `let x =`, `x: int =`, `total +=`, `for x in`."""
+    """Return the index after a prefix such as `let x =`, `x: int =`, `total +=` or `for x in`."""
     word, place = tokens[index].word, index
     if word in ("for", "foreach", "each"):
         return next(
@@ -192,8 +192,7 @@ def _suggestion(
 
 
 def _parts(reasons: list[SuggestionReason]) -> tuple[SuggestionPart, ...]:
-    """What there is to say, once each: how the expression is built, and each word that is not in
-    what is built anew anyway."""
+    """Deduplicate reasons into one structural part, plus one per token-level reason outside it."""
     built = [r for r in reasons if not r.small]
     small = [r for r in reasons if r.small and not any(b.start <= r.start < b.end for b in built)]
     inner = [r for r in reasons if r.small and r not in small]
@@ -210,7 +209,7 @@ def _parts(reasons: list[SuggestionReason]) -> tuple[SuggestionPart, ...]:
 
 
 def _statement(text: str, index: int) -> tuple[Suggestion | None, int] | None:
-    """What changes a value where it stands: `xs.push(1)`, `m["a"] = 1`, `order.total += 5`."""
+    """Translate a statement such as `xs.push(1)`, `m["a"] = 1` or `order.total += 5`."""
     tokens = tokenize_foreign(text)
     if (
         index
@@ -242,7 +241,7 @@ def _statement(text: str, index: int) -> tuple[Suggestion | None, int] | None:
 
 
 def _entry(node: ForeignNode) -> ForeignNode:
-    """Rust: `stock.entry(id).or_insert(0)` is the place `stock[id]`."""
+    """Convert Rust's `stock.entry(id).or_insert(0)` to the subscript `stock[id]`."""
     held = node.parts[0] if node.kind == "method" else node
     if (
         normalize_name(node.word).startswith("or")
@@ -254,7 +253,7 @@ def _entry(node: ForeignNode) -> ForeignNode:
 
 
 def _increment(reader: ForeignParser, writer: ForeignTranslator, node: ForeignNode) -> str | None:
-    """`n++`, `order.count--`"""
+    """Translate `n++` or `order.count--`."""
     sign = reader.word
     if sign not in ("++", "--") or reader.token.start != reader.last:
         return None
@@ -268,7 +267,7 @@ def _increment(reader: ForeignParser, writer: ForeignTranslator, node: ForeignNo
 
 
 def _mutation(reader: ForeignParser, writer: ForeignTranslator, node: ForeignNode) -> str | None:
-    """`ok or die("why")`, `xs << 4`, `m["a"] = 1`, `xs.push(1)`"""
+    """Translate `ok or die("why")`, `xs << 4`, `m["a"] = 1` or `xs.push(1)`."""
     sign = reader.word
     if (
         node.kind == "op"
@@ -319,7 +318,7 @@ _FAILS = 'a handler fails with `require condition else "why"`, and undoes what i
 def _keyword_statement(
     reader: ForeignParser, writer: ForeignTranslator
 ) -> tuple[Suggestion | None] | None:
-    """`raise ValueError("no")`, `require(ok, "no")`, `del m["a"]`, `++n`"""
+    """Translate `raise ValueError("no")`, `require(ok, "no")`, `del m["a"]` or `++n`."""
     token, word = reader.token, normalize_name(reader.word)
     following = reader.ahead()
     if suggestion := _uninitialized_variable(reader):
@@ -387,7 +386,7 @@ def _keyword_statement(
 
 
 def _uninitialized_variable(reader: ForeignParser) -> Suggestion | None:
-    """`var size string`, `int count;`, `let x`: a variable without a value."""
+    """Add an initializer to `var size string`, `int count;` or `let x`."""
     token, place = reader.token, reader.place
     if token.kind != "name" or reader.ahead().kind != "name" or not token.first:
         return None
@@ -421,7 +420,7 @@ def _replacement(token: ForeignToken, reader: ForeignParser, text: str, reason: 
 
 
 def _error_message(writer: ForeignTranslator, raised: ForeignNode | None) -> str:
-    """What a handler fails with: the text in an error of another language, and its status."""
+    """Return the message and HTTP status of a foreign exception, for use after `else`."""
     found: list[ForeignNode] = []
     waiting = [raised] if raised is not None else []
     while waiting:
@@ -438,7 +437,7 @@ def _error_message(writer: ForeignTranslator, raised: ForeignNode | None) -> str
 
 
 def _assigned(writer: ForeignTranslator, place: ForeignNode, sign: str, value: ForeignNode) -> str:
-    """`m["a"] = 1` as `m = m |> with("a", 1)`, however deep."""
+    """Translate `m["a"] = 1`, at any depth, to `m = m |> with("a", 1)`."""
     target = place.parts[0]
     key = writer.free(place.parts[1]) if place.kind == "at" else f'"{place.word}"'
     text = writer.free(value)
@@ -468,7 +467,7 @@ def _assigned(writer: ForeignTranslator, place: ForeignNode, sign: str, value: F
 
 
 def _nested_update(writer: ForeignTranslator, place: ForeignNode, text: str) -> str:
-    """A new value in a map that is in a map, or in a slot."""
+    """Return the statement that stores `text` at a path in nested maps or in a slot."""
     if place.kind == "method" and place.word == "get" and len(place.parts) == 2:
         place = place._replace(kind="at")
     if place.kind not in ("at", "field"):
@@ -489,7 +488,7 @@ _HOLDS = frozenset(["get", "setdefault", "getordefault", "computeifabsent", "fet
 
 
 def _nested_append(writer: ForeignTranslator, node: ForeignNode) -> str:
-    """`groups["a"].append(1)`, `order.lines.push(line)`"""
+    """Translate `groups["a"].append(1)` or `order.lines.push(line)`."""
     place, item = node.parts
     if normalize_name(node.word) not in ("push", "append", "add", "pushback"):
         raise Untranslatable(node.word)
@@ -513,7 +512,11 @@ def _nested_append(writer: ForeignTranslator, node: ForeignNode) -> str:
 
 
 def _mutating_method(writer: ForeignTranslator, node: ForeignNode, last: bool) -> str | None:
-    """`xs.push(1)` as `xs = push(xs, 1)`. What stands last may be meant as a value."""
+    """Translate `xs.push(1)` to `xs = push(xs, 1)`.
+
+    A call that is `last` in its block may be meant as its value, so only methods in `_ADDS` are
+    translated there.
+    """
     target = node.parts[0]
     if last and normalize_name(node.word) not in _ADDS:
         return None

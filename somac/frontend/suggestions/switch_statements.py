@@ -1,4 +1,4 @@
-"""Cases that are told apart: `switch`, `match`, `when`, `cond`."""
+"""Suggestions for `switch`, `match`, `when` and `cond` statements."""
 
 from __future__ import annotations
 
@@ -20,7 +20,11 @@ class SwitchArm(NamedTuple):
 
 
 def suggest_match(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`switch (v) { case 1: … }`, `match v: case 1: …`, `when (v) { 1 -> … }`, `cond do … end`"""
+    """Rewrite a foreign switch as `match`, or as an `if` chain if it has no subject.
+
+    Examples: `switch (v) { case 1: … }`, `match v: case 1: …`, `when (v) { 1 -> … }`, `cond do …
+    end`.
+    """
     opener = head + 1
     while lines.word(opener) not in ("{", ":", "do", "when") and not lines.first(opener):
         opener = lines.partner(opener) + 1 if lines.word(opener) in ("(", "[") else opener + 1
@@ -99,7 +103,7 @@ def _arms(lines: BlockScanner, place: int, stop: int) -> Iterator[SwitchArm]:
         if arrow >= stop:
             raise ForeignParseError("case")
         sign = lines.word(arrow)
-        bare = sign not in ("->", "=>", ":", "then")  # Ruby: the body begins in the next line
+        bare = sign not in ("->", "=>", ":", "then")  # Ruby: the body starts on the next line
         patterns = (
             list(_patterns(lines, first, arrow))
             if word not in ("else", "default", "otherwise")
@@ -117,7 +121,7 @@ def _arms(lines: BlockScanner, place: int, stop: int) -> Iterator[SwitchArm]:
 
 
 def _arm_stop(lines: BlockScanner, body: int, stop: int, sign: str, word: str) -> int:
-    """Behind the body of an arm."""
+    """Return the index after the body of an arm."""
     if lines.word(body) == "{" and sign != ":":
         return lines.partner(body) + 1
     place = body
@@ -126,7 +130,7 @@ def _arm_stop(lines: BlockScanner, body: int, stop: int, sign: str, word: str) -
         if word in ("case", "default")
         else ("when", "else") if word in ("when", "else") else ()
     )
-    if lines.first(place) and place < stop and not marks:  # Elixir: the body in the next lines
+    if lines.first(place) and place < stop and not marks:  # Elixir: an indented body
         depth = len(lines.margin(body - 2))
         while place < stop and (len(lines.margin(place)) > depth):
             place = lines.line_stop(place)
@@ -143,7 +147,7 @@ def _arm_stop(lines: BlockScanner, body: int, stop: int, sign: str, word: str) -
 
 
 def _patterns(lines: BlockScanner, first: int, stop: int) -> Iterator[str]:
-    """The alternatives before an arrow."""
+    """Yield the translated alternatives of an arm's pattern."""
     start = first
     while start < stop:
         place = start
@@ -167,7 +171,7 @@ def _pattern(text: str) -> str:
 
 
 def _arm_value(body: str, margin: str) -> str:
-    """The value of an arm: statements stand in braces."""
+    """Return the body of a `match` arm, enclosing statements in braces."""
     if body.startswith("{") and body.endswith("}"):
         inner = body[1:-1].strip()
         return body if "\n" in inner or not inner else f"{{ {inner} }}"

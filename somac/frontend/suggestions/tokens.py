@@ -1,4 +1,4 @@
-"""The tokens of a text that is no program, with what one can tell of their order all the same."""
+"""The `Suggestion` type, and token-level queries on a text that does not parse."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from ..text_edits import Edit
 
 
 class SuggestionPart(NamedTuple):
-    """One of several things that there are to say about an expression."""
+    """One of several explanations within a suggestion, with its offsets."""
 
     start: int
     end: int
@@ -19,21 +19,21 @@ class SuggestionPart(NamedTuple):
 
 
 class Suggestion(NamedTuple):
-    """What somebody wrote who thinks in another language: its place, the rule here, the repair."""
+    """A suggestion for foreign syntax: its offsets, an explanation and the edits that fix it."""
 
     start: int
     end: int
     reason: str
     edits: tuple[Edit, ...]
-    keeps: bool = False  # the words of the grammar, and is only their hint
-    parts: tuple[SuggestionPart, ...] = ()  # when there are several things to say
+    keeps: bool = False  # keep the parser's message, and add `reason` as its hint
+    parts: tuple[SuggestionPart, ...] = ()  # set if there are several explanations
 
 
 _JOINTS = frozenset([".", "?"])
 
 
 class ForeignTokens:
-    """Indices are those of tokens; a range ends before its second index."""
+    """The Soma tokens of a text. Methods take token indexes, and ranges are half-open."""
 
     def __init__(self, text: str) -> None:
         self.text = text
@@ -57,23 +57,23 @@ class ForeignTokens:
         return self.tokens[max(index, 0)].end if index < len(self.tokens) else len(self.text)
 
     def source(self, first: int, stop: int) -> str:
-        """The text of a range, as it is written."""
+        """Return the source text of a token range."""
         return self.text[self.start(first) : self.end(stop - 1)] if first < stop else ""
 
     def is_name(self, index: int) -> bool:
         return self.kind(index) == "name"
 
     def is_value(self, index: int) -> bool:
-        """Whether a value may begin with a token."""
+        """Return whether a token can start an expression."""
         return self.kind(index) not in ("", "op") or self.word(index) in ("(", "[", "-", "!")
 
     def glued(self, index: int) -> bool:
-        """Whether a token touches the one before it."""
+        """Return whether a token directly follows the previous one, without whitespace."""
         return index > 0 and self.end(index - 1) == self.start(index)
 
     @cached_property
     def lines(self) -> list[int]:
-        """The line of each token."""
+        """The 0-based line of each token."""
         found, line, position = [], 0, 0
         for token in self.tokens:
             line += self.text.count("\n", position, token.start)
@@ -83,7 +83,7 @@ class ForeignTokens:
 
     @cached_property
     def partner(self) -> dict[int, int]:
-        """Brackets that belong together."""
+        """The index of each bracket's matching bracket."""
         found: dict[int, int] = {}
         stack: list[int] = []
         for index, word in enumerate(self.words):
@@ -95,23 +95,23 @@ class ForeignTokens:
         return found
 
     def line_start(self, index: int) -> int:
-        """The first token of a line."""
+        """Return the index of the first token on a token's line."""
         return bisect_left(self.lines, self.lines[index]) if index > 0 else index
 
     def line_stop(self, index: int) -> int:
-        """Behind the last token of a line."""
+        """Return the index after the last token on a token's line."""
         if index >= len(self.tokens):
             return index
         return bisect_right(self.lines, self.lines[index])
 
     def indentation(self, index: int) -> str:
-        """The blanks at the beginning of a token's line."""
+        """Return the leading whitespace of a token's line."""
         start = self.text.rfind("\n", 0, self.start(index)) + 1
         line = self.text[start : self.start(index)]
         return line[: len(line) - len(line.lstrip())]
 
     def value_start(self, last: int) -> int:
-        """Where the value begins that ends with a token: `a.b(c)`, `"x"`, `(a + b)`."""
+        """Return the start of the operand that ends at `last`, such as `a.b(c)` or `(a + b)`."""
         index = last
         while True:
             if self.word(index) in CLOSERS:
@@ -123,7 +123,7 @@ class ForeignTokens:
             index -= 2
 
     def value_stop(self, first: int) -> int:
-        """Behind the value that begins with a token."""
+        """Return the index after the operand that starts at `first`."""
         index = first + (self.word(first) in ("-", "!"))
         if self.word(index) in OPENERS:
             index = self.partner.get(index, index)
@@ -137,14 +137,14 @@ class ForeignTokens:
                 return min(index, len(self.tokens))
 
     def clause_stop(self, first: int, stops: frozenset[str]) -> int:
-        """Behind what follows in the same line, up to one of these words outside of brackets."""
+        """Return the index of the line's next top-level `stops` token, closing bracket or end."""
         index, last = first, self.line_stop(first)
         while index < last and self.word(index) not in stops and self.word(index) not in CLOSERS:
             index = self.partner.get(index, index) + 1 if self.word(index) in OPENERS else index + 1
         return min(index, len(self.tokens))
 
     def items(self, opener: int) -> list[tuple[int, int]]:
-        """The ranges between the commas in a bracket."""
+        """Return the token ranges of the comma-separated items inside a bracket."""
         stop = self.partner.get(opener, opener + 1)
         found, first, index = [], opener + 1, opener + 1
         while index < stop:
@@ -155,7 +155,7 @@ class ForeignTokens:
         return [*found, (first, stop)] if first < stop else found
 
     def is_slot(self, name: str) -> bool:
-        """Whether a `memory` block of the text declares the name."""
+        """Return whether a `memory` block declares `name`."""
         for index, word in enumerate(self.words):
             if word == "memory" and self.word(index + 1) == "{":
                 stop = self.partner.get(index + 1, len(self.tokens))
@@ -171,7 +171,7 @@ class ForeignTokens:
         return Edit(self.start(index), self.start(index), text)
 
     def drop(self, first: int, stop: int) -> Edit:
-        """Takes a range out, with the blanks behind it."""
+        """Return an edit that deletes a token range and the spaces after it."""
         end = self.end(stop - 1)
         while end < len(self.text) and self.text[end] in " \t":
             end += 1

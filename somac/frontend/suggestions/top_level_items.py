@@ -1,4 +1,4 @@
-"""What stands outside of a cell elsewhere: functions and statements."""
+"""Suggestions for functions and statements at the top level, outside any cell."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ _ITEMS = frozenset(["cell", "protocol", "enum", "@", *CELLS, *RECORDS])
 
 
 def suggest_enclosing_cell(t: ForeignTokens, i: int) -> Suggestion | None:
-    """`def f(x): …` or `print(1)` without a cell around it."""
+    """Wrap a top-level `def f(x): …` or `print(1)` in a cell."""
     name = i
     while t.word(name) in ADORNMENTS:
         name += 1
     if t.line_start(i) != i or t.indentation(i) or t.word(name) in _ITEMS | {"use", "}"}:
         return None
     if t.is_name(i + 1) and t.word(i + 2) == "{":
-        return None  # a misspelt `cell A {`
+        return None  # a misspelled `cell A {`
     if any(opener < i < close for opener, close in t.partner.items() if opener < close):
         return None
     stop = i

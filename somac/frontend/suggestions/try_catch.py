@@ -1,4 +1,4 @@
-"""Errors that are caught: `try … catch`, `try: … except`, `begin … rescue`."""
+"""Suggestions for exception handling: `try … catch`, `try: … except` and `begin … rescue`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _TRY = "`try { … }` gives a map with `value` and `error`: ask for the error"
 
 
 def suggest_try(lines: BlockScanner, head: int) -> Suggestion | None:
-    """`try { … } catch (e) { … }`, `try: … except E as e: …`, `begin … rescue => e … end`"""
+    """Rewrite a foreign exception handler as a `try` expression and a test of its `error`."""
     body = lines.block(head + 1, head)
     place, caught, at_last, name = body.place, [], "", ""
     while lines.word(place) in ("catch", "except", "rescue", "finally", "ensure", "else"):

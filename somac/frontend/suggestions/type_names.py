@@ -1,4 +1,4 @@
-"""What other languages call the types."""
+"""Translates the types and variable declarations of other languages."""
 
 from __future__ import annotations
 
@@ -150,7 +150,7 @@ _NUMBERED = re.compile(r"(?:(u?int|i|u)(?:8|16|32|64|128|256)|(f|float)(?:32|64)
 
 
 def translate_type(text: str) -> str:
-    """A type as it is written here: `dict[str, int]` is `Map<String, Int>`."""
+    """Translate a foreign type to Soma: `dict[str, int]` becomes `Map<String, Int>`."""
     text = re.sub(r"^(?:&|\*|mut\b|const\b|'\w+|\s)+", "", text.strip()).rstrip("; ")
     if not text:
         return "Any"
@@ -184,7 +184,7 @@ def translate_type(text: str) -> str:
 
 
 def _generic_type(name: str, inner: str | None) -> str:
-    """A type with what stands in its brackets."""
+    """Translate a named type with the type arguments `inner`."""
     word = name.lower()
     parts = _parts(inner or "")
     if word in _OPTIONS:
@@ -203,14 +203,14 @@ def _generic_type(name: str, inner: str | None) -> str:
 
 
 def _without_type_arguments(text: str) -> str:
-    """A type without what stands in brackets."""
+    """Remove all bracketed parts from a type."""
     while re.search(r"[<\[({][^<>\[\](){}]*[>\])}]", text):
         text = re.sub(r"[<\[({][^<>\[\](){}]*[>\])}]", "", text)
     return text
 
 
 def _parts(text: str) -> list[str]:
-    """What stands between commas outside of brackets."""
+    """Split a text at its top-level commas."""
     found, depth, start = [], 0, 0
     for place, sign in enumerate(text):
         depth += (sign in "<[({") - (sign in ">])}")
@@ -221,7 +221,7 @@ def _parts(text: str) -> list[str]:
 
 
 def type_of_literal(text: str) -> str:
-    """The type of a first value: `{}` is a Map, `0` an Int."""
+    """Guess the type of an initializer: `{}` is a Map and `0` is an Int."""
     text = text.strip().rstrip(";").strip()
     if re.match(
         r"new\s+\w*(?:Map|Dict)|\{|map\(|dict|HashMap|Map\b|%\{|make\(map|BTreeMap|Hash", text
@@ -239,7 +239,7 @@ def type_of_literal(text: str) -> str:
 
 
 def parts_of(text: str) -> list[str]:
-    """The parameters or fields of a list."""
+    """Split a list of parameters or fields at its top-level commas."""
     return _parts(text)
 
 
@@ -256,9 +256,9 @@ _GO = re.compile(r"^(\w+)\s+(.+)$", re.DOTALL)
 
 
 def parse_declaration(text: str, *, go: bool = False) -> tuple[str, str, str] | None:
-    """`int count = 0`, `count: int = 0`, `count int`: the name, its type here, and its value."""
+    """Parse `int count = 0`, `count: int = 0` or `count int` into name, Soma type and value."""
     text = _ASIDE.sub("", text.strip().rstrip(";,").strip())
-    text = re.sub(r"\s*`[^`]*`\s*\Z|\s*\{\s*get;.*?\}", "", text)  # tags of Go, accessors of C#
+    text = re.sub(r"\s*`[^`]*`\s*\Z|\s*\{\s*get;.*?\}", "", text)  # Go tags and C# accessors
     target, _, value = _split_initializer(text)
     target = target.strip().rstrip(":").strip()
     if found := _NAMED.match(target):
@@ -278,7 +278,7 @@ def parse_declaration(text: str, *, go: bool = False) -> tuple[str, str, str] | 
 
 
 def _split_initializer(text: str) -> tuple[str, str, str]:
-    """What stands before and behind the `=` outside of brackets."""
+    """Partition a declaration at its top-level `=`."""
     depth = 0
     for place, sign in enumerate(text):
         depth += (sign in "<[({") - (
