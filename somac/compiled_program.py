@@ -1,5 +1,7 @@
-"""A compiled program as plain data, and how it is run without files. Nothing here needs the
-compiler, so that a program that was compiled before starts without it."""
+"""A compiled program as plain data, which can be imported without files.
+
+This module does not import the compiler, so a cached program starts without it.
+"""
 
 from __future__ import annotations
 
@@ -17,15 +19,18 @@ _NUMBERS = itertools.count(1)
 
 
 class CompiledModules(NamedTuple):
-    """By the name of each Python file its text, and where its lines come from: line, source, line
-    and column there. `sources` has the text of each `.cell` file, the main one first."""
+    """The generated modules of a program.
+
+    `texts` maps each Python file name to its code, and `lines` to its source map entries (line,
+    source file, source line, source column). `sources` holds each `.cell` file, main file first.
+    """
 
     texts: dict[str, str]
     lines: dict[str, list[tuple[int, str, int, int]]]
     sources: dict[str, str]
 
     def load(self) -> ProgramSpec:
-        """Compiles and runs the modules under a unique package name; they stay importable."""
+        """Execute the modules under a unique package name, which stays importable."""
         from somart.model.program_spec import SourceMap
 
         package = f"soma_program_{next(_NUMBERS)}"
@@ -39,7 +44,7 @@ class CompiledModules(NamedTuple):
             loaded.__package__ = package
             loaded.__file__ = f"{root}/{filename}"
             sys.modules[name] = loaded
-            exec(compile(text, loaded.__file__, "exec"), loaded.__dict__)  # our own output
+            exec(compile(text, loaded.__file__, "exec"), loaded.__dict__)  # generated code
         spec = cast("ProgramSpec", sys.modules[f"{package}.program"].__dict__["PROGRAM"])
         source_map = SourceMap(lines=self.lines, sources=self.sources, root=root)
         beside = Path(next(iter(self.sources))).resolve().parent

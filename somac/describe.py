@@ -1,4 +1,4 @@
-"""What `describe` and `props` show: a program's outline as data, the properties as text."""
+"""The output of `soma describe` (a program's outline) and `soma props` (slot properties)."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ BACKENDS = (
 
 
 def describe(program: Program) -> dict[str, Any]:
-    """The outline of a program for tools (system reference §10); keys ascend, values are JSON."""
+    """Return a program's outline for tools, as JSON data with sorted keys."""
     inner = job_only_handlers(program)
     found: dict[str, Any] = {
         "cells": [_cell(cell, inner) for cell in program.live],
@@ -137,7 +137,7 @@ def _face(cell: n.Cell) -> dict[str, Any]:
 
 
 def promise_texts(cell: n.Cell) -> list[str]:
-    """The promises of a cell's faces as they were written, without quotes."""
+    """Return the promises in a cell's faces as written, without quotes."""
     declared = [d for face in sections(cell, n.Face) for d in face.declarations]
     values = [d.value for d in declared if isinstance(d, n.Promise)]
     return [value.value if isinstance(value, n.Str) else source_text(value) for value in values]
@@ -156,7 +156,7 @@ def _signature(declared: n.Signature) -> dict[str, Any]:
 
 
 def _routes(handler: n.Handler) -> list[str]:
-    """The paths that a `request` handler compares with or matches on, in order."""
+    """Return the paths that a `request` handler compares with or matches on, in order."""
     paths: dict[str, None] = {}
     for node in walk(handler.body):
         if isinstance(node, n.Binary) and node.op == "==":
@@ -172,7 +172,7 @@ def _routes(handler: n.Handler) -> list[str]:
 
 
 def property_text(prop: n.Property) -> str:
-    """A property as written: `capacity(500)`."""
+    """Format a property as in the source: `capacity(500)`."""
     if not prop.args:
         return prop.name
     return f"{prop.name}({', '.join(_argument(a) for a in prop.args)})"
@@ -187,7 +187,7 @@ def _argument(arg: n.Node) -> str:
 
 
 def source_text(node: n.Node) -> str:
-    """The text of a node, as written, on one line."""
+    """Return the source text of a node, collapsed to one line."""
     written = node.span.source.text[node.span.start : node.span.end]
     return " ".join(written.split())
 
@@ -201,7 +201,7 @@ def _sorted(value: Any) -> Any:
 
 
 def props_text() -> str:
-    """The built-in properties and their rules, as `props` prints them (§1.2)."""
+    """Return the built-in properties and their rules, as `soma props` prints them."""
     lines = [f"Registered properties ({len(BUILT_IN)} total):", ""]
     for info in BUILT_IN:
         lines.extend(_property_lines(info))

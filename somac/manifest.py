@@ -1,8 +1,8 @@
-"""`soma.toml`, read beside the source file (system reference §7): a tree of frozen records.
+"""The manifest `soma.toml`, read from the source file's folder into frozen records.
 
-A missing file means all defaults. A malformed file or a value of a wrong type is an error with its
-line; unknown sections and keys are warnings with a suggestion. `verify` and `models` are kept as
-data: their own tools judge them.
+A missing file gives the defaults. A malformed file or a value of the wrong type is an error with a
+line number. Unknown sections and keys are warnings with a suggestion. `verify` and `models` are
+passed on as data for their own tools to interpret.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ REFERENCE = '"env:NAME" or "file:PATH"'
 
 
 class PackageSection(Frozen):
-    """`[package]`. `declared` is False when there is no name and the file's stem stands in."""
+    """`[package]`. `declared` is False if it has no name and the source file's stem is used."""
 
     name: str = "app"
     version: str = "0.1.0"
@@ -42,12 +42,18 @@ class PackageSection(Frozen):
 
 
 class ServeSection(Frozen):
-    """`[serve]`. `cors` holds origins, or just "*"; `max_body` in bytes; `timeout` in seconds,
-    for a client to send a request or take an answer; `static` is a folder beside the source;
-    `types`: whether what comes in is checked ("strict") or passed on as it is ("loose"); `grace` in
-    seconds, for requests in flight when a node stops; `docs`: whether the program describes itself
-    under `/openapi.json` and `/docs`; `proxies` are the addresses and networks of
-    `trusted_proxies`; `log_format` is "text" or "json"."""
+    """`[serve]`.
+
+    * `cors`: the allowed origins, or just "*".
+    * `max_body`: the request body limit in bytes.
+    * `timeout`: the seconds a client has to send a request or read a response.
+    * `static`: a folder, relative to the source file.
+    * `types`: whether input is validated ("strict") or passed through ("loose").
+    * `grace`: the seconds that in-flight requests get when a node stops.
+    * `docs`: whether `/openapi.json` and `/docs` are served.
+    * `proxies`: the addresses and networks in `trusted_proxies`.
+    * `log_format`: "text" or "json".
+    """
 
     cors: tuple[str, ...] = ()
     max_body: int | None = None
@@ -63,7 +69,7 @@ class ServeSection(Frozen):
 
 
 class AuthSection(Frozen):
-    """`[auth]`: where the secret of sessions and the API keys are, as `env:NAME` or `file:PATH`."""
+    """`[auth]`. The session secret and the API keys are references: `env:NAME` or `file:PATH`."""
 
     secret: str | None = None
     keys: str | None = None
@@ -72,14 +78,14 @@ class AuthSection(Frozen):
 
 
 class HistorySection(Frozen):
-    """`[history]`: transitions kept of each entity, and for how many `days`."""
+    """`[history]`: how many transitions to `keep` for each entity, and for how many `days`."""
 
     keep: int | None = None
     days: float | None = None
 
 
 class WebhookSection(Frozen):
-    """One `[webhooks.NAME]`: `window` in seconds; without a `scheme` the name says which."""
+    """One `[webhooks.NAME]`. `window` is in seconds, and `scheme` defaults to the name."""
 
     secret: str | None = None
     scheme: str | None = None
@@ -88,8 +94,10 @@ class WebhookSection(Frozen):
 
 
 class EtcdSection(Frozen):
-    """`endpoints` and `etcd_…` of `[cluster]`: paths of PEM files, the prefix of all keys. User and
-    password are never in a file: they come from the environment."""
+    """The `endpoints` and `etcd_…` keys of `[cluster]`: the key prefix and paths of PEM files.
+
+    The user name and password come from the environment, never from a file.
+    """
 
     endpoints: tuple[str, ...] = ()
     prefix: str = ""
@@ -99,8 +107,11 @@ class EtcdSection(Frozen):
 
 
 class ClusterSection(Frozen):
-    """`[cluster]`. `intervals` are fields of the runtime's `ClusterConfig`, in milliseconds;
-    `engine` keeps the memory of strong cells: the nodes' own ("embedded") or "etcd"."""
+    """`[cluster]`.
+
+    `intervals` are fields of the runtime's `ClusterConfig`, in milliseconds. `engine` is where
+    strong cells store their memory: on the nodes ("embedded") or in "etcd".
+    """
 
     seeds: tuple[str, ...] = ()
     node_id: str | None = None
@@ -110,7 +121,7 @@ class ClusterSection(Frozen):
 
 
 class PythonSection(Frozen):
-    """`[python]`: the libraries of handlers in Python, as pip takes them."""
+    """`[python]`: the pip requirements of Python handlers."""
 
     requires: tuple[str, ...] = ()
 
@@ -128,7 +139,7 @@ class ModelSection(Frozen):
 
 
 class ComputeSection(Frozen):
-    """`[compute]`"""
+    """`[compute]`."""
 
     backend: str = "sequential"
     threads: int | None = None
@@ -137,7 +148,7 @@ class ComputeSection(Frozen):
 
 @dataclass(frozen=True)
 class Manifest:
-    """What `soma.toml` says. `path` is None when there is no such file."""
+    """The contents of `soma.toml`. `path` is None if the file does not exist."""
 
     path: Path | None = None
     package: PackageSection = PackageSection()  # noqa: RUF009 (frozen)
@@ -155,14 +166,14 @@ class Manifest:
     verify: Mapping[str, Any] = field(default_factory=dict)
     storage: Mapping[str, Any] = field(default_factory=dict)
     cache: int | None = None  # `[storage] cache`, in bytes
-    source: Source | None = None  # the text, for findings about `verify`
+    source: Source | None = None  # for locating diagnostics about `verify`
 
 
 VERIFY_KEYS = frozenset(
     {"deadlock_free", "eventually", "never", "always", "after", "final", "fair", "ctl"}
 )
 DATA_KEYS = frozenset({"rules", "together", "at_most_one", "once", "possible"})
-"""Of `[verify]` alone: what holds of data and of several entities."""
+"""Keys valid only in the top-level `[verify]`: properties of data and of multiple entities."""
 
 INTERVALS = (
     "heartbeat_ms",
@@ -173,8 +184,11 @@ INTERVALS = (
     "election_ms",
 )
 PROFILES: dict[str, dict[str, int]] = {"normal": {}, "fast": {"election_ms": 120}}
-"""`[cluster] profile`: intervals for those that are not given. `fast` replaces a dead leader within
-half a second, and needs nodes that are never kept waiting for so long by disks or neighbours."""
+"""The default intervals for each `[cluster] profile`.
+
+`fast` fails over within half a second, so disks and other workloads must never stall a node for
+that long.
+"""
 
 ENGINES = ("embedded", "etcd")
 ETCD_KEYS = ("endpoints", "etcd_prefix", "etcd_ca", "etcd_cert", "etcd_key")
@@ -191,12 +205,12 @@ KEYS: dict[str, frozenset[str]] = {
     "storage": frozenset({"provider", "config", "overrides", "cache"}),
 }
 OPEN = frozenset({"dependencies", "verify", "peers", "models", "webhooks"})
-"""Sections whose keys are free."""
+"""Sections that accept arbitrary keys."""
 WEBHOOK_KEYS = frozenset({"secret", "scheme", "header", "window"})
 
 
 def load_manifest(source_path: str | Path) -> tuple[Manifest, tuple[Diagnostic, ...]]:
-    """The manifest of the program whose main file is `source_path`, and what is wrong with it."""
+    """Return the manifest for the main file `source_path`, and its diagnostics."""
     main = Path(source_path)
     path = main.parent / FILE_NAME
     try:
@@ -220,7 +234,7 @@ def load_manifest(source_path: str | Path) -> tuple[Manifest, tuple[Diagnostic, 
 
 
 def parse_manifest(text: str, path: Path, stem: str) -> tuple[Manifest, tuple[Diagnostic, ...]]:
-    """The manifest of a text; `stem` names the package when the text does not."""
+    """Parse a manifest. `stem` is the package name if the manifest has none."""
     source = Source(str(path), text.replace("\r\n", "\n"))
     try:
         data = tomllib.loads(text)
@@ -251,7 +265,7 @@ def _is_transition_list(item: object) -> bool:
 
 
 class _ManifestReader:
-    """Takes typed values out of parsed TOML, and collects what does not fit."""
+    """Extracts typed values from parsed TOML and collects diagnostics."""
 
     def __init__(self, source: Source, data: dict[str, Any]) -> None:
         self.source = source
@@ -344,7 +358,7 @@ class _ManifestReader:
         if given is None:
             return None
         from somart.base.byte_sizes import EXAMPLE, bytes_of
-        from somart.base.limits import CACHE_LEAST  # few programs need the runtime for this
+        from somart.base.limits import CACHE_LEAST  # lazy: few programs need the runtime here
 
         size = bytes_of(given)
         if size is None or size < CACHE_LEAST:
@@ -353,7 +367,7 @@ class _ManifestReader:
         return size
 
     def _positive(self, section: str, table: dict[str, Any], key: str) -> float | None:
-        """A time; None where it says nothing usable."""
+        """Return a duration, which must be positive, or None if it is missing or not a number."""
         value = table.get(key)
         if value is None or not self._check_type(value, (int, float), section, key, "a number"):
             return None
@@ -428,12 +442,15 @@ class _ManifestReader:
         return PythonSection()
 
     def _reference(self, section: str, table: dict[str, Any], key: str) -> str | None:
-        """Where a secret is. One that stands here itself is refused, and not shown again: the
-        finding points at the section."""
+        """Return a reference to a secret.
+
+        A literal secret is rejected. The diagnostic points at the section, so it is not echoed.
+        """
         value = table.get(key)
         if value is None:
             return None
-        from somart.http.auth.secrets import is_reference  # few programs need the runtime for this
+        # lazy: few programs need the runtime here
+        from somart.http.auth.secrets import is_reference
 
         if isinstance(value, str) and is_reference(value):
             return value
@@ -441,7 +458,7 @@ class _ManifestReader:
         return None
 
     def _report_at_section(self, section: str, key: str, words: str) -> None:
-        """About a key that is missing or a secret: shows the head of its section and no more."""
+        """Report a missing or secret key, showing only its section's header."""
         message = f"soma.toml: `{key}` in [{section}] must be {words}"
         fix = f"write `{key} = …` under [{section}]"
         span = span_of_key(self.source, section, None)
@@ -500,11 +517,11 @@ class _ManifestReader:
         )
 
     def _verify(self) -> dict[str, Any]:
-        """`[verify]` and `[verify.MACHINE]`: here the types, in `somac.verify` the names."""
+        """Check the types in `[verify]` and `[verify.MACHINE]`. `somac.verify` checks the names."""
         table = self._table("verify")
         self._verify_section("verify", table)
         for key in ("at_most_one", "once", "possible"):
-            if not isinstance(table.get(key), dict):  # else it is the section of such a machine
+            if not isinstance(table.get(key), dict):  # a table is a state machine with that name
                 self._strings("verify", table, key)
         for name, section in table.items():
             if name not in VERIFY_KEYS and isinstance(section, dict):
@@ -585,7 +602,7 @@ class _ManifestReader:
     def _unknown(
         self, what: str, name: str, section: str, key: str | None, known: Iterable[str]
     ) -> None:
-        import difflib  # only mistakes need it
+        import difflib  # only needed for errors
 
         near = difflib.get_close_matches(name, sorted(known), n=1)
         hint = f"did you mean '{near[0]}'?" if near else None
@@ -603,10 +620,10 @@ class _ManifestReader:
 
 
 def span_of_key(source: Source, section: str, key: str | None) -> Span:
-    """Where a key stands. tomllib keeps no positions, so this looks at the text."""
+    """Return the span of a key by searching the source, since tomllib records no positions."""
     head = re.search(rf"^[ \t]*\[{re.escape(section)}\]", source.text, re.M)
     start = head.end() if head else 0
-    if head is None and key is not None and "." in section:  # a table inside a line
+    if head is None and key is not None and "." in section:  # an inline table
         above, _, last = section.rpartition(".")
         start = span_of_key(source, above, last).end
         inline = re.compile(rf"(?<![\w\"'-])({re.escape(key)})\s*=").search(source.text, start)

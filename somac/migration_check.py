@@ -1,9 +1,8 @@
-"""What a new version of a program would do to the memory of the old one (`soma migrate --check`).
+"""Compares two compiled versions of a program for their effect on data (`soma migrate --check`).
 
-Pure: from two compiled programs to findings. What breaks leaves stored data unread or read wrongly;
-what asks for a stop is safe as long as no node of the old version runs beside one of the new; the
-rest can be rolled out node by node, and back (`somart.cluster.membership.program_fingerprint`
-decides that on the bus).
+Each finding has a weight. "breaks" leaves stored data orphaned or misread. "stop" is safe as long
+as old and new nodes never run together. "adds" allows a rolling upgrade and rollback, which
+`somart.cluster.membership.program_fingerprint` enforces on the bus. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ _STOP = "stop all nodes, then start them with the new version"
 
 @dataclass(frozen=True, slots=True)
 class MigrationFinding:
-    """One difference: how much it matters, what it is, and what to do about it (may be empty)."""
+    """One difference, with its severity, description and an optional hint."""
 
     weight: Weight
     text: str
@@ -42,17 +41,17 @@ class _ProgramPair:
     new: ProgramSpec
 
     def kept(self, slot: Any) -> bool:
-        """Whether what is in a slot outlives its process: on a disk, or on other nodes."""
+        """Return whether a slot's data outlives the process, on disk or on other nodes."""
         return rules_of(slot.props).persistent or slot.shared
 
     def has_disk(self) -> bool:
-        """Whether the old version stores anything: machines are stored then, too."""
+        """Return whether the old version has a persistent slot, and so also persists states."""
         slots = (slot for cell in _cells(self.old).values() for slot in cell.soma_slots.values())
         return any(rules_of(slot.props).persistent for slot in slots)
 
 
 def compare(old: ProgramSpec, new: ProgramSpec) -> tuple[MigrationFinding, ...]:
-    """The differences that concern memory: what breaks first, then in the order of the cells."""
+    """Return the differences that affect data, sorted by severity and then by cell order."""
     programs = _ProgramPair(old, new)
     found = [*_compare_cells(programs), *_compare_variants(programs), *_first_log(programs)]
     refused = difference(digests_of(old), digests_of(new))
@@ -133,7 +132,7 @@ def _compare_scale(path: str, old: type[Cell], new: type[Cell]) -> Iterator[Migr
 
 
 def _first_log(programs: _ProgramPair) -> Iterator[MigrationFinding]:
-    """A log is founded with its cluster (decision 013)."""
+    """Report a first strong cell: the Raft log is only created with a cluster (decision 013)."""
     old, new = (
         {path: c.soma_scale for path, c in _cells(spec).items() if c.soma_scale is not None}
         for spec in (programs.old, programs.new)
@@ -216,14 +215,14 @@ def _same_type(one: Any, other: Any) -> bool:
 
 
 def _holds_any(old: str, new: str) -> bool:
-    """Whether a container of the same kind now takes any value."""
+    """Return whether `new` is the same container type as `old` with `Any` as its value type."""
     kind, _, rest = _normalize_type(new).partition("<")
     before, _, inner = _normalize_type(old).partition("<")
     key, comma, _ = inner.rpartition(",")
     return kind == before and rest == f"{key}{comma}Any>"
 
 
-# --- machines ------------------------------------------------------------------------------------
+# --- state machines -------------------------------------------------------------------------------
 
 
 def _compare_machines(
@@ -277,7 +276,7 @@ def _changed_machine(where: str, old: Any, new: Any) -> Iterator[MigrationFindin
 
 
 def _compare_variants(programs: _ProgramPair) -> Iterator[MigrationFinding]:
-    """Stored values of a variant that is gone match no arm."""
+    """Report removed variants, whose stored values would match no arm."""
     stored = [
         _normalize_type(slot.type_text)
         for cell in _cells(programs.old).values()

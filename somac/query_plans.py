@@ -1,4 +1,4 @@
-"""How a program reads its slots, in words: `soma explain app.cell:41`."""
+"""Descriptions of how a program reads its slots, for `soma explain app.cell:41`."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _HELP = (
 
 
 class QueryPlan(Frozen):
-    """One place where a body reads rows of a slot. `index` is empty when none helps."""
+    """The plan for one multi-row read of a slot. `index` is empty if no index applies."""
 
     place: n.Field | n.Method
     body: Body
@@ -51,7 +51,7 @@ class QueryPlan(Frozen):
 
 
 def plans(program: Program) -> Iterator[QueryPlan]:
-    """Every place where a program reads more than single keys of a slot, in source order."""
+    """Yield a plan for each read of more than a single key, in source order."""
     resolution = resolve(program)
     for body in resolution.bodies():
         if body.cell.kind == "test" or body.native:
@@ -103,7 +103,7 @@ def _lines(node: n.Field | n.Method, one: Asking | None) -> Iterator[str]:
 
 
 def _column(column: str) -> str:
-    """A column as the program has it."""
+    """Format a column as it is written in the program."""
     return f"get_status({column.removeprefix(STATE_OF)})" if is_state(column) else column
 
 
@@ -115,7 +115,7 @@ def _rows(conditions: Sequence[ColumnPredicate]) -> str:
 
 
 def _declared(program: Program, line: int | None) -> Iterator[str]:
-    """What the indexes are for that slots of the main file declare."""
+    """Describe the indexes that the main file's slots declare, and the handlers that use them."""
     users: dict[tuple[int, tuple[str, ...]], dict[str, None]] = {}
     for body in resolve(program).bodies():
         for one in analyze_queries(program).of(body):
@@ -134,7 +134,7 @@ def _declared(program: Program, line: int | None) -> Iterator[str]:
 
 
 def plans_text(program: Program, line: int | None = None) -> str:
-    """The plans of one line of the main file, or of all of it. Empty if nothing is read there."""
+    """Return the plans for one line or all of the main file, or "" if there are none."""
     texts = list(_declared(program, line))
     indexed = bool(texts)
     for plan in plans(program):

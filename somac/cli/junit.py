@@ -1,4 +1,4 @@
-"""Results of test cells as JUnit XML, which CI systems read."""
+"""JUnit XML output of test cell results, for CI systems."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _NO_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
 def write_junit(result: TestResult, path: Path) -> None:
-    """Writes a suite for each test cell and a case for each check. Raises OSError."""
+    """Write a test suite for each test cell and a test case for each check. Raises OSError."""
     root = ElementTree.Element("testsuites", _counts(result.outcomes))
     cells: dict[str, list[CheckOutcome]] = defaultdict(list)
     for outcome in result.outcomes:
@@ -43,5 +43,5 @@ def _add_case(suite: ElementTree.Element, outcome: CheckOutcome) -> None:
 
 
 def _clean(text: str) -> str:
-    """XML has no way to write most control characters, and no lone surrogates."""
+    """Replace the control characters and lone surrogates that XML cannot represent."""
     return _NO_XML.sub("\N{REPLACEMENT CHARACTER}", text)

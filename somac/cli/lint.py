@@ -1,4 +1,4 @@
-"""`lint`: remarks on style and on likely slips (spec 3 §10)."""
+"""`soma lint`: reports style issues and likely mistakes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .terminal import print_stdout, report_diagnostics
 
 
 def lint_program(path: str, as_json: bool) -> int:
-    """`soma lint FILE [--json]`: 0 whatever it finds, 1 for a file that is no program."""
+    """Run `soma lint FILE [--json]`. Return 1 if the file does not load, otherwise always 0."""
     return with_deep_stack(partial(_lint, path, as_json))
 
 

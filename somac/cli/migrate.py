@@ -1,4 +1,4 @@
-"""`migrate --check`: what a new version of a program would do to the memory of the old one."""
+"""`soma migrate --check`: reports how a new program version would affect existing data."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _WORDS = {"breaks": "breaks", "stop": "not node by node", "adds": "adds"}
 
 
 def check_migration(old: str, new: str, check: bool, as_json: bool) -> int:
-    """Prints the differences that concern memory; 1 when something would break."""
+    """Print the differences that affect stored data. Return 1 if any is a breaking change."""
     if not check:
         print_error("soma migrate changes nothing itself: add --check to see what would change")
         return 2

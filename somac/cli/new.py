@@ -1,4 +1,4 @@
-"""`new`: a project that does something already, from one of the starters."""
+"""`soma new`: creates a working project from a starter template."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ IGNORED = ".soma_data/\ndist/\n__pycache__/\n"
 
 
 def starters() -> list[str]:
-    """The names that `--template` takes."""
+    """Return the names that `--template` accepts."""
     return sorted(folder.name for folder in STARTERS.iterdir() if folder.is_dir())
 
 
 def new_project(name: str, template: str) -> int:
-    """`soma new NAME [--template T]`: writes a new folder, or into one that is empty."""
+    """Run `soma new NAME [--template T]`. The folder must be new or empty."""
     if template not in starters():
         near = nearest(template, starters())
         meant = f" (did you mean '{near}'?)" if near else ""

@@ -1,4 +1,4 @@
-"""How the process itself behaves: streams, exit, the thread with a deep stack, interruption."""
+"""Process-level setup: standard streams, exit, the deep-stack thread and interrupts."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ BROKEN_PIPE = 141
 
 
 class CliUsageError(Exception):
-    """The command line cannot be carried out, and why has been told: the exit code is 2."""
+    """A usage error whose message has already been printed. The exit code is 2."""
 
 
 def prepare_streams() -> None:
-    """Text goes out as UTF-8 whatever the locale says; what cannot be encoded is escaped."""
+    """Make stdout and stderr UTF-8 regardless of the locale, escaping unencodable characters."""
     replace_closed_streams()
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
@@ -28,15 +28,15 @@ def prepare_streams() -> None:
 
 
 def exit_code(leaving: SystemExit) -> int:
-    """The code that a parser of command lines wants to leave with."""
+    """Return the exit code of a SystemExit raised by an argument parser."""
     return leaving.code if isinstance(leaving.code, int) else int(leaving.code is not None)
 
 
 def exit_process(code: int) -> NoReturn:
-    """Flushes what was printed and ends the process, quietly when nobody reads any more.
+    """Flush the output and exit the process, silently if the pipe is closed.
 
-    The hard exit spares the interpreter's tear-down, and is the only one that does not wait for a
-    program that was interrupted.
+    `os._exit` skips the interpreter's teardown, and is the only way to exit without waiting for an
+    interrupted program.
     """
     try:
         sys.stdout.flush()
@@ -47,10 +47,10 @@ def exit_process(code: int) -> NoReturn:
 
 
 def with_deep_stack(work: Callable[[], int]) -> int:
-    """Runs `work` in a thread with a stack that its recursion limit cannot overflow.
+    """Run `work` in a thread whose stack is large enough for the recursion limit.
 
-    Ctrl-C and SIGTERM end the wait with exit code 130 (or 143): the program is abandoned where it
-    is, its last transaction undone like that of a killed process.
+    Ctrl-C and SIGTERM end the wait with exit code 130 (or 143). The program is abandoned, and its
+    open transaction is rolled back as if the process had been killed.
     """
     from somart.base.thread_stacks import recursion_limit, start_deep
 
@@ -65,7 +65,7 @@ def with_deep_stack(work: Callable[[], int]) -> int:
         except BaseException as error:
             failure.append(error)
         finally:
-            sys.setrecursionlimit(limit)  # it counts for all threads, and theirs are shallow
+            sys.setrecursionlimit(limit)  # the limit is global, and other stacks are small
 
     sys.set_int_max_str_digits(0)
     thread = threading.Thread(target=body, name="soma", daemon=True)
@@ -80,8 +80,8 @@ def with_deep_stack(work: Callable[[], int]) -> int:
 
 
 def broken_pipe_exit_code() -> int:
-    """The exit code when whoever read our output has gone."""
-    sys.stdout = io.StringIO()  # the final flush has nothing to say
+    """Discard further output and return the exit code for a closed stdout pipe."""
+    sys.stdout = io.StringIO()  # so that the final flush does not fail
     return BROKEN_PIPE
 
 
@@ -94,7 +94,7 @@ def _failed(error: BaseException) -> int:
 
 
 def explain_failure(error: Exception) -> int:
-    """A fault of ours, not of the program: one line, or all of it when SOMA_TRACEBACK is set."""
+    """Report an internal error in one line, with a traceback if SOMA_TRACEBACK is set."""
     if isinstance(error, BrokenPipeError):
         return broken_pipe_exit_code()
     if "SOMA_TRACEBACK" in os.environ:

@@ -1,8 +1,9 @@
-"""`repl`: expressions, `let`, assignments and cells, until `:quit`.
+"""`soma repl`: evaluates expressions, `let`, assignments and cells until `:quit`.
 
-What is still open goes on in the next line. Each input becomes a handler of a small program made of
-the cells entered so far. The handler takes the session's variables as parameters and returns them
-with its result, so that a loop can change them; slots live in one engine for the whole session.
+Input with unclosed brackets continues on the next line. Each input becomes a handler in a small
+program built from the cells entered so far. The handler takes the session's variables as parameters
+and returns them with its result, so that a loop can change them. One engine holds the slots for the
+whole session.
 """
 
 from __future__ import annotations
@@ -38,23 +39,21 @@ HELP = """\
 :quit        end (or Ctrl-D)
 An expression shows its value, `let x = …` keeps one, `on …` and `cell …` define.
 What is open goes on in the next line; an empty line ends it."""
-AROUND = re.compile(r"\b(?:_line|_line_end|_result|ReplSession)\b")  # what nobody has typed
-END = "_line_end"  # a parameter, whose value marks answers that no `return` and no `e?` cut short
+AROUND = re.compile(r"\b(?:_line|_line_end|_result|ReplSession)\b")  # names in the generated code
+END = "_line_end"  # marks results of inputs that did not exit early through `return` or `e?`
 
 
 @dataclass
 class InteractiveSession:
-    """What was said so far."""
+    """The cells and variables defined so far."""
 
     engine: StandaloneEngine
     cells: dict[str, str] = field(default_factory=dict)
     variables: dict[str, Any] = field(default_factory=dict)
-    suggestions: list[Diagnostic] = field(
-        default_factory=list
-    )  # of other languages, in the last input
+    suggestions: list[Diagnostic] = field(default_factory=list)  # foreign syntax in the last input
 
     def line(self, text: str) -> None:
-        """Carries out one input; its errors are printed and end nothing."""
+        """Execute one input. Errors are printed and do not end the session."""
         if text.lstrip().startswith(":"):
             self._command(*text.split(maxsplit=1))
         elif match := CELL.match(text):
@@ -67,7 +66,7 @@ class InteractiveSession:
             self._evaluate(text)
 
     def names(self) -> list[str]:
-        """What may be typed: variables, handlers and slots of the session, and builtins."""
+        """Return the session's variables, handlers and slots, and the builtins, sorted."""
         from ..frontend.builtins import BUILTINS
         from ..frontend.program import handlers_of, slots_of
 
@@ -89,7 +88,7 @@ class InteractiveSession:
             )
 
     def _load(self, path: str) -> None:
-        """Takes over the cells of a program, those that it imports, too."""
+        """Add the cells of a program, including imported cells, to the session."""
         loaded = load(path)
         if loaded.program is None:
             report_diagnostics(loaded.diagnostics[:1])
@@ -159,7 +158,7 @@ class InteractiveSession:
 
 
 def _relative_to_line(found: Diagnostic, line: str) -> Diagnostic:
-    """A diagnostic of the program around a line, as one of the line alone."""
+    """Relocate a diagnostic from the generated program to the line that the user typed."""
     if found.span is None:
         return found
     shown = line.rstrip()
@@ -173,7 +172,7 @@ def _relative_to_line(found: Diagnostic, line: str) -> Diagnostic:
 
 
 def repl() -> int:
-    """`soma repl`: reads input until `:quit` or its end."""
+    """Run `soma repl`: read input until `:quit` or end of file."""
     from somart.backends.sqlite.engine import StandaloneEngine
 
     session = InteractiveSession(StandaloneEngine())
@@ -196,7 +195,7 @@ def _execute(session: InteractiveSession, text: str) -> int:
 
 
 def _setup_readline(session: InteractiveSession) -> None:
-    """Gives `input` history, editing, and names after the tab key."""
+    """Enable history, line editing and tab completion for `input`."""
     import readline
 
     found: list[str] = []
@@ -212,7 +211,7 @@ def _setup_readline(session: InteractiveSession) -> None:
 
 
 def _next_input() -> str | None:
-    """A line, and those after it until all that it opens is closed, or one is empty."""
+    """Read lines until all brackets are closed or a line is empty. Return None at end of input."""
     lines = [_next_line(PROMPT)]
     while (
         lines[-1] is not None and lines[-1].strip() and _is_incomplete("\n".join(map(str, lines)))

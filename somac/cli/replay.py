@@ -1,8 +1,8 @@
-"""`run --record` and `replay`: calls in a log, one JSON object per line (spec 3 §10).
+"""`soma run --record` and `soma replay`: a log of calls, with one JSON object per line.
 
-A line is `{"args", "cell", "handler", "nondet", "result", "ts", "v"}`; `nondet` lists what the call
-took from outside, in order, as `{"fn", "value"}`. A replay takes these values from the log and
-starts on empty memory; it reproduces a log that was begun on empty memory.
+Each line is `{"args", "cell", "handler", "nondet", "result", "ts", "v"}`. `nondet` lists the call's
+nondeterministic inputs in order, as `{"fn", "value"}`. A replay reads these values from the log. It
+starts with empty memory, so it only reproduces a log that also did.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ VERSION = 1
 
 
 class InvalidReplayLog(Exception):
-    """The log cannot be read; the text says why."""
+    """The log cannot be read. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class RecordedCall:
-    """A call from a log. `result` is its JSON text; `ts` its end in Unix milliseconds."""
+    """A logged call. `result` is JSON, and `ts` is the end time in Unix milliseconds."""
 
     cell: str
     handler: str
@@ -51,7 +51,7 @@ class RecordedCall:
 
 
 def append_entry(log: Path, entry: EntryCall, result: Value, tape: Recording) -> int:
-    """Adds a call to a log; the exit code."""
+    """Append a call to the log and return the exit code."""
     from somart.base.atomic_files import private_opener
     from somart.values.json_codec import to_json
 
@@ -77,7 +77,7 @@ def append_entry(log: Path, entry: EntryCall, result: Value, tape: Recording) ->
 
 
 def replay_log(path: str, log: str | None, at: int | None) -> int:
-    """`soma replay FILE [--log L] [--at MS]`; 1 when a call diverges or nothing can be replayed."""
+    """Run `soma replay`. Return 1 if a call diverges or the program or log cannot be read."""
     return with_deep_stack(partial(_replay, path, log, at))
 
 
@@ -104,7 +104,7 @@ def _log_path(path: str, log: str | None) -> Path:
     return log_path_of(path) if log is None else Path(log)
 
 
-# --- the log -------------------------------------------------------------------------------------
+# --- reading the log ------------------------------------------------------------------------------
 
 
 def _read(path: Path) -> Iterator[RecordedCall]:
@@ -123,7 +123,7 @@ def _read(path: Path) -> Iterator[RecordedCall]:
 
 
 def _recorded(data: Any) -> RecordedCall:
-    """Raises ValueError, KeyError or TypeError when the line has another form."""
+    """Parse one log entry. Raises ValueError, KeyError or TypeError if it is malformed."""
     if data["v"] != VERSION:
         raise ValueError(f"version {data['v']}, this is version {VERSION}")
     if not (isinstance(data["args"], list) and isinstance(data["ts"], int)):
@@ -136,11 +136,11 @@ def _recorded(data: Any) -> RecordedCall:
     return RecordedCall(cell, handler, data["args"], result, data["ts"], pairs, names)
 
 
-# --- a call --------------------------------------------------------------------------------------
+# --- replaying a call -----------------------------------------------------------------------------
 
 
 def _replay_call(app: App, number: int, call: RecordedCall) -> bool:
-    """Runs one call, tells of it, and whether it went as before. Its prints are swallowed."""
+    """Replay one call with its output muted, print the outcome and return whether it matched."""
     from somart.txn.replay_recording import Recording
 
     tape = Recording(call.nondet)

@@ -1,8 +1,8 @@
-"""Goes through a story of replicas in running programs, for the tests of `verify --emit-tests`.
+"""Replays a multi-replica trace on running programs, for the tests of `verify --emit-tests`.
 
-Each replica is an app of its own. This runtime's cluster is not what is tested: what reaches a
-replica, and when, the story says; which of two writes a replica keeps, `promises.merge` decides,
-as in every cluster.
+Each replica is a separate app, and the runtime's cluster code is not involved. The trace determines
+which writes reach a replica and when. Conflicts are resolved by
+`somart.protocols.conflict_resolution`, as in a real cluster.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from somart.model.program_spec import ProgramSpec
     from somart.protocols.conflict_resolution import HlcTimestamp, LwwRegister
 
-Happening = Sequence[Any]  # what happens, at which replica (from 1), and more
+Happening = Sequence[Any]  # the event's kind, its replica (from 1) and its arguments
 DOWN = "(down)"
 
 
@@ -33,16 +33,18 @@ def settle(
     story: Sequence[Happening],
     causal: bool = False,
 ) -> list[list[str]]:
-    """What each replica shows of an entity: once all have taken the steps of `stem`, and after each
-    event of a story.
+    """Return each replica's state of `entity` after `stem` and after each event of `story`.
 
-    Events are `("acknowledges", replica, target, clock, takers)`: the replica leads the entity to
-    the target as `walk` does, with a clock that shows so many milliseconds; `("hears", replica,
-    write)`: the acknowledged write of that number, from 1, reaches it; `("crashes", replica)`, and
-    `("rejoins", replica)` with what it has stored. Others, such as a link that is cut or a client
-    that reads, change nothing. Raises SomaError when a replica refuses a step,
-    and ValueError when the program cannot be read, has no such machine, or when causal delivery
-    would keep a write back.
+    The events are:
+
+    * `("acknowledges", replica, target, clock, takers)`: the replica moves the entity to `target`
+      as `walk` does, with its clock at `clock` milliseconds.
+    * `("hears", replica, write)`: the replica receives that acknowledged write, numbered from 1.
+    * `("crashes", replica)` and `("rejoins", replica)`: it stops, or restarts with its data.
+
+    Other events, such as a partition or a client read, have no effect. Raises SomaError if a
+    replica rejects a step. Raises ValueError if the program cannot be loaded or has no such state
+    machine, or if causal delivery would delay a write.
     """
     from somart.backends.sqlite.engine import StandaloneEngine
     from somart.executor.app import App
@@ -71,7 +73,7 @@ def settle(
 
 
 class _ReplicatedWrite:
-    """An acknowledged write, as it travels: with the writes that its replica had seen."""
+    """An acknowledged write in transit, with the version vector of its origin replica."""
 
     def __init__(self, node: str, register: LwwRegister[str], seen: dict[str, int]) -> None:
         self.node = node
@@ -101,7 +103,7 @@ class _ReplayReplica:
         return self.status if self.up else DOWN
 
     def take(self, target: str, takers: Any) -> None:
-        """Leads the entity to a target in a transaction of its own."""
+        """Move the entity to `target` in a separate transaction."""
         import trio
 
         step = partial(take, self.app, self.cell, self.machine, self.entity, target, takers)
@@ -129,7 +131,7 @@ class _ReplayReplica:
             self.stamp = kept.stamp
 
     def _put(self, state: str) -> None:
-        """Stores a state that comes from elsewhere: no arrow need lead to it."""
+        """Store a replicated state directly, without requiring a transition to it."""
         from somart.storage.table import TableEntry
         from somart.txn.slot_properties import SlotRules
 

@@ -1,11 +1,10 @@
-"""Remembers by content what `check` and `verify` said, and what `serve` compiled, so that doing it
-again costs milliseconds.
+"""Content-based cache of the results of `check` and `verify` and of programs compiled by `serve`.
 
-An entry names the files that the outcome depends on with their digests, among them the manifest,
-which may be missing. For a program with imports it also names the `.cell` files below its folder:
-a file that appears can change what an import means. The compiler's own files are part of the key,
-and for `verify` and `serve` those of the runtime. What `serve` finds here is run, so an entry
-counts only if nobody else can have written it.
+An entry lists the digests of the files that the result depends on, including the manifest, which
+may be missing. For a program with imports it also covers the names of the `.cell` files under its
+folder, because a new file can change how an import resolves. The key includes the compiler's files
+and, for `verify` and `serve`, the runtime's. `serve` executes cached code, so an entry is used only
+if no other user can have written it.
 """
 
 from __future__ import annotations
@@ -27,23 +26,23 @@ if TYPE_CHECKING:
 
 ENTRY_BYTES_MAX = 4 * 1024 * 1024
 TREE_FILES_MAX = 2000
-TREE_ENTRIES_MAX = 20_000  # a program in a home directory shall not have all of it searched
+TREE_ENTRIES_MAX = 20_000  # avoids scanning a whole home directory
 ENTRIES_MAX = 1000
 _OTHERS_WRITE = 0o022
 
 Digests = dict[str, str | None]
-"""By the name of a file; None for one that is missing."""
+"""Digests by file name. None stands for a missing file."""
 
 
 class CheckOutput(NamedTuple):
-    """What a check printed, in turns of stdout and stderr, and its exit code."""
+    """The output of a check, as alternating stdout and stderr parts, and its exit code."""
 
     parts: list[list[str]]
     code: int
 
 
 def cached_outcome(path: str, form: str) -> CheckOutput | None:
-    """The remembered outcome of checking `path` in this form, if nothing it used has changed."""
+    """Return the cached output of checking `path` in format `form`, or None if it is stale."""
     try:
         return CheckOutput(**load_cached(path, form))
     except TypeError:
@@ -51,13 +50,15 @@ def cached_outcome(path: str, form: str) -> CheckOutput | None:
 
 
 def store_outcome(path: str, form: str, sources: Iterable[str], outcome: CheckOutput) -> None:
-    """Keeps an outcome, unless a file cannot be read or the cache not written: it is no need."""
+    """Cache the output of a check. I/O errors are ignored."""
     store_cached(path, form, sources, outcome._asdict())
 
 
 def load_cached(path: str, form: str, whole: bool = False) -> Any:
-    """The JSON that was kept about a program in some form; None when something it depends on has
-    changed. `whole` is for what depends on all of the compiler and of the runtime."""
+    """Return the JSON cached for a program under `form`, or None if it is missing or stale.
+
+    Set `whole` for results that depend on the entire compiler and runtime.
+    """
     try:
         entry = _read_private(_entry_file(path, form, whole))
         same = all(_digest(Path(name)) == digest for name, digest in entry["files"].items())
@@ -71,8 +72,7 @@ def load_cached(path: str, form: str, whole: bool = False) -> Any:
 def store_cached(
     path: str, form: str, sources: Iterable[str], data: Any, whole: bool = False
 ) -> None:
-    """Keeps JSON about a program for `load_cached`. Nothing is kept when a file cannot be read, or
-    the cache not written."""
+    """Cache JSON data about a program for `load_cached`. I/O errors are ignored."""
     try:
         files = {name: _digest(Path(name)) for name in (path, *sources, _manifest(path))}
     except (OSError, ValueError):
@@ -81,7 +81,7 @@ def store_cached(
 
 
 def manifest_digest(path: str) -> Digests | None:
-    """That of a program's manifest, to be taken before it is read. None if it cannot be read."""
+    """Return the manifest's digest, or None if it is unreadable. Call this before loading it."""
     try:
         return {_manifest(path): _digest(Path(_manifest(path)))}
     except (OSError, ValueError):
@@ -89,7 +89,7 @@ def manifest_digest(path: str) -> Digests | None:
 
 
 def digests_read(sources: dict[str, str]) -> Digests:
-    """Those of the texts as they were read: a file may have been saved again since."""
+    """Return the digests of the sources as loaded, since the files may have changed since."""
     return {
         name: hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()
         for name, text in sources.items()
@@ -99,11 +99,11 @@ def digests_read(sources: dict[str, str]) -> Digests:
 def store_with_digests(
     path: str, form: str, files: Digests, data: Any, whole: bool = False
 ) -> None:
-    """As `store_cached`, for who has the digests of the sources and of the manifest."""
+    """Cache data like `store_cached`, given the digests of the sources and the manifest."""
     names = files.keys() - {_manifest(path)}
     root = Path(path).resolve().parent
     if any(not Path(name).resolve().is_relative_to(root) for name in names):
-        return  # found through the working directory or a shared library: too much to watch
+        return  # imported through the working directory or a shared library: too much to track
     try:
         tree = _tree(path) if len(names) > 1 else None
         text = json.dumps({"files": files, "tree": tree, "outcome": data})
@@ -115,7 +115,7 @@ def store_with_digests(
 
 @contextmanager
 def model_cache() -> Iterator[ModelCache]:
-    """What models have answered before, and with this version. What is new is kept at the end."""
+    """Yield this version's cache of model checking results, and save new results on exit."""
     from ..verify.model_cache import ModelCache
 
     memory = ModelCache(load_model_results(), _shipped)
@@ -125,13 +125,13 @@ def model_cache() -> Iterator[ModelCache]:
 
 
 def _shipped() -> dict[str, Any]:
-    from ..verify.precomputed_models import precomputed_results  # it imports the models
+    from ..verify.precomputed_models import precomputed_results  # imports the models
 
     return precomputed_results()
 
 
 def load_model_results() -> dict[str, Any]:
-    """What models have answered (`somac.verify.model_cache`) with these very rules."""
+    """Return the results saved by this exact version for `somac.verify.model_cache`."""
     try:
         with _models_file().open(encoding="utf-8") as file:
             found = json.loads(file.read(ENTRY_BYTES_MAX))
@@ -141,7 +141,7 @@ def load_model_results() -> dict[str, Any]:
 
 
 def store_model_results(answers: dict[str, Any]) -> None:
-    """Keeps them for `load_model_results`; of too many, those that were asked last."""
+    """Save results for `load_model_results`, keeping the ENTRIES_MAX most recently used."""
     items = list(answers.items())[-ENTRIES_MAX:]
     text = json.dumps(dict(items))
     try:
@@ -176,7 +176,10 @@ class TemplateCache:
 
 
 def cache_folder() -> Path:
-    """$SOMA_CACHE_DIR, or `soma` in the user's cache folder. Raises OSError without a home."""
+    """Return $SOMA_CACHE_DIR, or `soma` in the user's cache folder.
+
+    Raises OSError if there is no home directory.
+    """
     named = os.environ.get("SOMA_CACHE_DIR")
     if named:
         return Path(named)
@@ -194,7 +197,7 @@ def _entry_file(path: str, form: str, whole: bool) -> Path:
 
 @cache
 def _compiler_fingerprint() -> str:
-    """A fingerprint of the compiler's files, so that a changed compiler forgets what it said."""
+    """Return a fingerprint of the checker's files, so that changing them invalidates the cache."""
     package = Path(__file__).resolve().parent.parent
     parts = ("frontend", "check", "cli", "resolve")
     return _fingerprint([package, *(package / part for part in parts)])
@@ -202,19 +205,19 @@ def _compiler_fingerprint() -> str:
 
 @cache
 def _full_fingerprint() -> str:
-    """A fingerprint of the compiler and of the runtime."""
+    """Return a fingerprint of the whole compiler and runtime."""
     package = Path(__file__).resolve().parent.parent
     roots = [package, package.parent / "somart"]
-    if not (package / "templates").is_dir():  # in a checkout they are beside the package
+    if not (package / "templates").is_dir():  # in a checkout, they are next to the package
         roots.append(package.parent / "templates")
     return _fingerprint(roots, below=True)
 
 
 def _fingerprint(folders: Iterable[Path], below: bool = False) -> str:
-    """Of the sources in some folders, and with `below` of those in their subfolders."""
+    """Return a fingerprint of the sources in `folders`, including subfolders if `below`."""
     stats = []
     todo = [str(folder) for folder in folders]
-    for folder in todo:  # grows while it is walked
+    for folder in todo:  # grows during iteration
         name = os.path.basename(folder)
         with os.scandir(folder) as entries:
             for entry in entries:
@@ -238,7 +241,7 @@ def _digest(path: Path) -> str | None:
 
 
 def _tree(path: str) -> str:
-    """A digest of the names of all `.cell` files below the program's folder."""
+    """Return a digest of the names of all `.cell` files under the program's folder."""
     names: list[str] = []
     visited = 0
     for folder, folders, files in os.walk(Path(path).resolve().parent):
@@ -269,7 +272,7 @@ def _write(target: Path, text: str) -> None:
 
 
 def _evict_oldest(folder: Path) -> None:
-    """Keeps the cache small: the older half goes when there are too many entries."""
+    """Delete the older half of the cache if it has more than ENTRIES_MAX entries."""
     entries = list(folder.glob("check-*.json"))
     if len(entries) > ENTRIES_MAX:
         entries.sort(key=lambda path: path.stat().st_mtime_ns)

@@ -1,4 +1,4 @@
-"""`serve`: a node for a program compiled in memory; the options are those of a built node."""
+"""`soma serve`: runs a node for a program compiled in memory, with a built node's options."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .source_discovery import stored_program
 
 
 def serve_parser() -> ArgumentParser:
-    """The options of a node, with the file and `--watch`."""
+    """Return the node's argument parser, extended with FILE and `--watch`."""
     from somart.node.options import make_parser
 
     parser = make_parser("soma serve", "Serve a program over HTTP until a signal ends it.")
@@ -24,8 +24,8 @@ def serve_parser() -> ArgumentParser:
 
 
 def serve(words: Sequence[str]) -> int:
-    """`soma serve FILE [options]` (spec 3 §8): until a signal ends it. Misuse exits with 2."""
-    gc.disable()  # what is imported stays: the collector would go through it again and again
+    """Run `soma serve FILE [options]` until a signal stops it. Usage errors exit with 2."""
+    gc.disable()  # imported objects are never freed, so collecting during imports wastes time
     try:
         from somart.node.options import options_of
         from somart.node.process import serve_program

@@ -1,5 +1,4 @@
-"""`serve --watch`: the program is served by a process of its own, and by another one after each
-change."""
+"""`soma serve --watch`: serves the program in a child process and restarts it on changes."""
 
 from __future__ import annotations
 
@@ -18,15 +17,17 @@ from .compile_pipeline import CompilationUnit, read_runnable
 from .file_watcher import FileWatcher
 from .terminal import print_stderr, report_diagnostics
 
-MISUSE = 2  # exit code of a wrong command line
+MISUSE = 2  # exit code for a usage error
 
 
 def serve_watching(path: str, words: Sequence[str]) -> int:
-    """Serves in a process of its own. When a file of the program has changed, another takes its
-    place, if the new version can run: a slip while one writes must not end the service."""
+    """Serve in a child process, and replace it whenever a file of the program changes.
+
+    The child is replaced only if the new version can run, so a typo does not stop the service.
+    """
     command = [sys.executable, "-m", "somac", "serve", *words]
-    signal.signal(signal.SIGTERM, _interrupt)  # the process of its own must not outlive this one
-    with redirect_stderr(io.StringIO()):  # that process says what is wrong at first
+    signal.signal(signal.SIGTERM, _interrupt)  # the child must not outlive this process
+    with redirect_stderr(io.StringIO()):  # the child reports the initial errors
         first = read_runnable(path)
     watch, known = FileWatcher(path, first), _errors(first)
     child = subprocess.Popen(command)
@@ -52,8 +53,10 @@ def serve_watching(path: str, words: Sequence[str]) -> int:
 
 
 def _errors(unit: CompilationUnit | None) -> dict[str, Diagnostic]:
-    """What `check` refuses, by its words. A program is served with such errors, so only new ones
-    hold a version back."""
+    """Return the `check` errors by message.
+
+    A program is served despite such errors, so only new ones block a reload.
+    """
     from ..check import check
 
     if unit is None:

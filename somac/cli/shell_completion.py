@@ -1,4 +1,4 @@
-"""What a shell proposes after the tab key."""
+"""Shell tab completion."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .source_discovery import MANIFEST, SUFFIX
 
 
 def cell_files(incomplete: str) -> list[str]:
-    """Programs whose path begins like that, and folders that may hold some."""
+    """Return the `.cell` files and folders whose paths start with `incomplete`."""
     folder = Path(incomplete).parent if not incomplete.endswith("/") else Path(incomplete)
     found = []
     for path in _entries(folder):
@@ -23,7 +23,7 @@ def cell_files(incomplete: str) -> list[str]:
 
 
 class _CompletionItem(NamedTuple):
-    """What Typer reads of a proposal; its own class for that is not public."""
+    """A completion item with the attributes that Typer reads. Typer's own class is private."""
 
     value: str
     type: str = "plain"
@@ -31,7 +31,7 @@ class _CompletionItem(NamedTuple):
 
 
 class ServeCommand(TyperCommand):
-    """`soma serve`, whose options are those of a node: Typer does not know them."""
+    """Completion for `soma serve`, whose options come from the node's parser, not from Typer."""
 
     def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
         from .serve import serve_parser
@@ -44,12 +44,12 @@ class ServeCommand(TyperCommand):
 
 
 def handlers(ctx: Any, incomplete: str) -> list[str]:
-    """The handlers of the program that the command line names; none if it cannot be read."""
+    """Complete handler names of the program on the command line, if it can be loaded."""
     return _handlers(ctx.params.get("file") or "", incomplete)
 
 
 def programs_or_handlers(incomplete: str) -> list[str]:
-    """The first word behind `run`: inside a project it may be a handler."""
+    """Complete the first argument of `run`: a program or, inside a project, a handler."""
     from ..manifest import load_manifest
 
     entry = load_manifest(MANIFEST)[0].package.entry if Path(MANIFEST).is_file() else ""
@@ -57,7 +57,7 @@ def programs_or_handlers(incomplete: str) -> list[str]:
 
 
 def explain_topics(incomplete: str) -> list[str]:
-    """The codes and builtins that `soma explain` knows."""
+    """Complete the diagnostic codes and builtins that `soma explain` accepts."""
     from ..check.codes import CODES as CHECK_CODES
     from ..frontend.codes import CODES
     from ..reference.entries import entries
@@ -77,7 +77,7 @@ def _handlers(path: str, incomplete: str) -> list[str]:
 
 
 def starter_names(incomplete: str) -> list[str]:
-    """What `soma new --template` takes."""
+    """Complete the value of `soma new --template`."""
     from .new import starters
 
     return [name for name in starters() if name.startswith(incomplete)]

@@ -1,4 +1,4 @@
-"""`simulate`: a program on many nodes in one process, under virtual time and faults."""
+"""`soma simulate`: runs a cluster in one process, with virtual time and injected faults."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ if TYPE_CHECKING:
 
 
 MINUTES_MOST = 100_000
-"""Of virtual time: more than two months."""
+"""The limit on virtual time, a little over two months."""
 
 
 @dataclass(frozen=True)
 class Wanted:
-    """The command line."""
+    """The command-line options of `soma simulate`."""
 
     path: str
     nodes: int
@@ -49,12 +49,14 @@ class Wanted:
 
 
 class InvalidSimulateOptions(Exception):
-    """The options cannot be meant; the text says why."""
+    """The options are invalid. The message gives the reason."""
 
 
 def simulate_program(wanted: Wanted) -> int:
-    """`soma simulate FILE …`; 1 when a promise was broken or nothing can be simulated, 2 when the
-    options cannot be meant."""
+    """Run `soma simulate FILE …`.
+
+    Return 1 if a guarantee was violated or nothing can be simulated, and 2 for invalid options.
+    """
     return with_deep_stack(partial(_simulate, wanted))
 
 
@@ -95,8 +97,11 @@ def _simulate(wanted: Wanted) -> int:
 
 
 def _config(spec: ProgramSpec, settings: SimulationSettings) -> ClusterConfig:
-    """The times of `[cluster]`, as `serve` has them; but a node that is to be taken out of the ring
-    is so within the run. Raises ValueError for times that do not fit together."""
+    """Return the cluster configuration from `[cluster]`, as `serve` would use it.
+
+    With the `expel` fault, `forget_ms` is shortened so that a node leaves the ring during the run.
+    Raises ValueError if the intervals are inconsistent.
+    """
     from somart.protocols.wire.cluster_config import ClusterConfig
     from somart.sim.fault_schedule import FORGET_MS
 
@@ -141,7 +146,7 @@ def _check(wanted: Wanted) -> None:
 
 
 def _check_picks(settings: SimulationSettings, seeds: range) -> None:
-    """What `--only` picks must be there: a run without it would show nothing."""
+    """Reject `--only` selections that do not exist, since the run would then test nothing."""
     from somart.sim.simulation import faults_of
 
     beyond = [number for number in settings.only_calls or () if number >= settings.calls]
@@ -161,7 +166,7 @@ def _check_picks(settings: SimulationSettings, seeds: range) -> None:
 
 
 def _writable(path: Path) -> Path:
-    """The file, empty: a long run would else end with nowhere to write to."""
+    """Create or truncate the file now, so that a long run does not fail at the end."""
     try:
         path.write_bytes(b"")
     except OSError as error:
@@ -172,7 +177,7 @@ def _writable(path: Path) -> Path:
 
 
 def _write_history(outcome: SimulationResult, path: Path) -> None:
-    """Writes the calls of a run (docs/internals/history-format.md)."""
+    """Write the calls of a run in the format of docs/internals/history-format.md."""
     from somart.sim.history_file import write_operations
 
     with path.open("w", encoding="utf-8") as file:
@@ -184,7 +189,7 @@ def _write_history(outcome: SimulationResult, path: Path) -> None:
 
 
 def entry_points(program: Program, spec: ProgramSpec) -> tuple[EntryPoint, ...]:
-    """The handlers that clients may call, with the written types of their parameters."""
+    """Return the handlers that clients may call, with their declared parameter types."""
     from somart.sim.random_clients import entry_points_of
 
     types = {
@@ -196,7 +201,7 @@ def entry_points(program: Program, spec: ProgramSpec) -> tuple[EntryPoint, ...]:
 
 
 def state_machine_rules(manifest: Manifest, spec: ProgramSpec) -> AllRules:
-    """`never` and `after.X.never` of `[verify]` and of `[verify.MACHINE]`."""
+    """Return the `never` and `after.X.never` properties of `[verify]` and `[verify.MACHINE]`."""
     machines = {name for cell in spec.all_cells for name in cell.soma_machines}
     own = {name: section for name, section in manifest.verify.items() if name in machines}
     sections = {"": manifest.verify, **{name: own[name] for name in own if name not in VERIFY_KEYS}}
@@ -223,7 +228,7 @@ def _run(
     from somart.sim.workload_selection import build_simulation_target
 
     factory, workload = build_simulation_target(spec, entries, rules)
-    with redirect_stdout(io.StringIO()):  # what handlers print
+    with redirect_stdout(io.StringIO()):  # discard the output of handlers
         outcome = simulate(settings, factory, workload)
     outcome.operations = workload.operations
     return outcome
@@ -270,7 +275,7 @@ def _explain(
 
 
 def replay_command(wanted: Wanted, outcome: SimulationResult) -> str:
-    """The command that runs exactly this again."""
+    """Return the command that reproduces this run exactly."""
     from somart.sim.failure_minimizer import format_only_option
 
     settings = outcome.settings

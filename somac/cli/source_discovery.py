@@ -1,4 +1,4 @@
-"""Which program a command is about: the file that it names, or the one of the project around."""
+"""Finds the program for a command: the file it names, or the enclosing project's entry."""
 
 from __future__ import annotations
 
@@ -14,19 +14,24 @@ MANIFEST = "soma.toml"
 
 
 def program_path(file: str | None) -> str:
-    """The file as it was named, else the `entry` of the nearest soma.toml, here or in a folder
-    above. Raises Misuse."""
+    """Return `file`, or else the `entry` of the nearest soma.toml in this or a parent folder.
+
+    Raises CliUsageError if there is none.
+    """
     return _entry(_project(Path())) if file is None else file
 
 
 def program_paths(files: Sequence[str] | None) -> list[str]:
-    """The same for commands that take several files."""
+    """Return `files`, or the project's entry file if there are none."""
     return list(files) if files else [program_path(None)]
 
 
 def stored_program(file: str | None) -> str:
-    """The same for commands that read and write data: these lie in the working folder, so only its
-    own soma.toml counts. Raises Misuse."""
+    """Return `file`, or else the `entry` of the soma.toml in the working directory.
+
+    This is for commands that access data, which is stored in the working directory, so a project in
+    a parent folder is not used. Raises CliUsageError.
+    """
     if file is not None:
         return file
     folder = _project(Path())
@@ -39,17 +44,19 @@ def stored_program(file: str | None) -> str:
 
 
 def split_words(words: Sequence[str]) -> tuple[str, list[str]]:
-    """The program and the arguments of `run`. Inside a project the first word may be a handler's
-    name, unless it is that of a file. Raises Misuse."""
+    """Split the words of `run` into the program and its arguments. Raises CliUsageError.
+
+    Inside a project, the first word may be a handler name, unless it names a file.
+    """
     if words and (words[0].endswith(SUFFIX) or Path(words[0]).exists()):
         return words[0], list(words[1:])
     if words and not Path(MANIFEST).is_file():
-        return words[0], list(words[1:])  # whoever reads the file says that there is none
+        return words[0], list(words[1:])  # the loader reports the missing file
     return stored_program(None), list(words)
 
 
 def _project(start: Path) -> Path:
-    """The nearest folder with a soma.toml, as one types it from here."""
+    """Return the relative path of the nearest folder that contains a soma.toml."""
     folder = start
     for _ in range(len(Path.cwd().parents) + 1):
         if (folder / MANIFEST).is_file():
@@ -63,7 +70,7 @@ def _project(start: Path) -> Path:
 
 def _entry(folder: Path) -> str:
     from ..frontend.diagnostics import Severity
-    from ..manifest import load_manifest  # its import costs more than a check that is remembered
+    from ..manifest import load_manifest  # importing this takes longer than a cached check
 
     manifest, diagnostics = load_manifest(str(folder / MANIFEST))
     if report_diagnostics(d for d in diagnostics if d.severity is Severity.ERROR):

@@ -1,4 +1,4 @@
-"""What the commands say on the terminal besides a program's own output."""
+"""Terminal output of the commands: results, errors, diagnostics and progress."""
 
 from __future__ import annotations
 
@@ -17,36 +17,36 @@ PROGRESS_AFTER_SECONDS = 1.0
 
 
 def print_stdout(text: str) -> None:
-    """A line of result, on stdout."""
+    """Print a line of output on stdout."""
     print(text)
 
 
 def print_error(message: str) -> None:
-    """An error without a place in a source file: `error: …` on stderr."""
+    """Print `error: …` on stderr, for an error that has no source location."""
     sys.stdout.flush()
     print(f"error: {message}", file=sys.stderr)
 
 
 def print_stderr(text: str) -> None:
-    """A line on stderr that is no error."""
+    """Print an informational line on stderr."""
     sys.stdout.flush()
     print(text, file=sys.stderr)
 
 
 def print_hint(found: Diagnostic) -> None:
-    """The hint and the fix of a finding, below an error that has been shown otherwise."""
+    """Print a diagnostic's hint and fix, below an error that has already been printed."""
     print_stderr(f"  = hint: {found.hint or found.message}")
     if found.fix:
         print_stderr(f"  = fix: {found.fix}")
 
 
 def use_colour() -> bool:
-    """Whether stderr is a terminal that wants colours (NO_COLOR is honoured)."""
+    """Return whether stderr is a terminal and NO_COLOR is not set."""
     return sys.stderr.isatty() and "NO_COLOR" not in os.environ
 
 
 def report_diagnostics(diagnostics: Iterable[Diagnostic]) -> bool:
-    """Prints diagnostics on stderr, with source line and caret; True when one is an error."""
+    """Print diagnostics on stderr with source excerpts. Return whether any is an error."""
     from ..frontend.diagnostic_renderer import render
     from ..frontend.diagnostics import Severity
 
@@ -60,8 +60,10 @@ def report_diagnostics(diagnostics: Iterable[Diagnostic]) -> bool:
 
 @contextmanager
 def progress(what: object) -> Iterator[None]:
-    """Shows on a terminal that something lasts, once it has lasted a second. The text of `what` is
-    asked for again and again."""
+    """Show a progress line on a terminal once the block has run for a second.
+
+    `what` is converted to a string again for each update.
+    """
     if not sys.stderr.isatty():
         yield
         return
@@ -76,7 +78,7 @@ def progress(what: object) -> Iterator[None]:
 
 
 def _tick(what: object, done: threading.Event, stream: TextIO) -> None:
-    """`stream` is the terminal itself: explored programs have another stderr."""
+    """Update the progress line. `stream` is the real stderr, which exploration redirects."""
     started = time.monotonic()
     if done.wait(PROGRESS_AFTER_SECONDS):
         return

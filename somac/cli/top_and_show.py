@@ -1,4 +1,4 @@
-"""`top` and `show`: what the page under `/__soma/` tells, in a terminal."""
+"""`soma top` and `soma show`: the contents of the `/__soma/` dashboard in a terminal."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ Json = Mapping[str, Any]
 
 
 def top(address: str, as_json: bool) -> int:
-    """`soma top HOST:PORT`: what a node does, freshly every 2 s in a terminal; once elsewhere."""
+    """Run `soma top HOST:PORT`: print a node's status, refreshed every 2 s on a terminal."""
     live = sys.stdout.isatty() and not as_json
     while True:
         state = _fetch(address, "state")
@@ -45,7 +45,7 @@ def top(address: str, as_json: bool) -> int:
 
 
 def show(address: str, entity: str, as_json: bool) -> int:
-    """`soma show HOST:PORT ENTITY`: where it is, how it came there, and where it may go."""
+    """Run `soma show HOST:PORT ENTITY`: print an entity's state, history and transitions."""
     answer = _fetch(address, f"entity/{quote(entity, safe='')}")
     if answer is None:
         return 1
@@ -69,7 +69,7 @@ def _escaped(value: Any) -> Any:
 
 
 def _fetch(address: str, page: str) -> Any:
-    """The JSON of a page of the runtime; None when there is none, which has been said."""
+    """Return the JSON of a `/__soma/` endpoint. Print an error and return None on failure."""
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     try:
         with opener.open(f"http://{address}/__soma/{page}", timeout=_ANSWER_SECONDS) as answer:
@@ -91,11 +91,11 @@ def _fetch(address: str, page: str) -> Any:
     return None
 
 
-# --- a node --------------------------------------------------------------------------------------
+# --- node status ----------------------------------------------------------------------------------
 
 
 def state_lines(state: Json) -> Iterator[str]:
-    """What the page shows, the most urgent things first."""
+    """Yield the lines of the node's status, most urgent first."""
     state = _escaped(state)
     verdict = state["verdict"]
     yield f"{state['program']} on {state['node']}, {_format_time(state['now'])}"
@@ -151,7 +151,7 @@ def _call(call: Json) -> tuple[str, ...]:
 
 
 def _table(rows: Sequence[tuple[str, ...]]) -> Iterator[str]:
-    """The first column to the left, numbers to the right."""
+    """Format rows as a table, with the first column left-aligned and the rest right-aligned."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     for first, *numbers in rows:
         shown = (text.rjust(width) for text, width in zip(numbers, widths[1:], strict=True))
@@ -163,16 +163,16 @@ def _duration(seconds: float) -> str:
 
 
 def _format_time(milliseconds: int) -> str:
-    """A time of this machine; with the day, unless that is today."""
+    """Format a timestamp as local time, with the date unless it is today."""
     when, now = datetime.fromtimestamp(milliseconds / 1000), datetime.now()
     return when.strftime("%H:%M:%S" if when.date() == now.date() else "%Y-%m-%d %H:%M:%S")
 
 
-# --- an entity -----------------------------------------------------------------------------------
+# --- entity details -------------------------------------------------------------------------------
 
 
 def entity_lines(found: Json) -> Iterator[str]:
-    """One lifecycle of an entity, or the data of a cell that has none."""
+    """Yield the lines for an entity in one state machine, or for its data in a cell without one."""
     found = _escaped(found)
     if "state" not in found:
         yield f"{found['id']} in {found['cell']}"

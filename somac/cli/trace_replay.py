@@ -1,4 +1,4 @@
-"""Walks a counter-example in a running program; the tests of `verify --emit-tests` call this."""
+"""Replays a counterexample on a running program, for the tests of `verify --emit-tests`."""
 
 from __future__ import annotations
 
@@ -21,29 +21,28 @@ if TYPE_CHECKING:
     from somart.model.program_spec import ProgramSpec
     from somart.txn.state_machine import Machine
 
-Values = Sequence[Sequence[object]]  # per parameter, what to try
+Values = Sequence[Sequence[object]]  # candidate values for each parameter
 Takers = Sequence[tuple[str, Values]]
 Steps = Sequence[tuple[str, str, Takers]]
-TRIES_MAX = 500  # calls of one handler for one step
+TRIES_MAX = 500  # maximum calls to one handler for one step
 MACHINE = "transition"
 _NUMBERS = count()
 
 
 class TraceStep(NamedTuple):
-    """A state that the entity was led to, and by what: a handler's name, or `transition`."""
+    """A state that the entity reached, and what moved it: a handler's name or `transition`."""
 
     state: str
     by: str
 
 
 def walk(program: Path | ProgramSpec, machine: str, entity: str, steps: Steps) -> list[str]:
-    """Leads an entity along steps (from, to, handlers) and gives the states that it was in.
+    """Move an entity through `steps` (from, to, handlers) and return the states it visited.
 
-    A step is taken by the first of its handlers that brings the entity there with some of the
-    values to try as its arguments, and only if all refuse by the machine's own `transition`.
-    A program is one that was `built`, or a source to be compiled in memory. Raises SomaError when
-    the runtime refuses a step, and ValueError when the program cannot be read or has no such
-    machine.
+    Each step uses the first handler that reaches the target with some combination of the candidate
+    arguments. If none does, the state machine's `transition` is called directly. `program` is a
+    result of `built` or a source file to compile in memory. Raises SomaError if the runtime rejects
+    a step, and ValueError if the program cannot be loaded or has no such state machine.
     """
     return [visit.state for visit in journey(program, machine, entity, steps)]
 
@@ -51,7 +50,7 @@ def walk(program: Path | ProgramSpec, machine: str, entity: str, steps: Steps) -
 def journey(
     program: Path | ProgramSpec, machine: str, entity: str, steps: Steps
 ) -> list[TraceStep]:
-    """The same, with who took each step."""
+    """Replay steps like `walk`, and also return what performed each one."""
     import trio
 
     from somart.backends.sqlite.engine import StandaloneEngine
@@ -73,15 +72,15 @@ def journey(
 
 @cache
 def built(source: Path) -> ProgramSpec:
-    """The package that `soma build` makes of a program, imported; once for all tests of a run.
+    """Build a program with `soma build` and import the package, once per test run.
 
-    Raises ValueError when it cannot be built.
+    Raises ValueError if the build fails.
     """
     with TemporaryDirectory() as folder:
         if build_package(str(source), folder, None, shared=True, force=False):
             raise ValueError(f"cannot build {source}")
         (start,) = Path(folder).glob("*/__init__.py")
-        name = f"built_{next(_NUMBERS)}_{start.parent.name}"  # two sources can have one name
+        name = f"built_{next(_NUMBERS)}_{start.parent.name}"  # sources may share a name
         found = spec_from_file_location(name, start, submodule_search_locations=[str(start.parent)])
         if found is None or found.loader is None:
             raise ValueError(f"cannot import what was built of {source}")
@@ -92,7 +91,7 @@ def built(source: Path) -> ProgramSpec:
 
 
 def compiled(source: Path | ProgramSpec) -> ProgramSpec:
-    """A program, ready to run. Raises ValueError when it cannot be read."""
+    """Return a runnable program, compiling it if needed. Raises ValueError if that fails."""
     if not isinstance(source, Path):
         return source
     unit = read_runnable(str(source))
@@ -102,7 +101,7 @@ def compiled(source: Path | ProgramSpec) -> ProgramSpec:
 
 
 def find_machine(app: App, machine: str) -> tuple[Cell, Machine]:
-    """A machine and its cell, by name. Raises ValueError when the program has none such."""
+    """Return the named state machine and its cell. Raises ValueError if there is none."""
     for cell in app.top_level:
         for bound in cell.soma_bound:
             if bound.decl.name == machine:
@@ -113,9 +112,9 @@ def find_machine(app: App, machine: str) -> tuple[Cell, Machine]:
 async def take(
     app: App, cell: Cell, bound: Machine, entity: str, target: str, takers: Takers
 ) -> str:
-    """Leads the entity to a target within the transaction at hand; gives who did it.
+    """Move the entity to `target` in the current transaction and return what moved it.
 
-    Raises SomaError when nobody can.
+    Raises SomaError if neither a handler nor a direct transition succeeds.
     """
     from somart.errors import FAILURES
     from somart.values.each_steps import within_async
@@ -128,7 +127,7 @@ async def take(
                 await within_async(await result if isawaitable(result) else result)
                 if bound.status(entity) == target:
                     return name
-            except FAILURES:  # not with these arguments; the machine decides at last
+            except FAILURES:  # try other arguments, and finally a direct transition
                 pass
             cell.rollback(mark)
     await bound.transition_async(entity, target)
@@ -138,7 +137,7 @@ async def take(
 def _handlers(
     app: App, cell: Cell, takers: Takers
 ) -> Iterator[tuple[str, Callable[..., Any], Values]]:
-    """The handlers among the takers, `name` or `Cell.name`, that have as many parameters."""
+    """Yield the handlers in `takers` (`name` or `Cell.name`) whose parameter count matches."""
     owners = {owner.soma_name: owner for owner in app.top_level}
     for taker, values in takers:
         owner, _, name = taker.rpartition(".")

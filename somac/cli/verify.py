@@ -1,8 +1,7 @@
-"""`verify`: what can be proved about a program (spec 3 §5).
+"""`soma verify`: checks the properties of a program.
 
-What other programs compare, on pipes and with `--json`, has the form of the reference. On a
-terminal a person gets a page (`paging`) instead. Either is kept, until something changes that it
-depends on.
+Piped output and `--json` have a stable format for other programs to read. A terminal gets a summary
+page instead (see `verify_summary`). Both are cached until an input changes.
 """
 
 from __future__ import annotations
@@ -30,8 +29,7 @@ PAGE, TEXT, JSON = "page", "text", "json"
 
 
 class Wanted(NamedTuple):
-    """What was asked for on the command line. `explain` is the number of a problem, `tests` a
-    folder."""
+    """The command-line options. `explain` is a problem number, and `tests` an output folder."""
 
     as_json: bool = False
     strict: bool = False
@@ -42,7 +40,7 @@ class Wanted(NamedTuple):
 
     @property
     def form(self) -> str:
-        """What is shown: a page when a person reads."""
+        """The output format: JSON, the summary page for a terminal, or plain text."""
         if self.as_json:
             return JSON
         if self.explain is not None or (sys.stdout.isatty() and not self.full):
@@ -51,8 +49,11 @@ class Wanted(NamedTuple):
 
 
 class VerifyOutput(NamedTuple):
-    """What is kept of a run: whether something failed, whether something is in doubt, and either a
-    page or what goes to stdout and stderr, in turns."""
+    """The cacheable result of a run.
+
+    `doubted` is true if something was inconclusive. `shown` is either the summary page or a list of
+    alternating stdout and stderr parts.
+    """
 
     failed: bool
     doubted: bool
@@ -63,9 +64,10 @@ class VerifyOutput(NamedTuple):
 
 
 def verify_files(paths: Sequence[str], wanted: Wanted) -> int:
-    """`soma verify FILE… [--json] [--strict] [--full] [--explain N] [--emit-tests DIR] [--deep]`.
+    """Run `soma verify` on `paths` and return the exit code.
 
-    Gives 1 when something failed (or, if strict, is in doubt), or when no tests can be written.
+    Return 1 if a property fails, if one is inconclusive under `--strict`, or if the requested tests
+    cannot be written.
     """
     if wanted.tests is not None and len(paths) > 1:
         report_error("--emit-tests takes one file at a time")
@@ -88,8 +90,7 @@ def verify_files(paths: Sequence[str], wanted: Wanted) -> int:
 
 
 def _key(form: str, wanted: Wanted) -> str:
-    """What a run is kept under: colours, and what `--strict` looks for, are part of all but the
-    page."""
+    """Return the cache key. The summary page does not depend on `--strict` or terminal colors."""
     words = ["verify", form, "deep" * wanted.deep]
     if form != PAGE:
         words += ["strict" * wanted.strict, "colour" * use_colour(), "tty" * sys.stdout.isatty()]
@@ -100,13 +101,13 @@ def _verify(
     paths: Sequence[str], form: str, wanted: Wanted, night: DeepExploration | None = None
 ) -> int:
     if night is None:
-        gc.disable()  # all is kept to the end, which is near: 25 % of the time of long machines
+        gc.disable()  # nothing is freed before exit; saves 25% of the time on large state machines
     try:
         with progress(night or "verifying"):
             run = _VerifyRun(paths, quiet=form == PAGE, night=night)
             report = run.report(wanted)
     finally:
-        gc.freeze()  # or the next object would have all of it looked through
+        gc.freeze()  # otherwise the next allocation would trigger a full collection
         gc.enable()
     if report is None:
         return 1
@@ -141,7 +142,7 @@ def _show(found: VerifyOutput, form: str, wanted: Wanted) -> int:
 
 
 class _VerifyRun:
-    """One look at some files. `quiet` ones say nothing besides their errors."""
+    """One verification of a set of files. If `quiet`, only errors are printed."""
 
     def __init__(
         self, paths: Sequence[str], quiet: bool, night: DeepExploration | None = None
@@ -149,13 +150,13 @@ class _VerifyRun:
         self.paths = paths
         self.quiet = quiet
         self.night = night
-        self.said: list[str] = []  # on stderr, before the report
+        self.said: list[str] = []  # printed on stderr before the report
         self.mistakes: list[str] = []
-        self.sources: list[str] | None = None  # files that the outcome depends on, if that is all
+        self.sources: list[str] | None = None  # input files; None if the result is uncacheable
 
     def report(self, wanted: Wanted) -> VerifyReport | None:
-        """The report on the files; None when one of them, or the manifest, cannot be read."""
-        from dataclasses import replace  # slow to import, and no need for what was kept
+        """Return the report on the files, or None if one of them or the manifest cannot be read."""
+        from dataclasses import replace  # slow to import, and not needed on a cache hit
 
         from ..check import check
         from ..frontend.diagnostics import Severity
@@ -175,10 +176,10 @@ class _VerifyRun:
         if self.wrong([_as_error(found) for found in about_manifest]):
             return None
         runnable: list[Program] = []
-        broken: list[Program] = []  # these have been told of, and cannot be tried
+        broken: list[Program] = []  # have check errors, so cannot be explored
         for path, program in zip(self.paths, programs, strict=True):
             errors = [d for d in check(program, manifest) if d.severity is Severity.ERROR]
-            if errors:  # verifying a program does not compile it (§5.1)
+            if errors:  # verification continues, since it does not compile the program
                 text = f"`soma check` finds {len(errors)} error{'s' if len(errors) > 1 else ''}"
                 self.say(f"{text} in {path}")
                 self.mistakes.append(f"{text} in {path}: {errors[0].message}")
@@ -186,7 +187,8 @@ class _VerifyRun:
         with model_cache() as memory:
             report = verify(programs, manifest, _runtime_supports, memory)
         if not any(d.severity is Severity.ERROR for d in report.diagnostics):
-            curious = wanted.strict or self.quiet  # a page has the same numbers wherever it goes
+            # keeps the summary's numbering the same when piped
+            curious = wanted.strict or self.quiet
             report = with_exploration(report, runnable, manifest, curious, self.night)
             report = with_unexplored(report, broken, manifest)
         if self.wrong(report.diagnostics):
@@ -198,7 +200,8 @@ class _VerifyRun:
         self.said.append(f"{text}\n")
 
     def wrong(self, diagnostics: Sequence[Diagnostic]) -> bool:
-        """Whether there is an error among some diagnostics: then they are shown at once."""
+        """Return whether any diagnostic is an error. If so, print them now; otherwise
+        queue them."""
         from ..frontend.diagnostic_renderer import render
         from ..frontend.diagnostics import Severity
 
@@ -209,7 +212,7 @@ class _VerifyRun:
         return False
 
     def shown(self, report: VerifyReport, form: str) -> Any:
-        """The page, or what goes to stdout and stderr in turns."""
+        """Return the summary page, or the alternating stdout and stderr parts."""
         if form == PAGE:
             from ..verify.finding_messages import summarize_report
             from .verify_summary import summary_from_report
@@ -238,7 +241,7 @@ def _parts(report: VerifyReport, said: str, as_json: bool) -> list[list[str]]:
 
 
 def _sources(programs: Sequence[Program]) -> list[str] | None:
-    """The files of a program. One with handlers in Python depends on what is installed, too."""
+    """Return the programs' files, or None if Python handlers make them depend on packages."""
     from ..resolve.python_modules import python_calls
 
     if any(True for program in programs for _ in python_calls(program)):
@@ -247,7 +250,7 @@ def _sources(programs: Sequence[Program]) -> list[str] | None:
 
 
 def _as_error(finding: Diagnostic) -> Diagnostic:
-    """A manifest without a package name is a warning elsewhere, and an error here (§5.1)."""
+    """Turn the warning about a missing package name into an error, as `verify` requires one."""
     from dataclasses import replace
 
     from ..frontend.diagnostics import Severity
@@ -259,14 +262,14 @@ def _as_error(finding: Diagnostic) -> Diagnostic:
 
 
 def _runtime_supports(capability: str) -> bool:
-    """Asks the runtime; programs without `scale` never do, and never import it."""
+    """Return whether the runtime provides `capability`. Only programs with `scale` need this."""
     from somart.protocols.capabilities import delivers
 
     return delivers(capability)
 
 
 def _emit(report: VerifyReport, source: Path, folder: Path) -> bool:
-    """Writes a test for each counter-example; tells and gives False when that cannot be."""
+    """Write a test for each counterexample. Print an error and return False on failure."""
     from ..codegen.counterexample_tests import MARK, emitted_tests, skipped_counterexamples
 
     seen_from_there = Path(os.path.relpath(source.resolve(), folder.resolve())).as_posix()

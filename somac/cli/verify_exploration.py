@@ -1,4 +1,4 @@
-"""`verify` on data: when handlers are tried, for how long, and what that adds to the report."""
+"""State space exploration for `soma verify`: when it runs, its budget and its findings."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ if TYPE_CHECKING:
     from ..verify.report import VerifyReport
 
 USUAL = 2.0
-"""Seconds, where rules are demanded."""
+"""The default time budget in seconds."""
 DEEP = 8 * 3600.0
-"""Seconds of `--deep`: a night."""
+"""The time budget of `--deep` in seconds, meant for an overnight run."""
 
 
 class DeepExploration:
-    """A long exploration, as who waits for it sees it. Its text is of this moment."""
+    """The progress and interruption of a `--deep` exploration. `str()` gives its current status."""
 
     def __init__(self) -> None:
         self._pace: ExplorationMonitor | None = None
@@ -35,17 +35,17 @@ class DeepExploration:
 
     @property
     def progress_text(self) -> str:
-        """How far it is."""
+        """The number of states explored and the depth reached."""
         assert self._pace is not None
         return f"{self._pace.states:,} states, {self._pace.depth} steps deep"
 
     @property
     def stopped(self) -> bool:
-        """Whether it was ended before its time."""
+        """Whether the exploration was stopped early."""
         return self._pace is not None and self._pace.stopped
 
     def begin(self) -> SearchBudget:
-        """What it may use: half of the memory."""
+        """Start monitoring and return the search budget, which allows half of the memory."""
         from ..explore import ExplorationMonitor, SearchBudget
         from ..explore.progress import half_of_memory
 
@@ -55,7 +55,8 @@ class DeepExploration:
 
     @contextmanager
     def interruptible(self) -> Iterator[None]:
-        """Within the block, Ctrl-C ends the exploration, and a second one everything."""
+        """Within the block, make Ctrl-C stop the exploration and a second Ctrl-C stop the
+        command."""
 
         def end(number: int, frame: FrameType | None) -> None:
             if self._pace is None or self._pace.stopped:
@@ -76,10 +77,10 @@ def with_exploration(
     strict: bool,
     night: DeepExploration | None = None,
 ) -> VerifyReport:
-    """The report with what exploring the programs, which compile, has found.
+    """Return the report extended with the results of exploring `programs`, which must compile.
 
-    A program that demands nothing of data is explored for people only, or when `strict` or a night
-    asks for it: what other programs read of it stays as it was.
+    A program without data properties is explored only on a terminal or with `strict` or `--deep`,
+    so that its machine-readable output stays unchanged.
     """
     from ..verify.declared_properties import has_properties
 
@@ -87,7 +88,7 @@ def with_exploration(
     wanted = [program for program in programs if curious or has_properties(program, manifest)]
     if not wanted:
         return report
-    from ..explore import (  # it runs programs, which most verifications need not
+    from ..explore import (  # imports the runtime, which most verifications do not need
         SearchBudget,
         explore,
     )
@@ -107,8 +108,10 @@ def with_exploration(
 def with_unexplored(
     report: VerifyReport, programs: Sequence[Program], manifest: Manifest
 ) -> VerifyReport:
-    """The report with a doubt for each of some programs that demands something of its data and does
-    not compile: silence would read as consent."""
+    """Add a warning for each of `programs` that has data properties but does not compile.
+
+    Without it, the unchecked properties would appear to hold.
+    """
     from ..verify.declared_properties import has_properties
     from ..verify.findings import Finding
 

@@ -1,6 +1,6 @@
-"""The page that `verify` shows on a terminal: what was demanded, what can go wrong, what is well.
+"""The summary page that `soma verify` shows on a terminal: properties, problems and passes.
 
-It is kept between runs as it is here, before it is laid out: nothing of the compiler is imported.
+The page is cached before layout, so showing it again does not import the compiler.
 """
 
 from __future__ import annotations
@@ -20,17 +20,20 @@ if TYPE_CHECKING:
 MARKS = {"pass": ("✓", "32"), "warning": ("⚠", "33"), "fail": ("✗", "31")}
 WIDEST = 120  # columns: longer lines are hard to read
 NARROWEST = 40
-DEMANDS_MAX = 8  # that hold and are listed; those that do not always are
+DEMANDS_MAX = 8  # limit on passing properties listed; the others are always listed
 CALLS_MAX = 5
 PROBLEMS_MAX = 7
 LINES_MAX = 25
 MACHINES_MAX = 3
-HARD = "\u00a0"  # a space at which no line ends
+HARD = "\u00a0"  # non-breaking space
 
 
 class SummaryEntry(NamedTuple):
-    """A demand, or a problem, or both. `number` is that of the problem, 0 for none; `see` is that
-    of the problem that casts doubt on a demand."""
+    """A property, a problem, or both.
+
+    `number` is the problem's number, or 0. `see` is the number of the problem that affects this
+    property.
+    """
 
     status: str
     demand: str
@@ -45,7 +48,7 @@ class SummaryEntry(NamedTuple):
 
 
 class VerifySummary(NamedTuple):
-    """All that is said of a program. `mistakes` tell that it does not compile."""
+    """The summary for a program. `mistakes` holds messages about its `check` errors."""
 
     machines: Sequence[str]
     entries: Sequence[SummaryEntry]
@@ -59,14 +62,16 @@ class VerifySummary(NamedTuple):
 
 
 def summary_from_json(data: list[Any]) -> VerifySummary:
-    """A page from JSON. Raises TypeError or ValueError when it is none."""
+    """Rebuild a summary from JSON. Raises TypeError or ValueError if it is malformed."""
     machines, entries, *others = data
     return VerifySummary(machines, [SummaryEntry(*entry) for entry in entries], *others)
 
 
 def summary_from_report(told: ReportSummary, mistakes: Sequence[str] = ()) -> VerifySummary:
-    """The page that tells what a report told. A demand that another problem speaks of has no number
-    of its own, but that of the problem."""
+    """Build the summary of a report.
+
+    A property that a separate problem already describes refers to that problem's number.
+    """
     spoken = {f.sentence for f in told.findings if f.status != "pass" and not f.demand}
     numbers: dict[str, int] = {}
     entries = []
@@ -102,19 +107,22 @@ def _entry(finding: Finding) -> SummaryEntry:
 
 
 def printable(text: str) -> str:
-    """A text without what would steer a terminal."""
+    """Replace unprintable characters, which could control the terminal."""
     return "".join(c if c.isprintable() else "�" for c in text)
 
 
 class SummaryRenderer:
-    """Lays a page out for a terminal of some width."""
+    """Lays out a summary for a terminal of a given width."""
 
     def __init__(self, width: int, colour: bool) -> None:
         self.width = max(NARROWEST, min(width, WIDEST))
         self.colour = colour
 
     def lines(self, page: VerifySummary) -> list[str]:
-        """The page, with as many calls and problems as leave it on a screen: doubts go first."""
+        """Return the page with as many calls and problems as fit a screen.
+
+        The calls of warnings are dropped first.
+        """
         counts = range(PROBLEMS_MAX, PROBLEMS_MAX // 2, -1)
         choices: list[tuple[tuple[str, ...], int]] = [(("fail", "warning"), PROBLEMS_MAX)]
         choices += [(called, count) for called in (("fail",), ()) for count in counts]
@@ -128,7 +136,8 @@ class SummaryRenderer:
     def render_selected(
         self, page: VerifySummary, called: Sequence[str], count: int
     ) -> Iterator[str]:
-        """The page with some problems, and the calls that lead to those of some status."""
+        """Yield the page with `count` problems, showing calls for those with a status in
+        `called`."""
         for text in page.mistakes:
             yield from self.marked("fail", text, "")
         yield from self.machines(page.machines)
@@ -176,7 +185,7 @@ class SummaryRenderer:
             yield from self.marked("pass", f"and {len(silent)} more", "")
 
     def problem(self, entry: SummaryEntry) -> Iterator[str]:
-        """Its number, what happens, and the line of the program."""
+        """Yield a problem's number, description and source line."""
         yield from self.marked(entry.status, entry.sentence, "", f"{entry.number} ")
         indent = " " * (4 + len(str(entry.number)) + 1)
         if entry.place:
@@ -186,15 +195,15 @@ class SummaryRenderer:
             )
 
     def calls(self, entry: SummaryEntry) -> Iterator[str]:
-        """The calls that lead to a problem, each whole, to be pasted."""
-        whole = len(entry.calls) <= CALLS_MAX + 1  # the last one takes no more room than its number
+        """Yield the calls that lead to a problem, unwrapped so that they can be pasted."""
+        whole = len(entry.calls) <= CALLS_MAX + 1  # one more call is no longer than the "more" line
         for call in entry.calls if whole else entry.calls[:CALLS_MAX]:
             yield f"      {call}"
         if not whole:
             yield f"      … and {len(entry.calls) - CALLS_MAX} more: --explain {entry.number}"
 
     def render_problem(self, entry: SummaryEntry) -> Iterator[str]:
-        """A problem with all its steps."""
+        """Yield a problem with all its steps."""
         yield from self.problem(entry)
         if entry.demand:
             yield from self.wrapped(f"You demanded: {entry.demand}", "      ")
@@ -203,7 +212,7 @@ class SummaryRenderer:
             yield f"      {text}"
 
     def fine(self, head: str, what: Sequence[str]) -> str:
-        """One line: as much of what is well as there is room for."""
+        """Return one line that lists as many of the passed checks as fit."""
         text = f"{head}."
         for count in range(1, len(what) + 1):
             longer = f"{head}: {', '.join(what[:count])}."
@@ -213,7 +222,7 @@ class SummaryRenderer:
         return text
 
     def verdict(self, page: VerifySummary, demands: Sequence[SummaryEntry]) -> Iterator[str]:
-        """The true counts, and where there is more."""
+        """Yield the final line, with the full counts and the options that show more."""
         states = [entry.status for entry in page.entries if entry.demand or entry.number]
         failures = states.count("fail")
         kept = [entry.status for entry in demands].count("pass")
@@ -225,7 +234,7 @@ class SummaryRenderer:
         more = "--explain 1, --full" if page.problems else "--full"
         yield from self.marked(worst, ", ".join(parts), f" (more: {more})", indent="")
 
-    # --- lines -----------------------------------------------------------------------------------
+    # --- line formatting --------------------------------------------------------------------------
 
     def marked(
         self, status: str, text: str, behind: str, number: str = "", indent: str = "  "
@@ -236,7 +245,7 @@ class SummaryRenderer:
         yield from others
 
     def wrapped(self, text: str, head: str) -> list[str]:
-        """A text with something before its first line, and as much room before the others."""
+        """Wrap `text`, with `head` before the first line and a matching indent on the rest."""
         lines = textwrap.wrap(
             text.replace(" → ", f" →{HARD}"),
             self.width,
@@ -252,8 +261,8 @@ class SummaryRenderer:
 
 
 def print_summary(page: VerifySummary, explain: int | None) -> bool:
-    """Prints a page, or one of its problems with all steps; False when there is no such problem."""
-    width = (sys.stdout.isatty() and os.get_terminal_size().columns) or WIDEST  # some tell 0
+    """Print the page, or problem number `explain` in full. Return False if it does not exist."""
+    width = (sys.stdout.isatty() and os.get_terminal_size().columns) or WIDEST  # may report 0
     layout = SummaryRenderer(width, sys.stdout.isatty() and "NO_COLOR" not in os.environ)
     lines: Iterable[str] = layout.lines(page)
     if explain is not None:
@@ -268,7 +277,7 @@ def print_summary(page: VerifySummary, explain: int | None) -> bool:
 
 
 def truncate_line(text: str, room: int) -> str:
-    """A line of source, cut at a space when it is too long."""
+    """Truncate a source line at a space if it is longer than `room`."""
     if len(text) <= room:
         return text
     kept = text[: max(room - 1, 0)].rpartition(" ")[0]

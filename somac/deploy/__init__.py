@@ -1,4 +1,4 @@
-"""Files with which a program is run: an image, Compose, Kubernetes, systemd."""
+"""Generation of deployment files for Docker, Compose, Kubernetes and systemd."""
 
 from __future__ import annotations
 

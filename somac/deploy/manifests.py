@@ -1,4 +1,4 @@
-"""The files of each platform, made from templates."""
+"""The deployment files for each platform, rendered from templates."""
 
 from __future__ import annotations
 
@@ -14,8 +14,7 @@ _IMAGE = {"Dockerfile": "Dockerfile", ".dockerignore": "dockerignore"}
 
 
 def files_for(kind: str, facts: DeploymentSpec) -> dict[str, str]:
-    """The text of each file by its name. Kubernetes and Compose run an image: its files come
-    along."""
+    """Return each file's content by name. Compose and Kubernetes include the image's files."""
     if kind == SYSTEMD:
         return {f"{facts.name}.service": _render_template("service", facts, [])}
     first = 1 if kind == COMPOSE else 0  # a StatefulSet counts from 0

@@ -1,6 +1,6 @@
-"""Writes files that people may edit: what somebody has changed is never written over unasked.
+"""Writes generated files without overwriting a user's edits unless forced.
 
-The last line of each file is a comment with a digest of the text above it.
+The last line of each file is a comment with a digest of the content above it.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ _ADVICE = "as written; edit what you like"
 
 
 class WriteOutcome(Enum):
-    """What has become of a file."""
+    """The result of writing a generated file."""
 
     WRITTEN = "written"
     SAME = "unchanged"
@@ -23,7 +23,7 @@ class WriteOutcome(Enum):
 
 
 def write_generated(path: Path, text: str, force: bool) -> WriteOutcome:
-    """Writes a file, unless there is one that somebody has made or edited. Raises OSError."""
+    """Write a file unless a user created or edited it and `force` is false. Raises OSError."""
     wanted = f"{text}# soma deploy {_digest(text)}: {_ADVICE}\n"
     try:
         found = path.read_text(encoding="utf-8", errors="replace")
@@ -38,7 +38,7 @@ def write_generated(path: Path, text: str, force: bool) -> WriteOutcome:
 
 
 def is_unmodified(text: str) -> bool:
-    """Whether a file is as `write_generated` left it."""
+    """Return whether `text` is unchanged since `write_generated` wrote it."""
     mark = _MARK.search(text)
     return mark is not None and mark[1] == _digest(text[: mark.start()])
 

@@ -1,4 +1,4 @@
-"""What files for running a program have to know of it: most of that stands in its `scale`."""
+"""The settings for deployment files, mostly derived from the program's `scale` sections."""
 
 from __future__ import annotations
 
@@ -12,20 +12,23 @@ from ..manifest import Manifest
 from ..resolve.scale_settings import scale_of
 
 GRACE_SECONDS = 30
-"""What requests have to finish, unless `[serve] grace` says otherwise."""
+"""The time that in-flight requests get to finish, unless `[serve] grace` is set."""
 
 HANDOVER_SECONDS = 30
-"""Beside it: the end of connections, the farewell to other nodes, the database."""
+"""Additional time to close connections, leave the cluster and close the database."""
 
 DISK = "10Gi"
-"""Where `scale` says nothing of it."""
+"""The disk size if `scale` declares none."""
 
-_NAME_LENGTH = 40  # 63 in DNS, with what is put behind it
+_NAME_LENGTH = 40  # DNS allows 63 characters, including the suffixes we add
 
 
 @dataclass(frozen=True, slots=True)
 class DeploymentSpec:
-    """`name` is one for hosts and images; sizes are as Kubernetes has them (`512Mi`), or empty."""
+    """Deployment settings.
+
+    `name` is valid for hosts and images. Sizes are in Kubernetes notation (`512Mi`) or empty.
+    """
 
     name: str
     package: str
@@ -39,12 +42,12 @@ class DeploymentSpec:
 
     @property
     def stop(self) -> int:
-        """Seconds between the wish to stop a node and its end by force."""
+        """The seconds between asking a node to stop and killing it."""
         return self.grace + HANDOVER_SECONDS
 
 
 def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str) -> DeploymentSpec:
-    """Cells of a program run in one process: it needs what they need together."""
+    """Return a program's settings. Its cells share a process, so memory and disk are summed."""
     scales = [scale for cell in program.all_cells if (scale := scale_of(cell)) is not None]
     about = manifest.package
     name = about.name if about.declared else stem
@@ -62,7 +65,7 @@ def deployment_spec(program: Program, manifest: Manifest, stem: str, source: str
 
 
 def host_name(text: str) -> str:
-    """A name that hosts, images and units may have."""
+    """Convert `text` to a name that is valid for hosts, images and systemd units."""
     plain = re.sub(r"[^a-z0-9]+", "-", text.lower()).strip("-")[:_NAME_LENGTH].strip("-")
     return plain if plain[:1].isalpha() else f"soma-{plain}".strip("-")
 

@@ -1,4 +1,4 @@
-"""Whose turn it is: handlers that may wait run one at a time per cell."""
+"""Per-cell locks, which make handlers that may suspend run one at a time in each cell."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ if TYPE_CHECKING:
 
 
 class CellLocks:
-    """Who may run now: one at a time per cell, and at times one alone.
+    """A lock for each cell, plus an app-wide lock that is held shared or exclusively.
 
-    A cell's turn is taken before the common one and never the other way round, and handlers take
-    only the turn of the cell that was called from outside: no cycle of waiting can arise.
+    A cell's lock is always acquired before the app-wide lock, and a handler acquires only the lock
+    of the cell that was called externally, so there can be no deadlock.
     """
 
     def __init__(self) -> None:
@@ -27,14 +27,14 @@ class CellLocks:
         self._parked: trio.lowlevel.ParkingLot | None = None
 
     def free(self, cell: Cell) -> bool:
-        """Whether a handler that does not wait can run right now."""
+        """Return whether a handler of `cell` that never suspends can run immediately."""
         if self._exclusive:
             return False
         lock = self._cells.get(cell)
         return lock is None or not lock.locked()
 
     def of(self, cell: Cell) -> trio.Lock:
-        """The turn of a cell, first come, first served."""
+        """Return the cell's lock, which is granted in FIFO order."""
         lock = self._cells.get(cell)
         if lock is None:
             import trio
@@ -44,21 +44,23 @@ class CellLocks:
 
     @asynccontextmanager
     async def temporarily_released(self) -> AsyncIterator[None]:
-        """Lets others have the turn of this task until the end of the block. Who runs alone keeps
-        it, as does who has none."""
+        """Release this task's locks for the duration of the block.
+
+        Does nothing if the task runs exclusively or holds no cell lock.
+        """
         turn = self._held()
         if turn is None:
             yield
             return
         import trio
 
-        # Both are given back: somebody who has the turn of the cell may wait to run alone.
+        # Release both: the next holder of the cell lock may wait for exclusive access.
         turn.release()
         self.leave(alone=False)
         try:
             yield
         finally:
-            with trio.CancelScope(shield=True):  # whoever gave them will take them back
+            with trio.CancelScope(shield=True):  # the enclosing contexts will release them
                 await turn.acquire()
                 await self.enter(alone=False)
 
@@ -71,15 +73,16 @@ class CellLocks:
         )
 
     def together(self) -> _LockContext:
-        """A run beside others."""
+        """Return a context that holds the app-wide lock in shared mode."""
         return _LockContext(self, alone=False)
 
     def alone(self) -> _LockContext:
-        """A run without any other."""
+        """Return a context that holds the app-wide lock exclusively."""
         return _LockContext(self, alone=True)
 
     async def enter(self, alone: bool) -> None:
-        """Waits only where it must: most handlers that may wait never do."""
+        """Acquire the app-wide lock. Skips the checkpoint if uncontended, which is the
+        usual case."""
         if not alone and not self._exclusive:
             self._running += 1
             return
@@ -100,7 +103,7 @@ class CellLocks:
         self._lone = _current_task()
 
     def leave(self, alone: bool) -> None:
-        """The run is over."""
+        """Release the app-wide lock."""
         if alone:
             self._exclusive, self._lone = False, None
         else:
@@ -117,7 +120,7 @@ class CellLocks:
 
 
 class _LockContext:
-    """An async context: running together with others, or alone."""
+    """An async context manager that holds the app-wide lock, shared or exclusively."""
 
     def __init__(self, turns: CellLocks, alone: bool) -> None:
         self._turns = turns

@@ -1,4 +1,4 @@
-"""`run` of a program with `interior` or `runtime` sections: dump, signals, log (core §5.2)."""
+"""`soma run` for programs with `interior` or `runtime` sections: state dump and signal log."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ RULE = "---\n"
 
 
 def run_interior(app: App, args: Sequence[Value], out: TextIO, err: TextIO) -> None:
-    """Prints the state of all live cells, executes the first `runtime`, then calls a child.
+    """Print the state of all live cells, execute the first `runtime`, then call a child.
 
-    The child handler gets the arguments, if there are any, and its result is printed. Raises
-    SomaError as the handlers do.
+    The child handler is called only if there are arguments, and its result is printed. Propagates
+    SomaError from the handlers.
     """
     live = set(app.spec.live)
     cells = [cell for cell in app.top_level if type(cell) in live]
@@ -40,7 +40,7 @@ def run_interior(app: App, args: Sequence[Value], out: TextIO, err: TextIO) -> N
 
 
 def first_child_handler(spec: ProgramSpec) -> tuple[str, str] | None:
-    """The child handler that gets the arguments of `run`: the path of its cell, and its name."""
+    """Return the cell path and name of the child handler that gets the arguments of `run`."""
     chosen = next(cell for cell in spec.live if _has_interior(cell))
     handlers = (
         (child.soma_path, name) for child in chosen.soma_children for name in child.soma_handlers
@@ -49,9 +49,9 @@ def first_child_handler(spec: ProgramSpec) -> tuple[str, str] | None:
 
 
 def call_at(app: App, path: str, handler: str, args: Sequence[Value]) -> Value:
-    """Calls a handler of a cell, which may lie in the interior of another: "Shop.Till".
+    """Call a handler of the cell at `path`, which may be an interior cell such as "Shop.Till".
 
-    One transaction, durable on return. Raises SomaError, whatever goes wrong.
+    The call is one transaction and is durable on return. All failures raise SomaError.
     """
     above, _, name = path.rpartition(".")
     if not above:
@@ -101,7 +101,7 @@ def _execute(app: App, cell: Cell) -> list[str]:
 
 
 def _signal(app: App, cell: Cell, entry: RuntimeEmit) -> list[str]:
-    """Calls the handler in every child that has it; what these emit goes to their siblings."""
+    """Call the handler in each child that has it. Their signals are delivered to their siblings."""
     receivers = [found for child in cell.soma_interior if (found := child.soma_find(entry.name))]
     awaiters = sum(entry.name in child.soma_awaits for child in cell.soma_interior)
     app.signal_log = [(entry.name, len(receivers), awaiters)]

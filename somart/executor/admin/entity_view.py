@@ -1,4 +1,4 @@
-"""One entity: its state, its data, how it came there, and where it may go (`/__soma/entity/ID`)."""
+"""An entity's state, data, history and valid transitions, for `/__soma/entity/ID`."""
 
 from __future__ import annotations
 
@@ -21,8 +21,11 @@ Json = dict[str, Any]
 
 
 async def describe_entity(app: App, entity: str) -> list[Json]:
-    """What is known under an id, for each lifecycle that has it; or only the data, where no
-    lifecycle has. Empty when nobody knows it."""
+    """Return a record for each state machine that knows `entity`.
+
+    Other cells that have data under this id get a record with only the data. The list is empty if
+    the id is unknown.
+    """
     found, told = [], []
     now = app.engine.clock()
     for cell, machine in machines_of(app):
@@ -55,7 +58,7 @@ def _targets(arrows: Any, state: str) -> list[str]:
 
 
 async def _data(app: App, cell: Cell, entity: str) -> Json:
-    """The values that the slots of a cell have under an id, as text; sealed ones stay so."""
+    """Return the entity's value in each slot as a string, omitting encrypted and secret slots."""
     found: Json = {}
     for decl in cell.soma_slots.values():
         slot = getattr(cell, decl.attribute)

@@ -1,7 +1,7 @@
-"""What goes wrong in the calls of one node, and the same for all nodes of a cluster together.
+"""Error statistics of a node, and their aggregation across a cluster.
 
-Entities and stored calls are replicated, so each node knows of them. Errors are counted where they
-happen, and a timer may run on the leader alone: a page has to ask the other nodes for these.
+Entities and jobs are replicated, so every node knows them. Errors are counted only where they
+occur, and a timer may run only on the leader, so the dashboard must query the other nodes.
 """
 
 from __future__ import annotations
@@ -17,12 +17,14 @@ if TYPE_CHECKING:
     from ..app import App
 
 TROUBLES = "troubles"
-"""The command of the bus that asks a node for its report."""
+"""The bus command that requests a node's report."""
 
 
 class ErrorStat(NamedTuple):
-    """Errors of a handler or `timer` at one line; times in ms since the epoch. `urgent_errors`:
-    they need attention now."""
+    """The errors of a handler or timer at one source line.
+
+    Times are in Unix milliseconds. `pressing` is true if the errors need attention now.
+    """
 
     cell: str
     handler: str
@@ -37,8 +39,11 @@ class ErrorStat(NamedTuple):
 
 
 class NodeReport(NamedTuple):
-    """Of one node: its build, why it does not serve (None: it does), its errors, and when timers
-    of cells with `scale` have last run there, if that went well (by `Cell.title`)."""
+    """One node's build, readiness and errors.
+
+    `unready` is why the node is not serving, or None. `well` maps the timers of cells with `scale`
+    (`Cell.title`) to their last run on this node, if it succeeded.
+    """
 
     build: str
     unready: str | None
@@ -47,7 +52,7 @@ class NodeReport(NamedTuple):
 
 
 def report_of(app: App, build: str, unready: str | None) -> NodeReport:
-    """That of this node."""
+    """Return the report for this node."""
     well = {
         f"{name.cell}.{name.handler}": to_wall(tally.last)
         for name, tally in app.call_metrics.handlers.items()
@@ -57,13 +62,13 @@ def report_of(app: App, build: str, unready: str | None) -> NodeReport:
 
 
 def encode_report(report: NodeReport) -> str:
-    """As it is sent. Fields have names, so that a later version may add some."""
+    """Encode a report as JSON. Fields are named so that later versions can add more."""
     troubles = [trouble._asdict() for trouble in report.troubles]
     return json.dumps({**report._asdict(), "troubles": troubles})
 
 
 def decode_report(text: str) -> NodeReport | None:
-    """None for what this version cannot read."""
+    """Decode a report, or return None if this version cannot read it."""
     kinds = (str, str, str, bool, bool, bool, str, int, int, int)
     fields = list(zip(ErrorStat._fields, kinds, strict=True))
     try:
@@ -79,14 +84,17 @@ def decode_report(text: str) -> NodeReport | None:
 
 
 def is_timer(app: App, name: HandlerName) -> bool:
-    """Whether a timer is counted under that name, and no handler."""
+    """Return whether `name` refers to a timer rather than a handler."""
     cell = app.cells.get(name.cell)
     return cell is not None and any(info.title == name.handler for info in cell.soma_timers)
 
 
 def _error_stats(app: App) -> Iterator[ErrorStat]:
-    """Errors of a timer press until it has succeeded again, others for some minutes. That a program
-    refuses something is worth a word only when it happens often."""
+    """Yield this node's error statistics.
+
+    A timer's errors are pressing until it succeeds again, and others for a few minutes. Rejections
+    by the program are pressing only if they are frequent.
+    """
     recent, now = app.call_metrics.recent(), app.engine.clock()
     for (name, at), errors in app.call_metrics.errors.items():
         timer, seen = is_timer(app, name), recent[name]
@@ -98,8 +106,10 @@ def _error_stats(app: App) -> Iterator[ErrorStat]:
 
 
 def urgent_errors(reports: Mapping[str, NodeReport]) -> Iterator[tuple[ErrorStat, list[str]]]:
-    """What needs attention, each line once, with the nodes where it fails. A timer that has gone
-    well on another node since has moved there, and is mended."""
+    """Yield the errors that need attention, merged by source line, with the affected nodes.
+
+    A timer that has since succeeded on another node has moved there and counts as resolved.
+    """
     found = (
         (node, one)
         for node, report in reports.items()
@@ -110,7 +120,7 @@ def urgent_errors(reports: Mapping[str, NodeReport]) -> Iterator[tuple[ErrorStat
 
 
 def faults(reports: Mapping[str, NodeReport]) -> Iterator[ErrorStat]:
-    """All errors that are no refusals, each line once."""
+    """Yield all errors other than rejections, merged by source line."""
     found = ((node, one) for node, report in reports.items() for one in report.troubles)
     return (one for one, _ in _merge_errors(found) if not one.refusal)
 

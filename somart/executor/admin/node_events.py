@@ -1,7 +1,7 @@
-"""What has happened to a node: builds that replaced each other, members that came and went.
+"""A node's event log: changes of build and of cluster membership.
 
-Builds are kept with the data, as who is on call wants to know what ran before. The rest is of this
-process alone; the log has it for longer.
+Build changes are stored with the data, so that operators can see what ran before. Other events are
+held only in this process; the log keeps them for longer.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ if TYPE_CHECKING:
 TABLE = "#news"
 _KEPT = 50
 _ID = 8
-"""Characters of the digest that names a build."""
+"""The number of digest characters in a build id."""
 _VIEW = re.compile(r"^node '(.+)' \((\d+) nodes, leader: (yes|no)\)")
-"""A line of the log that reads, on a page, as if nobody led."""
+"""Matches a log line that is reworded for the dashboard, where it would suggest no leader."""
 
 
 class NodeEvents:
-    """The news of one app."""
+    """The recent events of one app."""
 
     def __init__(self, app: App) -> None:
         self._app = app
@@ -41,20 +41,20 @@ class NodeEvents:
         self._table = app.engine.table(TABLE, SlotRules(persistent=app.persistent))
 
     def tell(self, what: str) -> None:
-        """Something has happened."""
+        """Record an event at the current time."""
         self._heard.append(
             HistoryRecord(self._app.engine.clock(), printable(_VIEW.sub(_describe_view, what)))
         )
 
     def steps(self) -> Iterator[HistoryRecord]:
-        """All that is known, in no order; what happened is in `state`."""
+        """Yield all known events, unordered. Each record's `state` holds the description."""
         yield from self._heard
         self._table.ready()
         entry = self._table.entry("builds")
         yield from () if entry is None else parse_history_row(entry.value)
 
     def begin(self) -> None:
-        """Within a transaction, when the node has started: notes a build that is new here."""
+        """Record the current build if it is new. Call this in a transaction at startup."""
         transaction, spec = CURRENT.get(), self._app.spec
         before = transaction.read(self._table, "build")
         build, handlers = build_of(spec), sorted(_handlers(spec))
@@ -79,7 +79,7 @@ def _describe_view(view: re.Match[str]) -> str:
 
 
 def build_of(spec: ProgramSpec) -> str:
-    """A short name for exactly this program: that of its certificate, or of its sources."""
+    """Return a short id for this exact program, from its certificate or else its sources."""
     try:
         if spec.folder is not None:
             return str(json.loads((spec.folder / CERTIFICATE).read_bytes())["seal"])[:_ID]
@@ -94,7 +94,7 @@ def _handlers(spec: ProgramSpec) -> list[str]:
 
 
 def _difference(before: list[str], now: list[str]) -> str:
-    """Handlers that came and went."""
+    """Describe up to six added and removed handlers."""
     more = [f"+ {name}" for name in now if name not in before]
     less = [f"- {name}" for name in before if name not in now]
     return f" ({', '.join([*more, *less][:6])})" if more or less else ""

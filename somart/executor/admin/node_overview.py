@@ -1,7 +1,7 @@
-"""What a person on call wants to know of a node, as JSON data for the page and `/__soma/state`.
+"""A node's status as JSON data, for the dashboard and `/__soma/state`.
 
-Nothing is counted here, and nothing is read whole: states and calls are counted where they change,
-so a look costs the same with ten entities and with a million.
+This module scans no tables. States and calls are counted as they change, so a request costs the
+same for ten entities as for a million.
 """
 
 from __future__ import annotations
@@ -37,8 +37,11 @@ def state_of(
     others: Mapping[str, NodeReport | None] | None = None,
     build: str = "",
 ) -> Json:
-    """Everything but single entities. `cluster` is `/__soma/cluster`; `unready` says why the node
-    is not ready, None if it is; `others` is what the other nodes have answered."""
+    """Return the node's whole status, except for the details of individual entities.
+
+    `cluster` is the data of `/__soma/cluster`. `unready` is why the node is not ready, or None.
+    `others` holds the reports of the other nodes.
+    """
     heard = {node: report for node, report in (others or {}).items() if report is not None}
     reports = {**heard, str(cluster.get("node")): report_of(app, build, unready)}
     members = cluster.get("members", [])
@@ -77,7 +80,7 @@ def state_of(
 
 
 def machines_of(app: App) -> Iterator[tuple[Cell, Machine]]:
-    """The lifecycles of all cells that run."""
+    """Yield the state machines of all running cells."""
     live = {cell.soma_path for cell in app.spec.live}
     for cell in app.cells.values():
         if cell.soma_path.partition(".")[0] in live:
@@ -86,7 +89,7 @@ def machines_of(app: App) -> Iterator[tuple[Cell, Machine]]:
 
 
 def _readable(found: Iterable[T]) -> list[T]:
-    """As much as can be read. The verdict names what is damaged, and the page must show it."""
+    """Return the items up to the first error. The dashboard must still load to report damage."""
     read = []
     with suppress(SomaError):
         for one in found:
@@ -95,7 +98,7 @@ def _readable(found: Iterable[T]) -> list[T]:
 
 
 def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: list[Json]) -> Json:
-    """One sentence: whether it works, and what that means for callers."""
+    """Return a one-sentence summary of the node's health and its effect on callers."""
     members = cluster.get("members", [])
     away = [str(one["id"]) for one in members if one.get("status") in _FAR]
     whole = len(members)
@@ -119,12 +122,14 @@ def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: 
     return {"level": OK, "word": "Works", "text": f"Calls are answered.{nodes}{look}"}
 
 
-# --- lifecycles ----------------------------------------------------------------------------------
+# --- state machines -------------------------------------------------------------------------------
 
 
 def machine_summaries(app: App, starting: bool = False) -> list[Json]:
-    """The numbers of all lifecycles that can be read. While the node is `starting`, those are left
-    out that it has yet to load: that would keep probes waiting."""
+    """Return the statistics of all readable state machines.
+
+    While the node is `starting`, those still loading are skipped, so that probes do not block.
+    """
     found = []
     for cell, machine in machines_of(app):
         if not (starting and (machine.table.loading or machine.past.table.loading)):
@@ -150,7 +155,7 @@ def _state(cell: Cell, machine: Machine, state: str, count: int, now: int) -> Js
     found: Json = {"name": state, "count": count, "final": state in machine.decl.final}
     on_disk = machine.home is not None and not (machine.home.resident and machine.table.resident)
     if (on_disk and state == machine.decl.initial) or not machine.state_counts.counted:
-        found["at_least"] = True  # on disk, those that have never moved are not counted
+        found["at_least"] = True  # on disk, entities with no transition are not counted
     oldest = machine.state_counts.oldest(state)
     if oldest is None:
         return found
@@ -202,12 +207,12 @@ def _calls(app: App, name: HandlerName, seen: RecentMetrics) -> Json:
 
 
 def _errors(app: App, reports: Mapping[str, NodeReport], many: bool) -> Iterator[Json]:
-    """Errors by handler and line; with the nodes that have them, if there are `many`."""
+    """Yield alerts for errors by handler and line, naming the nodes if there are `many`."""
     told = {
         (row["cell"], row["handler"]) for t in app.failed_jobs.values() for row in t.rows.values()
     }
     for one, nodes in urgent_errors(reports):
-        if (one.cell, one.handler) not in told:  # as a call that was given up
+        if (one.cell, one.handler) not in told:  # otherwise reported as a failed job
             yield {
                 "kind": "timer" if one.timer else "errors",
                 "level": WARN if one.refusal and not one.timer else BAD,
@@ -223,7 +228,7 @@ def _errors(app: App, reports: Mapping[str, NodeReport], many: bool) -> Iterator
 
 
 def _failing_jobs(app: App) -> Iterator[Json]:
-    """Stored calls that have been given up, and those that fail and are tried again."""
+    """Yield alerts for jobs in the dead-letter queue and for failing jobs being retried."""
     for owner, table in app.outboxes.items():
         table.ready()
         failed_jobs = app.failed_jobs[table]
@@ -249,7 +254,7 @@ def _failing_jobs(app: App) -> Iterator[Json]:
 
 
 def count_jobs(app: App) -> int:
-    """How many stored calls there are, those included that wait for a person."""
+    """Return the number of jobs, including those in the dead-letter queue."""
     count = 0
     for table in app.outboxes.values():
         with suppress(SomaError):
@@ -259,12 +264,12 @@ def count_jobs(app: App) -> int:
 
 
 def count_dead_letters(app: App) -> int:
-    """How many stored calls wait for a person."""
+    """Return the number of jobs in the dead-letter queue."""
     return sum(item["count"] for item in _readable(_failing_jobs(app)) if item["stopped"])
 
 
 def _paused(app: App) -> Iterator[Json]:
-    """Timers and queues that a person has paused."""
+    """Yield the timers and queues that an operator has paused."""
     actions = app.operator_actions.actions()
     last = {(one.cell, one.kind, one.what): one.step for one in actions if one.step.state == PAUSED}
     for (cell, kind, what), step in sorted(last.items()):
@@ -273,11 +278,11 @@ def _paused(app: App) -> Iterator[Json]:
 
 
 def _pause_warning(paused: Json) -> Json:
-    """A pause outlives the night in which it was made, and is easily forgotten."""
+    """Return an alert for a pause, since pauses persist and are easily forgotten."""
     return {**paused, "kind": "paused", "of": paused["kind"], "level": WARN}
 
 
-# --- nodes and news ------------------------------------------------------------------------------
+# --- nodes and events -----------------------------------------------------------------------------
 
 
 def _node(member: Json, report: NodeReport | None) -> Json:
@@ -305,7 +310,7 @@ def _lagging_nodes(
 
 
 def _changes(app: App, reports: Mapping[str, NodeReport]) -> list[Json]:
-    """What has happened, the newest first: to the node, by hand, and the first of each error."""
+    """Return node events, operator actions and each error's first occurrence, newest first."""
     news = _readable(app.news.steps())
     found: list[Json] = [{"at": step.at, "what": step.state} for step in news]
     for action in _readable(app.operator_actions.actions()):

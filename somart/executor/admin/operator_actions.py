@@ -1,7 +1,7 @@
-"""What a person does to a running program: pauses a timer or the stored calls of a handler, moves
-an entity by hand. What was done is kept beside the memory of the cell, and replicated with it.
+"""Operator actions on a running program: pausing timers and job queues, and manual transitions.
 
-Each timer and each queue has a history like an entity: its states are `paused` and `running`.
+Actions are stored and replicated with the cell's memory. Each timer and queue has a history like an
+entity's, with the states `paused` and `running`.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ PAUSED, RUNNING, AGAIN, DROPPED = "paused", "running", "tried again", "cancelled
 TIMER, QUEUE = "timer", "calls"
 
 _KEPT = 20
-"""Lines that are kept of each timer and queue."""
+"""The number of history lines kept for each timer and queue."""
 
 
 class OperatorAction(NamedTuple):
-    """Something that a person did: to a `timer` or to the `calls` of a handler, named `what`."""
+    """An action on the timer or job queue named `what`. `kind` is TIMER or QUEUE."""
 
     cell: str
     kind: str
@@ -40,33 +40,32 @@ class OperatorAction(NamedTuple):
 
 
 class OperatorActions:
-    """What has been done to the timers and queues of an app."""
+    """The pause state and action history of an app's timers and job queues."""
 
     def __init__(self, app: App) -> None:
         self._app = app
         self.tables: dict[Cell, Table] = {}
         self.on_change: list[Callable[[], None]] = []
-        """Called when something may have been paused, or goes on."""
+        """Callbacks to run when something may have been paused or resumed."""
         self._told: dict[tuple[Table, Key], bool] = {}
-        """What `is_paused` has said last."""
+        """The last result of `is_paused` for each key."""
 
     def add(self, cell: Cell) -> None:
-        """Makes the table of a cell with timers or stored calls, before the data are opened."""
+        """Create the table for a cell with timers or jobs. Call this before the data is opened."""
         rules = SlotRules(persistent=self._app.persistent)
         table = self._app.engine.table(operator_actions_table(cell.soma_path), rules)
         table.observer = self._changed
         self.tables[cell] = table
 
     def _changed(self, table: Table, key: Key | None) -> None:
-        """A thousand calls that are tried again are a thousand changes, and no pause begins or ends
-        with them."""
+        """Notify listeners unless the pause state is unchanged, as in a bulk retry of jobs."""
         if key is not None and self._told.get((table, key)) == _is_paused(table.entry(key)):
             return
         for tell in self.on_change:
             tell()
 
     def is_paused(self, cell: Cell, kind: str, what: str) -> bool:
-        """Whether a timer, or the stored calls of a handler (`Cell.handler`), are not to run."""
+        """Return whether a timer, or the job queue of a handler (`Cell.handler`), is paused."""
         table = self.tables.get(cell)
         if table is None:
             return False
@@ -76,14 +75,13 @@ class OperatorActions:
         return paused
 
     def queues(self) -> list[tuple[str, str]]:
-        """The queues that this node has met calls of: the cell that stores them, and the handler
-        (`Cell.handler`)."""
+        """Return the job queues that this node has seen, as (owning cell, `Cell.handler`)."""
         cells = {table: cell.soma_path for cell, table in self.tables.items()}
         asked = ((cells[table], *key.split(" ", 1)) for table, key in self._told)
         return sorted((cell, what) for cell, kind, what in asked if kind == QUEUE)
 
     def actions(self) -> Iterator[OperatorAction]:
-        """All that is known to have been done, in no order."""
+        """Yield all recorded actions, unordered."""
         for cell, table in self.tables.items():
             table.ready()
             for key, entry in table.scan():
@@ -92,7 +90,7 @@ class OperatorActions:
                     yield OperatorAction(cell.soma_path, kind, what, step)
 
     def note(self, cell: Cell, kind: str, what: str, state: str, by: str) -> None:
-        """Within a transaction of the cell: adds a line."""
+        """Append an action to the history. Must be called in a transaction of `cell`."""
         transaction, table = CURRENT.get(), self.tables[cell]
         entry = transaction.read(table, f"{kind} {what}")
         node, now = self._app.node, self._app.engine.clock()
@@ -101,7 +99,7 @@ class OperatorActions:
         transaction.write(table, f"{kind} {what}", TableEntry("".join([*kept, line])))
 
     async def pause(self, cell: Cell, kind: str, what: str, by: str, on: bool) -> None:
-        """Pauses a timer or a queue, or with `on` lets it go on. Raises SomaError."""
+        """Pause a timer or queue, or resume it if `on` is true. Raises SomaError."""
 
         async def body() -> None:
             self.note(cell, kind, what, RUNNING if on else PAUSED, by)
@@ -114,13 +112,13 @@ def _is_paused(entry: TableEntry | None) -> bool:
 
 
 def _pause_state(lines: Sequence[str]) -> str:
-    """Whether these say last that it is paused, or that it runs; empty if they say nothing."""
+    """Return the last PAUSED or RUNNING state in these history lines, or "" if there is none."""
     turns = (step.state for line in reversed(lines) for step in parse_history_row(line))
     return next((state for state in turns if state in (PAUSED, RUNNING)), "")
 
 
 def _newest(lines: list[str]) -> list[str]:
-    """Those that are kept beside a new one. A pause holds, however much is done after it."""
+    """Return the lines to keep when adding one. An active pause is never trimmed away."""
     kept = lines[1 - _KEPT :]
     if _pause_state(lines) == PAUSED and not _pause_state(kept):
         kept[0] = next(line for line in reversed(lines) if _pause_state([line]))
@@ -130,8 +128,7 @@ def _newest(lines: list[str]) -> list[str]:
 async def manual_transition(
     app: App, cell: Cell, machine: str, entity: str, to: str, by: str
 ) -> Value:
-    """Moves an entity along an arrow of its lifecycle, with its guard and effect. Raises
-    SomaError."""
+    """Transition an entity for an operator, running the guard and effect. Raises SomaError."""
     found = next((m for m in cell.soma_bound if m.decl.name == machine), None)
     if found is None:
         raise type_error(f"no lifecycle '{machine}' in cell '{cell.soma_path}'")

@@ -1,4 +1,4 @@
-"""Handlers that are functions of Python (decision 026)."""
+"""Handlers implemented as Python functions (decision 026)."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ __all__ = ["call_python"]
 
 
 async def call_python(cell: Cell, handler: str, target: str, *args: Value, **options: Any) -> Value:
-    """`calling.call_python`, which few programs need: the others start without it."""
+    """Call `handler_call.call_python`, imported lazily because few programs need it."""
     from .handler_call import call_python as call
 
     return await call(cell, handler, target, *args, **options)

@@ -1,6 +1,6 @@
-"""Finds a function of Python and calls it: in a thread of the node, or in a process beside it.
+"""Loads and calls a Python function, in a thread of the node or in a worker process.
 
-No part of a program is seen from here, and nothing of the event loop.
+This module has no access to the program or the event loop.
 """
 
 from __future__ import annotations
@@ -24,7 +24,8 @@ _LOADING = Lock()
 
 
 class PythonFailure(NamedTuple):
-    """An exception of the function: its kind, for the program, and what only the log gets."""
+    """An exception from the function. The program sees `kind`; `text` and `place` are
+    only logged."""
 
     kind: str
     text: str
@@ -33,7 +34,7 @@ class PythonFailure(NamedTuple):
 
 
 class InvalidResult(NamedTuple):
-    """The function has yielded something that is no value of Soma."""
+    """The function returned something that is not a Soma value."""
 
     reason: str
 
@@ -41,8 +42,11 @@ class InvalidResult(NamedTuple):
 def call_function(
     folder: str, target: str, args: Sequence[Value] | None
 ) -> Value | PythonFailure | InvalidResult:
-    """What a function yields, as a value of Soma. `folder` has the program's own modules. Without
-    `args` the function is only loaded, which gives None."""
+    """Call a function and return its result as a Soma value, or the failure.
+
+    `folder` contains the program's own modules. If `args` is None, only load the function and
+    return None.
+    """
     try:
         function = load(folder, target)
     except Exception as error:
@@ -50,7 +54,7 @@ def call_function(
     if args is None:
         return None
     try:
-        # A context of its own: what runs here takes no part in the transaction of its caller.
+        # A fresh context keeps the function out of its caller's transaction.
         result = Context().run(_invoke, function, args)
     except Exception as error:
         return _failure(error, folder)
@@ -64,13 +68,13 @@ def _invoke(function: Callable[..., Any], args: Sequence[Value]) -> object:
     result = function(*args)
     if not iscoroutine(result):
         return result
-    import asyncio  # few functions need it, and it takes a while to load
+    import asyncio  # slow to import and rarely needed
 
     return asyncio.run(result)
 
 
 def load(folder: str, target: str) -> Callable[..., Any]:
-    """The function behind `module:function`. Raises whatever its module raises."""
+    """Import and return `module:function`. Propagates any exception from the import."""
     name, _, path = target.partition(":")
     with _LOADING:
         if folder not in sys.path:
@@ -83,7 +87,10 @@ def load(folder: str, target: str) -> Callable[..., Any]:
 
 
 def _check_module_origin(folder: str, name: str, file: str | None) -> None:
-    """Two programs in one process may have modules of one name, and Python keeps only the first."""
+    """Raise ImportError if a different module with this name has already been imported.
+
+    Two programs in one process may use the same module name, and Python keeps only the first.
+    """
     own = PathFinder.find_spec(name.partition(".")[0], [folder])
     if own is None or own.origin is None or file is None:
         return
@@ -92,7 +99,7 @@ def _check_module_origin(folder: str, name: str, file: str | None) -> None:
 
 
 def _failure(error: Exception, folder: str, loading: bool = False) -> PythonFailure:
-    """The innermost line of the program's own modules, or else of any."""
+    """Describe `error`, at the innermost frame in the program's modules if there is one."""
     frames = traceback.extract_tb(error.__traceback__)
     own = [frame for frame in frames if frame.filename.startswith(f"{folder}{os.sep}")]
     last = (own or frames)[-1]

@@ -1,4 +1,4 @@
-"""A call of a function of Python from a handler: types on both sides, where it runs, how long."""
+"""Calls from handlers to Python functions: type validation, threads, processes and timeouts."""
 
 from __future__ import annotations
 
@@ -30,10 +30,10 @@ if TYPE_CHECKING:
     from ..app import App
 
 Work = Callable[[Sequence[Value] | None], Any]
-"""Calls a function; with None it only loads it."""
+"""Calls a function with the given arguments, or only loads it if given None."""
 
 Outcome = dict[str, Value]
-"""`{"yielded": value}`, or `{"failed": why}`: what a tape can hold."""
+"""`{"yielded": value}` or `{"failed": reason}`, a form that a replay recording can store."""
 _FAILED = "failed"
 _YIELDED = "yielded"
 
@@ -47,11 +47,11 @@ async def call_python(
     process: bool = False,
     limit: int = limits.PYTHON_MS,
 ) -> Value:
-    """What the function `target` (`module:function`) yields for the arguments of a handler.
+    """Call `target` (`module:function`) with a handler's arguments and return its result.
 
-    `limit` is in milliseconds, and begins when the function is loaded. Raises SomaError for
-    arguments and results of other types than the handler declares, for an exception of the function
-    and at the time limit.
+    `limit` is a timeout in milliseconds that starts once the function is loaded. Raises SomaError
+    if an argument or the result does not have its declared type, or if the function raises or times
+    out.
     """
     border = _bridge_of(cell.app)
     info = cell.soma_handlers[handler]
@@ -70,12 +70,12 @@ async def call_python(
 
 
 class PythonBridge:
-    """What an app knows of its functions: their folder, declared types, idle processes."""
+    """An app's state for Python handlers: the module folder, declared types and workers."""
 
     def __init__(self, app: App) -> None:
         self.folder = app.spec.python_folder
         self._contracts = ContractRegistry(app.spec)
-        self._contracts.loose = False  # `[serve] types` is about what comes from outside
+        self._contracts.loose = False  # `[serve] types` only applies to external input
         self._results: dict[str, Type] = {}
         self.loaded: set[str] = set()
         self.idle: list[PythonWorker] = []
@@ -83,7 +83,7 @@ class PythonBridge:
         app.at_close.append(self.close)
 
     def arguments(self, info: HandlerInfo, args: Sequence[Value]) -> list[Value]:
-        """Copies of the arguments, of the declared types. Raises SomaError."""
+        """Return copies of the arguments, validated against their types. Raises SomaError."""
         if any(type(arg) is Lambda for arg in args):
             raise type_error(f"{info.name}(): a lambda cannot go to Python")
         try:
@@ -92,7 +92,7 @@ class PythonBridge:
             raise type_error(f"{info.name}(): {invalid}") from None
 
     def result(self, info: HandlerInfo, target: str, value: Value) -> Value:
-        """What the function has yielded, of the declared type. Raises SomaError."""
+        """Return the function's result, validated against its declared type. Raises SomaError."""
         wanted = self._results.get(info.returns)
         if wanted is None:
             wanted = self._results[info.returns] = type_of(info.returns, self._contracts.records)
@@ -107,13 +107,13 @@ class PythonBridge:
         return as_data(found) if type(found) is dict else found
 
     def worker(self) -> PythonWorker:
-        """A process that has nothing to do: one that is kept, or a new one."""
+        """Return an idle worker process, starting one if there is none."""
         worker = self.idle.pop() if self.idle else PythonWorker()
         self.busy.add(worker)
         return worker
 
     def release(self, worker: PythonWorker, done: bool) -> None:
-        """Keeps a process for the next call, or ends it where it is not `done`."""
+        """Return a worker to the pool, or terminate it if its call is not `done`."""
         self.busy.discard(worker)
         if done:
             self.idle.append(worker)
@@ -121,7 +121,7 @@ class PythonBridge:
             worker.end()
 
     def close(self) -> None:
-        """Ends all processes."""
+        """Terminate all worker processes."""
         for worker in (*self.idle, *self.busy):
             worker.end()
         self.idle.clear()
@@ -154,11 +154,11 @@ async def _invoke(
 
 
 asking: Callable[..., Awaitable[Outcome]] = _invoke
-"""How functions are asked. A simulation puts a way of its own in its place."""
+"""The function that performs Python calls. The simulator replaces it."""
 
 
 def encode_outcome(target: str, found: Any) -> Outcome:
-    """The outcome of `call_function`, in the form of a tape."""
+    """Convert the result of `call_function` to an `Outcome`."""
     if isinstance(found, InvalidResult):
         return {_FAILED: f"{target} has yielded no value of Soma: {found.reason}"}
     if isinstance(found, PythonFailure):
@@ -167,7 +167,7 @@ def encode_outcome(target: str, found: Any) -> Outcome:
 
 
 def _log_failure(target: str, failure: PythonFailure) -> str:
-    """The program's error; text and line of the exception go to the log, and only there."""
+    """Log an exception and return the program's error, which omits its message and location."""
     what = "cannot be loaded" if failure.loading else "has failed"
     sys.stderr.write(
         f"[python] {target} {what}: {printable(f'{failure.kind}: {failure.text}')}\n"
@@ -176,21 +176,21 @@ def _log_failure(target: str, failure: PythonFailure) -> str:
     return f"{target} {what}: {failure.kind}"
 
 
-# --- where it runs -------------------------------------------------------------------------------
+# --- threads and processes ------------------------------------------------------------------------
 
 
 class _CallTimeout(Exception):
-    """The limit has passed; the text says what has not happened by then."""
+    """A time limit expired. The message says what had not finished."""
 
 
 async def _in_thread(border: PythonBridge, target: str, args: list[Value], seconds: float) -> Any:
-    """The thread goes on after the limit: nothing can end it."""
+    """Run the function in a thread. Threads cannot be killed, so it continues after a timeout."""
     work = partial(call_function, border.folder, target)
     return await _load_and_call(work, target, args, seconds, border.loaded)
 
 
 async def _in_process(border: PythonBridge, target: str, args: list[Value], seconds: float) -> Any:
-    """The process is ended at the limit, and when nobody waits for it any more."""
+    """Run the function in a worker process, which is terminated on timeout or cancellation."""
     import trio
 
     async with _limiters_now()[PROCESSES]:
@@ -208,7 +208,7 @@ async def _in_process(border: PythonBridge, target: str, args: list[Value], seco
 async def _load_and_call(
     work: Work, target: str, args: list[Value], seconds: float, loaded: set[str]
 ) -> Any:
-    """Loading has a limit of its own: large libraries take longer than most calls."""
+    """Load and call the function. Loading has its own timeout, as large libraries load slowly."""
     if target not in loaded:
         failure = await _with_timeout(work, None, limits.PYTHON_LOAD_SECONDS)
         if failure is not None:
@@ -241,7 +241,7 @@ THREADS, PROCESSES = "threads", "processes"
 
 
 def _limiters_now() -> dict[str, trio.CapacityLimiter]:
-    """How many functions run at once, for the event loop that runs."""
+    """Return the running event loop's limiters for concurrent threads and processes."""
     import trio
 
     loop = trio.lowlevel.current_trio_token()
