@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-FILE_CHARACTERS = (
-    2 * 1024 * 1024
-)  # sources are written by hand; a larger one is a mistake or an attack
+FILE_CHARACTERS = 2 * 1024 * 1024  # sources are handwritten; more is a mistake or an attack
 BRACKET_DEPTH = 120  # open brackets of any kind; Python allows 200
 BLOCK_DEPTH = 48  # open braces; Python allows 100 levels of indentation in generated code
 COMMENT_DEPTH = 64  # nested block comments

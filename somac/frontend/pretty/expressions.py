@@ -92,7 +92,7 @@ class ExpressionPrinter:
         return "".join(reversed(parts)), level
 
     def _piped(self, right: n.Expr, level: int) -> str:
-        """Print a pipe's right side. `f().x` is parenthesized so that the value skips `f`."""
+        """Print the right side of a pipe. Parentheses keep `f` in `f().x` from being piped into."""
         inner: n.Expr = right
         while isinstance(inner, n.Field | n.Method | n.Propagate):
             inner = inner.value if isinstance(inner, n.Propagate) else inner.target
