@@ -1,9 +1,9 @@
-"""The user's properties of whole paths, examined on replicas that go on for ever.
+"""Liveness and other path properties, checked on replicas that run forever.
 
-`eventually`, `always`, `after … eventually` and formulas are put to the model checker once more, on
-the graph of `unbounded_model`, as what one replica shows. What fails on one node is not examined
-again, and what can't be examined is named. That replicas converge is examined first, whatever the
-user states.
+`eventually`, `always`, `after … eventually` and CTL formulas are model checked again on the graph
+from `unbounded_model`, as observed by one replica. Properties that fail on one node are skipped,
+and those that cannot be checked are reported as such. Convergence is always checked first, whatever
+the user declares.
 """
 
 from __future__ import annotations
@@ -34,12 +34,14 @@ from .state_space import Trace, choices_of, walk
 from .temporal import constraints
 
 CONVERGE = "once calls and cuts cease, all replicas come to show the same"
-LINES_MAX = 20  # of a diagram: fair cycles are long
+LINES_MAX = 20  # Maximum lines per diagram, since fair cycles are long.
 
 
 class LivenessResult(NamedTuple):
-    """A property as it is called in the report. `reason` says why it is not examined; `diagram`
-    refutes it, and `transitions_taken` are the steps that calls take in it. Without them it holds.
+    """The result for one property, under its name in the report.
+
+    `reason` says why it was not checked. `diagram` is a counterexample, and `taken` lists the
+    transitions that calls take in it. If all are empty, the property holds.
     """
 
     property: str
@@ -51,7 +53,7 @@ class LivenessResult(NamedTuple):
 def check_liveness(
     life: MachineGraph, demands: MachineProperties, consistency: str, memory: ModelCache
 ) -> Iterator[LivenessResult]:
-    """CONVERGE, and each property of whole paths that holds on one node, on two replicas."""
+    """Check convergence, and each path property that holds on one node, on two replicas."""
     fair = constraints(life.graph, demands.fair)
     checker = CtlChecker(life.graph, fair)
     wanted = [(text, formula) for d in demands.properties for text, formula in _formula(life, d)]
@@ -91,14 +93,16 @@ def check_liveness(
 
 
 def check_convergence(memory: ModelCache, consistency: str) -> bool:
-    """Whether CONVERGE holds of every lifecycle."""
+    """Return whether replicas converge for every state machine."""
     return bool(memory.recall(["settles", consistency], lambda: always_converges(consistency)))
 
 
 def _one_log(consistency: str, memory: ModelCache) -> bool:
-    """Whether one replica shows what one node does, at its own pace: the log is a path of the
-    lifecycle, and each replica goes along it. Then a formula that does not count steps holds on
-    replicas because it holds on one node."""
+    """Return whether every replica behaves like a single node, apart from stuttering.
+
+    This is so if the log is a path of the state machine and each replica follows it. A formula
+    without EX or AX then holds on replicas because it holds on one node.
+    """
     return consistency == "strong" and log_results(memory, RUNS[-1], False) is not None
 
 
@@ -109,8 +113,11 @@ def _model_check(
     formulas: Sequence[Formula],
     converge: bool,
 ) -> list[Any] | None:
-    """For `ModelCache`: the window of the model, then what refutes CONVERGE and each formula: a way
-    and where in it a lasso begins again. None when there are too many states."""
+    """Return the result to cache, or None if there are too many states.
+
+    The result is the model's window, then the counterexample (or None) for convergence and for each
+    formula. A counterexample is a `Way` and the index where its loop starts.
+    """
     found = unbounded_model(graph, consistency)
     if found is None:
         return None
@@ -136,7 +143,7 @@ def _model_check(
 
 
 def _liveness_result(text: str, model: Endless, against: list[Any] | None) -> LivenessResult:
-    """What a way that refutes a property shows; without one it holds."""
+    """Build a property's result from its cached counterexample. Without one, it holds."""
     if against is None:
         return LivenessResult(text)
     way, loop = against
@@ -146,7 +153,7 @@ def _liveness_result(text: str, model: Endless, against: list[Any] | None) -> Li
 
 
 def _formula(life: MachineGraph, demand: TemporalProperty) -> Iterator[tuple[str, Formula]]:
-    """The formula of a property of whole paths, behind what the report calls it."""
+    """Yield the report name and the formula of `demand`, if it is a path property."""
     among = f"state in {format_states(list(demand.names))}"
     if demand.kind == "eventually":
         yield f"eventually({among})", demand.to_formula
@@ -165,7 +172,7 @@ def _counts_steps(formula: Formula) -> bool:
 
 
 def _diagram(model: Endless, trace: Trace[Any], loop: int | None) -> Iterator[str]:
-    """A trace in space and time, a column per replica; a lasso says where it begins again."""
+    """Yield a space-time diagram with a column per replica, marking where a lasso's loop starts."""
     rows = [model.view(state) for _, state in trace]
     heads = [f"replica {number + 1}" for number in range(REPLICAS)]
     width = max(len(cell) for row in [heads, *rows] for cell in row) + 4

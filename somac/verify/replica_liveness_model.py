@@ -1,12 +1,12 @@
-"""A lifecycle on two replicas that go on for ever, for properties of whole paths.
+"""A finite model of a state machine on two replicas that run forever, for path properties.
 
-Here the number of transitions has no bound, the number of those under way has: a replica does not
-acknowledge another one while a whole window of its own have not reached the other. What all have
-heard and nobody shows is dropped, and stamps are told apart by their order only, so there are
-finitely many states. A crash is a delay: what a replica has stored survives.
+The number of transitions is unbounded, but the number in flight is not: a replica acknowledges no
+more while a full window of its own transitions is undelivered. A write that all replicas have
+received and none shows is dropped, and timestamps are reduced to their order, so the state space is
+finite. A crash is modeled as a delay, because stored data survives.
 
-Assumed are that the network is fair (what it could deliver again and again it delivers, a link that
-is cut heals again and again) and that somebody keeps calling, as on one node.
+The model assumes a fair network (a message that is deliverable infinitely often is delivered, and a
+cut link always heals eventually) and, as on one node, clients that keep calling.
 """
 
 from __future__ import annotations
@@ -33,29 +33,33 @@ from .state_space import Trace, Unfolded, unfold
 
 REPLICAS = 2
 EVERYBODY = (1 << REPLICAS) - 1
-# How many own transitions of a replica the other may not have heard of, and how many states a model
-# with so wide a window may have: a tenth of a second each.
+# Pairs of a window (the undelivered transitions allowed per replica) and the state limit for a
+# model with that window. Each takes about 0.1 s.
 WINDOWS = ((2, 8_000), (1, 25_000))
 WIDE_MAX = 1_000
-"""States with the narrowest window: of lifecycles that have more, none is known that has not too
-many with a wider one."""
+"""A wider window is tried only if the narrowest gives at most this many states. Every known machine
+above it exceeds the limit with a wider window.
+"""
 CALLS_AND_CUTS = ("acknowledges", "proposes", "cut")
 
 
 class LiveWrite(NamedTuple):
-    """A transition that matters: some replica shows it, or has not heard of it."""
+    """A transition that is still relevant: some replica shows it or has not received it."""
 
     node: int
     source: int
     target: int
-    heard: int  # replicas, as bits
-    seen: int  # under `causal`: the live transitions that its author had seen, as bits of places
+    heard: int  # bitmask of the replicas that have received it
+    seen: int  # under `causal`, bitmask of the live writes that its author had seen
 
 
 class AbstractState(NamedTuple):
-    """What is live, earliest stamp first; per replica the place of what it shows; whether the link
-    is cut. Instead of states it has numbers: twice the place for the source of a transition, and
-    one more for its target."""
+    """A *form*: a replica state with the machine's states abstracted away.
+
+    `live` is in timestamp order, `shown` is the index of the write that each replica shows, and
+    `cut` says whether the link is cut. Machine states are replaced by placeholders: twice a write's
+    index for its source, and one more for its target.
+    """
 
     live: tuple[LiveWrite, ...]
     shown: tuple[int, ...]
@@ -63,12 +67,11 @@ class AbstractState(NamedTuple):
 
 
 Merged = tuple[int, tuple[int, ...]]
-"""A state under `eventual` or `causal`: the number of its form, and the states behind the numbers
-in it."""
+"""A state under `eventual` or `causal`: a form's number and the values of its placeholders."""
 
 
 class _UnboundedModel(ABC):
-    """What both models share: a graph, a window, and what is shown."""
+    """The base of both models, with a graph and a window."""
 
     replicas = REPLICAS
 
@@ -78,20 +81,23 @@ class _UnboundedModel(ABC):
 
     @abstractmethod
     def shows(self, now: Any, at: int) -> int:
-        """The state that a replica shows."""
+        """Return the state that replica `at` shows."""
 
     @abstractmethod
     def replica_positions(self, now: Any) -> tuple[int, ...]:
-        """Where each replica stands among the transitions, whatever states these lead to."""
+        """Return each replica's position among the transitions, regardless of their states."""
 
     def view(self, now: Any) -> list[str]:
-        """What each replica shows."""
+        """Return the name of the state that each replica shows."""
         return [self.graph.names[self.shows(now, at)] for at in range(REPLICAS)]
 
 
 class AbstractStep(NamedTuple):
-    """A step of a form: what happens at which replica, the numbers of the states concerned, the
-    next form, and for each of its numbers the one that it was."""
+    """A step between forms.
+
+    `kind` happens at replica `at` and involves the placeholders `states`. `form` is the next form,
+    and `was` maps each of its placeholders to the previous one.
+    """
 
     kind: str
     at: int
@@ -101,9 +107,9 @@ class AbstractStep(NamedTuple):
 
 
 class UnboundedMergeModel(_UnboundedModel):
-    """Replicas that acknowledge alone; the latest transition wins.
+    """Replicas that acknowledge locally and merge by last writer wins.
 
-    What they do depends on the form alone, so each form is looked at once.
+    Their behavior depends only on the form, so the steps of each form are computed once.
     """
 
     def __init__(self, graph: Kripke, window: int, causal: bool) -> None:
@@ -126,16 +132,16 @@ class UnboundedMergeModel(_UnboundedModel):
         return found
 
     def shows(self, now: Merged, at: int) -> int:
-        """The state that a replica shows."""
+        """Return the state that replica `at` shows."""
         form, states = now
         return states[2 * self.forms[form].shown[at] + 1]
 
     def replica_positions(self, now: Merged) -> tuple[int, ...]:
-        """The places of what each replica shows."""
+        """Return the index of the write that each replica shows."""
         return self.forms[now[0]].shown
 
     def settled(self, now: Merged) -> bool:
-        """Whether nothing is under way."""
+        """Return whether no write is in flight."""
         return all(write.heard == EVERYBODY for write in self.forms[now[0]].live)
 
     def steps(self, now: Merged) -> Iterator[tuple[Action, Merged]]:
@@ -153,11 +159,11 @@ class UnboundedMergeModel(_UnboundedModel):
             source = states[about[0]]
             for target in self.graph.successors[source]:
                 known = (*states, target).__getitem__
-                for move in choices:  # with each reading of the clock
+                for move in choices:  # One per clock reading.
                     yield (kind, at, source, target), (move.form, tuple(map(known, move.was)))
 
     def _enabled_steps(self, now: AbstractState) -> Iterator[tuple[AbstractStep, ...]]:
-        """What may happen next, in groups that differ by the clock alone."""
+        """Yield the enabled steps, in groups that differ only in the clock reading."""
         if now.cut or any(write.heard != EVERYBODY for write in now.live):
             yield (
                 self._make_step(
@@ -220,13 +226,16 @@ class UnboundedMergeModel(_UnboundedModel):
             )
 
     def _is_deliverable(self, now: AbstractState, known: int, write: LiveWrite) -> bool:
-        """Whether causal delivery lets a transition through. What is no longer live has been
-        delivered everywhere, and counts on neither side."""
+        """Return whether causal delivery allows a write to be delivered.
+
+        Writes that are no longer live have been delivered everywhere, so neither vector counts
+        them.
+        """
         return deliverable(_counts(now.live, known), str(write.node), _counts(now.live, write.seen))
 
 
 def _stamp(place: int, write: LiveWrite) -> HlcTimestamp:
-    """A stamp in the order of the places, with room in between."""
+    """Return a timestamp ordered by `place`, with gaps for new writes in between."""
     return (
         BEGINNING if write.node < 0 and not place else HlcTimestamp(2 * place, 0, str(write.node))
     )
@@ -241,19 +250,19 @@ def _counts(live: Sequence[LiveWrite], which: int) -> dict[str, int]:
 
 
 def _shifted(bits: int, at: int) -> int:
-    """Bits of places after one has been put in at a place."""
+    """Return the bitmask with a zero bit inserted at index `at`."""
     low = bits & ((1 << at) - 1)
     return low | (bits & ~((1 << at) - 1)) << 1
 
 
 def _without(bits: int, at: int) -> int:
-    """Bits of places after one has been taken out."""
+    """Return the bitmask with the bit at index `at` removed."""
     low = bits & ((1 << at) - 1)
     return low | bits >> (at + 1) << at
 
 
 def _normalize(live: list[LiveWrite], shown: list[int], cut: bool) -> AbstractState:
-    """Drops what all have heard and nobody shows; nobody asks where the rest was seen."""
+    """Drop fully delivered writes that no replica shows, and erase the origin of the other ones."""
     for place in range(len(live) - 1, -1, -1):
         if live[place].heard == EVERYBODY and place not in shown:
             del live[place]
@@ -266,8 +275,10 @@ def _normalize(live: list[LiveWrite], shown: list[int], cut: bool) -> AbstractSt
 
 
 class PendingProposal(NamedTuple):
-    """A transition on its way to the log, decided on an entry of the tail. Of one that was decided
-    on an older entry (-1) it does not matter which it is."""
+    """A transition in flight to the log, based on entry `revision` of the tail.
+
+    Proposals based on older entries are interchangeable and have revision -1.
+    """
 
     node: int
     source: int
@@ -276,9 +287,12 @@ class PendingProposal(NamedTuple):
 
 
 class LogState(NamedTuple):
-    """A state under `strong`: the states after the entries of the log that some replica has not
-    applied, the one before them first; how many of them each has applied; what is on its way, one
-    of each replica at most; whether the link is cut."""
+    """A state under `strong`.
+
+    `tail` holds the last state that all replicas have applied, then the states after the later log
+    entries. `applied` counts each replica's applied entries of the tail. `underway` holds at most
+    one proposal per replica, and `cut` says whether the link is cut.
+    """
 
     tail: tuple[int, ...]
     applied: tuple[int, ...]
@@ -287,21 +301,21 @@ class LogState(NamedTuple):
 
 
 class UnboundedLogModel(_UnboundedModel):
-    """Replicas that send each transition through one log, and learn what took effect."""
+    """Replicas that propose each transition to one log and apply what it commits."""
 
     def initial(self) -> Iterator[LogState]:
         yield LogState((self.graph.initial,), (0,) * REPLICAS, (), False)
 
     def shows(self, now: LogState, at: int) -> int:
-        """The state that a replica shows."""
+        """Return the state that replica `at` shows."""
         return now.tail[now.applied[at]]
 
     def replica_positions(self, now: LogState) -> tuple[int, ...]:
-        """How much of the log each replica has applied."""
+        """Return how much of the log each replica has applied."""
         return now.applied
 
     def settled(self, now: LogState) -> bool:
-        """Whether nothing is under way."""
+        """Return whether no proposal is in flight and every entry has been applied."""
         return not now.underway and len(now.tail) == 1
 
     def steps(self, now: LogState) -> Iterator[tuple[Action, LogState]]:
@@ -351,15 +365,17 @@ Endless = UnboundedMergeModel | UnboundedLogModel
 
 
 def model_of(graph: Kripke, consistency: str, window: int) -> Endless:
-    """The model of two replicas under some consistency."""
+    """Return the two-replica model for a consistency level."""
     if consistency == "strong":
         return UnboundedLogModel(graph, window)
     return UnboundedMergeModel(graph, window, consistency == "causal")
 
 
 def unbounded_model(graph: Kripke, consistency: str) -> tuple[Endless, Unfolded[Any]] | None:
-    """The model of two replicas and its graph, with as wide a window as it takes; None if even the
-    narrowest has too many states."""
+    """Return the two-replica model with the widest feasible window, and its state graph.
+
+    Return None if even the narrowest window gives too many states.
+    """
     (narrow, most), wider = WINDOWS[-1], WINDOWS[:-1]
     found = _try_unfold(model_of(graph, consistency, narrow), most)
     if found is None or len(found[1].states) > WIDE_MAX:
@@ -374,11 +390,10 @@ def _try_unfold(model: Endless, limit: int) -> tuple[Endless, Unfolded[Any]] | N
 
 
 def always_converges(consistency: str) -> bool:
-    """Whether replicas come to show the same once calls and cuts have ceased, whatever lifecycle
-    they have.
+    """Return whether the replicas of any machine converge once calls and partitions stop.
 
-    It is enough that they show the same transition, or as much of the log, at last. That does not
-    depend on states, so a lifecycle of one state has all there is.
+    It is enough that they eventually show the same write or log position. That does not depend on
+    the states, so a one-state machine covers all cases.
     """
     model = model_of(Kripke(["any"], [[0]]), consistency, WINDOWS[0][0])
     unfolded: Unfolded[Any] = unfold(model.initial(), cast(Any, model.steps))
@@ -389,8 +404,10 @@ def always_converges(consistency: str) -> bool:
 def find_divergence(
     model: Endless, unfolded: Unfolded[Any]
 ) -> tuple[Trace[Any], int | None] | None:
-    """Why replicas may go on differing after calls and cuts have ceased, wherever they were by
-    then; None if they come to show the same, in whichever order the last steps are taken."""
+    """Return a trace in which replicas keep differing after calls and partitions have stopped.
+
+    Return None if they converge from every state, in every order of the remaining steps.
+    """
     agree = bytearray(len(set(model.view(state))) == 1 for state in unfolded.states)
     return _divergent_trace(unfolded, agree)
 
@@ -414,9 +431,12 @@ def _divergent_trace(
 def product_of(
     model: Endless, unfolded: Unfolded[Any], fair: Iterable[Iterable[tuple[int, int]]] = ()
 ) -> ProductGraph[Any]:
-    """The graph with its fairness, labelled with the states that the first replica shows: the other
-    is like it. `fair` are the user's constraints: arrows of which one is taken at last if they are
-    possible again and again, on a replica that decides alone, or else at the end of the log."""
+    """Return the state graph with fairness, labelled with the states that the first replica shows.
+
+    The second replica is symmetric. `fair` holds the user's constraints: sets of transitions, one
+    of which is eventually taken if they are enabled infinitely often. They apply per replica if
+    replicas acknowledge locally, and otherwise at the end of the log.
+    """
     graph = model.graph
     arrows = [frozenset(edges) for edges in fair]
 
@@ -429,7 +449,7 @@ def product_of(
         if kind in (
             "acknowledges",
             "takes",
-        ):  # alone, each replica is fair; through the log, all are
+        ):  # Fairness is per replica, or shared through the log.
             who = at if kind == "acknowledges" else "the log"
             yield from ((who, k) for k, edges in enumerate(arrows) if tuple(arrow) in edges)
 

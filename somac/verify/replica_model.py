@@ -1,15 +1,16 @@
-"""A lifecycle on several replicas, as finite systems for the explorer to walk.
+"""Finite transition systems that model a state machine on several replicas.
 
-Both systems begin in every state in which all replicas agree, and decide by the runtime's own code,
-`promises.merge`. Messages arrive in any order, at any time, again, or not yet. A link that is cut
-keeps them back until it heals: of two replicas their only link may be cut, of three one replica's
-links. One replica may crash once; what it has stored survives, and it rejoins with that. A client
-may read on any replica: under `causal` with what it has seen before as a token, under `strong`
-where all is applied.
+Both systems start from every state in which all replicas agree, and decide with the runtime's own
+code in `somart.protocols.conflict_resolution`. Messages may be reordered, delayed or duplicated. A
+cut link holds messages back until it heals. With two replicas their only link may be cut; with
+three, all links of one replica. One replica may crash once, and rejoins with the data that it has
+stored. A client may read from any replica: under `causal` with a token for what it has seen, and
+under `strong` only from a replica that has applied the whole log.
 
-States are plain tuples, and what a step depends on is looked up: a machine has tens of thousands.
-Replicas are alike but for their names, which break ties, and clocks make any order of stamps
-without one; so it is enough that the first replica begins (symmetry reduction).
+A machine has tens of thousands of states, so states are plain tuples and steps are memoized.
+Replicas differ only in their names, which break ties, and the clocks can produce any timestamp
+order without a tie. It is therefore enough for the first replica to take the first step (symmetry
+reduction).
 """
 
 from __future__ import annotations
@@ -31,27 +32,27 @@ from somart.protocols.conflict_resolution import (
 
 from .kripke import Kripke, members
 
-NOBODY = -1  # no replica is down, but one may crash
-CRASHED = -2  # the one crash has been: replica r's is CRASHED - r
-WHOLE = -1  # no link is cut; else the number of the replica whose links are
-CLOCKS = (0, 1)  # readings of a clock: behind or ahead of the other replicas'
+NOBODY = -1  # No replica is down, but one may still crash.
+CRASHED = -2  # The crash is over. CRASHED - r means that it was replica r.
+WHOLE = -1  # No link is cut. Otherwise, the number of the isolated replica.
+CLOCKS = (0, 1)  # Clock readings: behind or ahead of the other replicas.
 
 Finding = tuple[Hashable, ...]
 Findings = tuple[Finding, ...]
-Action = tuple[str | int, ...]  # what happens, at which replica, and to which states
-Client = tuple[int, int, int]  # the state that it saw last, its token, the watches started
+Action = tuple[str | int, ...]  # The event, its replica and the states involved.
+Client = tuple[int, int, int]  # The last state seen, the token, the started watches.
 NO_CLIENT: Client = (-1, 0, 0)
 
 
 class SafetyMonitor(NamedTuple):
-    """What no replica may show: `forbidden`, at all or once it has shown `start`."""
+    """A safety property (a *watch*): no replica shows `forbidden`, ever or after `start`."""
 
     forbidden: int
     start: int | None = None
 
 
 class ModelBounds(NamedTuple):
-    """How much happens in a system: so many replicas and transitions, and what else there is."""
+    """The bounds of a model: the numbers of replicas and transitions, and its optional events."""
 
     replicas: int
     transitions: int
@@ -61,7 +62,7 @@ class ModelBounds(NamedTuple):
 
 
 class HistoryObserver:
-    """What the replicas' histories are held against: the graph, and the user's properties."""
+    """A checker of replica histories against the graph and the user's safety properties."""
 
     def __init__(self, graph: Kripke, watches: Sequence[SafetyMonitor]) -> None:
         self.graph = graph
@@ -70,18 +71,20 @@ class HistoryObserver:
 
     @cached_property
     def reachable_sets(self) -> list[bytearray]:
-        """Per state, those that one step or more lead to."""
+        """For each state, the states reachable in one or more steps."""
         return [self.graph.forward(targets) for targets in self.graph.successors]
 
     def starts(self, state: int) -> int:
-        """The watches that a state starts, as bits."""
+        """Return the bitmask of the watches that `state` starts."""
         return sum(1 << k for k, watch in enumerate(self.watches) if watch.start == state)
 
     def observe_change(
         self, started: int, before: int, after: int
     ) -> tuple[int, Findings, Findings]:
-        """What it means to be shown one state and then another: the watches that have started, and
-        what is wrong about it, for a replica and for a client."""
+        """Check that `after` may be shown after `before`.
+
+        Return the started watches, the violations for a replica, and those for a client.
+        """
         known = self._known.get((started, before, after))
         if known is None:
             wrong = tuple(self._wrong(started, before, after))
@@ -102,21 +105,21 @@ class HistoryObserver:
 
 
 class ReplicaSystem:
-    """What both systems share: who is in touch with whom, and how steps are told."""
+    """The base of both systems: partitions, initial states and action descriptions."""
 
     def __init__(self, observer: HistoryObserver, setting: ModelBounds) -> None:
         self.observer = observer
         self.setting = setting
         self.replicas = setting.replicas
         self.down = NOBODY if setting.crash else CRASHED - setting.replicas
-        self.beginners = 1  # replicas that may take the first step
-        # the replicas whose links can be cut: with two of them, the first one's are the second's
+        self.beginners = 1  # The number of replicas that may take the first step.
+        # The replicas that can be isolated. With two, isolating either cuts the same link.
         self.cuttable = range(setting.replicas if setting.replicas > 2 else 1)
         if not setting.cuts:
             self.cuttable = range(0)
 
     def partition_steps(self, cut: int) -> Iterator[tuple[Action, int]]:
-        """How links may change, and which are cut afterwards."""
+        """Yield each possible link change with the resulting value of `cut`."""
         if cut != WHOLE:
             yield ("heals", cut), WHOLE
         else:
@@ -124,19 +127,19 @@ class ReplicaSystem:
                 yield ("cut", at), at
 
     def beginning(self) -> Iterator[tuple[int, tuple[int, ...], Client]]:
-        """Every state in which the replicas may agree, what it starts, and the client there."""
+        """Yield each state that replicas may agree on, with its started watches and client."""
         for state in members(self.observer.graph.reachable):
             started = self.observer.starts(state)
             client = (state, 1, started) if self.setting.client else NO_CLIENT
             yield state, (started,) * self.replicas, client
 
     def told(self, action: Action) -> str:
-        """An action in words."""
+        """Describe an action."""
         return describe_action(action, self.observer.graph.names, self.replicas)
 
 
 def describe_action(action: Action, names: Sequence[str], replicas: int) -> str:
-    """An action in words; replicas are counted from 1."""
+    """Describe an action, numbering replicas from 1."""
     kind, at, *more = action
     step = " → ".join(names[int(state)] for state in more)
     if kind in ("cut", "heals"):
@@ -146,7 +149,7 @@ def describe_action(action: Action, names: Sequence[str], replicas: int) -> str:
 
 
 def transitions_taken(actions: Iterable[Action | None]) -> list[tuple[int, int]]:
-    """The steps that somebody's call takes among some actions."""
+    """Return the transitions that client calls take among `actions`."""
     calls = [a for a in actions if a and a[0] in ("acknowledges", "proposes")]
     return [(int(source), int(target)) for _, _, source, target in calls]
 
@@ -165,26 +168,26 @@ WORDS = {
 
 
 class AcknowledgedWrite(NamedTuple):
-    """An acknowledged transition: where, from what to what, when, and which writes it had seen."""
+    """An acknowledged transition, with its node, its timestamp and the writes that it had seen."""
 
     node: int
     source: int
     target: int
     stamp: HlcTimestamp
-    seen: int  # bits: places in the list of writes, its own included
+    seen: int  # bitmask of indexes into the list of writes, including its own
 
 
-# A state under `eventual` or `causal`: the writes (their numbers in the system's table; the first
-# is what all agreed on); per replica the place in that list of the write that it shows, those that
-# it has as bits, the watches that have started; who is down, who is cut off, the client, and what
-# the last step did wrong.
+# A state under `eventual` or `causal`:
+# * the writes, as numbers in the system's table; the first is the agreed initial state
+# * per replica: the index of the write shown, a bitmask of those received, the started watches
+# * the crashed replica, the isolated replica, the client, and the last step's violations
 Merging = tuple[
     tuple[int, ...], tuple[int, ...], tuple[int, ...], tuple[int, ...], int, int, Client, Findings
 ]
 
 
-# What becomes of a replica when a write arrives: the step, the place of the write that it then
-# shows, the states that it shows before and after if that is the other one, and what is lost.
+# The outcome of delivering a write: the action, the index of the write then shown, the states
+# before and after if the delivered write wins, and any lost update.
 Fate = tuple[Action, int, int, int, Findings]
 
 
@@ -193,7 +196,7 @@ def replaced(items: tuple[int, ...], at: int, item: int) -> tuple[int, ...]:
 
 
 class MergeSystem(ReplicaSystem):
-    """Replicas that acknowledge alone, tell each other, and let the latest write win."""
+    """Replicas that acknowledge locally, exchange writes and merge by last writer wins."""
 
     def __init__(
         self, observer: HistoryObserver, setting: ModelBounds, causal: bool = False
@@ -209,7 +212,7 @@ class MergeSystem(ReplicaSystem):
         self._repeats: dict[tuple[int, ...], Findings] = {}
 
     def number(self, write: AcknowledgedWrite) -> int:
-        """The number of a write in the table, which it enters if it is new."""
+        """Return a write's number in the table, adding it if it is new."""
         found = self._numbers.setdefault(write, len(self.table))
         if found == len(self.table):
             self.table.append(write)
@@ -222,7 +225,7 @@ class MergeSystem(ReplicaSystem):
             yield (agreed,), zeros, ones, started, self.down, WHOLE, client, ()
 
     def steps(self, now: Merging) -> list[tuple[Action, Merging]]:
-        """All that may happen next."""
+        """Return each enabled action with its next state."""
         writes, shown, heard, started, down, cut, client, _ = now
         found: list[tuple[Action, Merging]] = []
         begun = len(writes) > 1
@@ -247,15 +250,17 @@ class MergeSystem(ReplicaSystem):
         return found
 
     def breaks(self, now: Merging) -> Findings:
-        """What is wrong about a state and the step that led to it."""
+        """Return the violations of a state and of the step that led to it."""
         shown, heard = now[1], now[2]
         if heard.count(heard[0]) == len(heard) and shown.count(shown[0]) != len(shown):
             return (*now[7], ("diverged",))
         return now[7]
 
     def repeats(self, now: Merging) -> Findings:
-        """The step that was acknowledged last, if it is one that its replica had not heard of: both
-        agree, nothing is lost, and what handlers do about it has been done twice."""
+        """Report the last acknowledged transition if it duplicates one its replica had not seen.
+
+        The replicas agree and nothing is lost, but the handler's effects have happened twice.
+        """
         found = self._repeats.get(now[0])
         if found is None:
             *before, last = (self.table[number] for number in now[0])
@@ -264,7 +269,7 @@ class MergeSystem(ReplicaSystem):
         return found
 
     def view(self, now: Merging) -> list[str]:
-        """What each replica shows."""
+        """Return the name of the state that each replica shows."""
         names, writes, down = self.observer.graph.names, now[0], now[4]
         shown = [names[self.table[writes[place]].target] for place in now[1]]
         return ["(down)" if at == down else name for at, name in enumerate(shown)]
@@ -294,7 +299,7 @@ class MergeSystem(ReplicaSystem):
             found.append((action, following))
 
     def _possible(self, mine: int, at: int, seen: int) -> Iterator[tuple[Action, int, int]]:
-        """The transitions that a replica may acknowledge, with each reading of its clock."""
+        """Yield the transitions that a replica may acknowledge, once per clock reading."""
         shown = self.table[mine]
         for target in self.observer.graph.successors[shown.target]:
             for clock in CLOCKS:
@@ -304,7 +309,7 @@ class MergeSystem(ReplicaSystem):
                 yield action, self.number(write), target
 
     def _deliveries(self, now: Merging, at: int, found: list[tuple[Action, Merging]]) -> None:
-        """A write arrives, perhaps again."""
+        """Add the steps that deliver a write to replica `at`, including duplicates."""
         writes, shown, heard, started, down, cut, client, _ = now
         mine, known = shown[at], heard[at]
         arriving = self._arriving.get((writes, known))
@@ -319,7 +324,7 @@ class MergeSystem(ReplicaSystem):
                 fate = self._resolve_conflict(writes[mine], mine, number, place, at)
             action, kept, before, after, wrong = fate
             if kept == mine and known >> place & 1:
-                continue  # it arrived again, and changed nothing
+                continue  # A duplicate delivery that changes nothing.
             if self.causal and self.table[number].seen & ~(known | 1 << place):
                 wrong = (*wrong, ("early", before, after))
             begun = started
@@ -331,7 +336,7 @@ class MergeSystem(ReplicaSystem):
             found.append((action, (writes, shows, has, begun, down, cut, client, wrong)))
 
     def _deliverable(self, writes: tuple[int, ...], known: int) -> list[int]:
-        """The places of the writes that a replica with some of them may be told of now."""
+        """Return the indexes of the writes deliverable to a replica that has those in `known`."""
         places = range(1, len(writes))
         if not self.causal:
             return list(places)
@@ -344,7 +349,7 @@ class MergeSystem(ReplicaSystem):
         ]
 
     def _resolve_conflict(self, number: int, mine: int, other: int, place: int, at: int) -> Fate:
-        """What becomes of a replica that shows one write and is told of another."""
+        """Return the outcome for a replica that shows one write and receives another."""
         here, there = self.table[number], self.table[other]
         kept = latest(LwwRegister(mine, here.stamp), LwwRegister(place, there.stamp)).value
         loser, lost, winner = (here, mine, there) if kept == place else (there, place, here)
@@ -362,7 +367,7 @@ class MergeSystem(ReplicaSystem):
         return fate
 
     def _reads(self, now: Merging, found: list[tuple[Action, Merging]]) -> None:
-        """The client reads somewhere, if its token allows it."""
+        """Add the client's reads from each replica that its token allows."""
         writes, shown, heard, started, down, cut, (saw, token, watching), _ = now
         for at in range(self.replicas):
             if at == down or not self._can_serve(writes, heard[at], token):
@@ -375,7 +380,7 @@ class MergeSystem(ReplicaSystem):
                 found.append((("reads", at, after), read))
 
     def _can_serve(self, writes: tuple[int, ...], known: int, token: int) -> bool:
-        """Whether a replica answers a client: under `causal`, when it has what the client saw."""
+        """Return whether a replica may serve the client. Under `causal` it must cover `token`."""
         served = self._served.get((writes, known, token))
         if served is None:
             has, wanted = self._counts(writes, known), self._counts(writes, token)
@@ -383,7 +388,7 @@ class MergeSystem(ReplicaSystem):
         return served
 
     def _counts(self, writes: Sequence[int], which: int) -> dict[str, int]:
-        """How many of some writes each node made."""
+        """Return the version vector of the writes in the bitmask `which`."""
         found: dict[str, int] = {}
         for place, number in enumerate(writes):
             if place and which >> place & 1:
@@ -393,7 +398,7 @@ class MergeSystem(ReplicaSystem):
 
 
 class Proposal(NamedTuple):
-    """A transition on its way to the log, with the revision that it was decided on."""
+    """A transition in flight to the log, with the revision that it is based on."""
 
     node: int
     source: int
@@ -401,11 +406,12 @@ class Proposal(NamedTuple):
     revision: int
 
 
-# A state under `strong`. The log keeps what took effect, the rest changes nothing anywhere: the
-# state that all agreed on; the log; the proposals underway, each of which may arrive any number of
-# times, sorted; how many there have been; per replica how much of the log it has applied, and the
-# watches that have started; who is down; how much the crashed replica must apply before it answers
-# again; who is cut off; the client; what the last step did wrong.
+# A state under `strong`. The log holds only committed proposals, as rejected ones have no effect.
+# * the agreed initial state, and the log
+# * the proposals in flight (sorted; each may arrive any number of times), and the number made
+# * per replica: the number of entries applied, and the started watches
+# * the crashed replica, and the number of entries that it must apply before it serves again
+# * the isolated replica, the client, and the last step's violations
 Logging = tuple[
     int,
     tuple[Proposal, ...],
@@ -422,10 +428,11 @@ Logging = tuple[
 
 
 class LogSystem(ReplicaSystem):
-    """Replicas that send each transition through one log, and acknowledge what took effect.
+    """Replicas that propose each transition to one log and acknowledge it once it commits.
 
-    That the log is one and the same for all is consensus, which is not examined here. It is where
-    the majority is: who is cut off neither reaches it nor hears of it, nor do both of two replicas.
+    Consensus, which makes the log the same for all, is assumed and not checked here. The log stays
+    with the majority. An isolated replica can neither append to it nor learn from it, and with two
+    replicas a cut isolates both.
     """
 
     def initial(self) -> Iterator[Logging]:
@@ -434,23 +441,25 @@ class LogSystem(ReplicaSystem):
             yield state, (), (), 0, zeros, started, self.down, 0, WHOLE, client, ()
 
     def breaks(self, now: Logging) -> Findings:
-        """What is wrong about the step that led to a state."""
+        """Return the violations of the step that led to a state."""
         return now[10]
 
     def repeats(self, now: Logging) -> Findings:
-        """The step that took effect last, if the same one did so after the entry that it was
-        decided on: compare-and-set refuses that."""
+        """Report the last committed transition if an identical one committed since its revision.
+
+        Compare-and-set should prevent this.
+        """
         log = now[1]
         return _repeated(log[-1], log[log[-1].revision : -1]) if log else ()
 
     def view(self, now: Logging) -> list[str]:
-        """What each replica shows."""
+        """Return the name of the state that each replica shows."""
         names, down = self.observer.graph.names, now[6]
         shown = [names[_state_after(now[0], now[1], length)] for length in now[4]]
         return ["(down)" if at == down else name for at, name in enumerate(shown)]
 
     def steps(self, now: Logging) -> list[tuple[Action, Logging]]:
-        """All that may happen next."""
+        """Return each enabled action with its next state."""
         agreed, log, underway, made, applied, started, down, behind, cut, client, _ = now
         rest = (agreed, log, underway, made, applied, started)
         found: list[tuple[Action, Logging]] = []
@@ -471,13 +480,13 @@ class LogSystem(ReplicaSystem):
             if applied[at] < len(log) and self.hears(cut, at):
                 self._apply_steps(now, at, found)
             if down == NOBODY and applied[at]:
-                fresh = replaced(applied, at, 0)  # it replays the log from its beginning
+                fresh = replaced(applied, at, 0)  # It replays the log from the start.
                 gone = (agreed, log, underway, made, fresh, started, at, behind, cut, client, ())
                 found.append((("crashes", at), gone))
         return found
 
     def hears(self, cut: int, at: int) -> bool:
-        """Whether a replica is in touch with the majority."""
+        """Return whether replica `at` can reach the majority."""
         return cut == WHOLE or (self.replicas > 2 and at != cut)
 
     def _proposes(self, now: Logging, at: int, found: list[tuple[Action, Logging]]) -> None:
@@ -491,7 +500,7 @@ class LogSystem(ReplicaSystem):
             found.append((("proposes", at, value, target), after))
 
     def _append_steps(self, now: Logging, found: list[tuple[Action, Logging]]) -> None:
-        """A proposal reaches the log. What takes effect must be a step from what it overwrites."""
+        """Add the steps that commit a proposal, which must start from the state it replaces."""
         agreed, log, underway, made, applied, started, down, behind, cut, client, _ = now
         for sent in underway:
             if self.hears(cut, sent.node) and _takes_effect(sent, len(log)):
@@ -517,7 +526,7 @@ class LogSystem(ReplicaSystem):
         found.append((("applies", at, before, after), following))
 
     def _reads(self, now: Logging, at: int, found: list[tuple[Action, Logging]]) -> None:
-        """The client reads on a replica that has made sure that it has applied all there is."""
+        """Add a client read from a replica that has confirmed that it has applied the whole log."""
         saw, token, watching = now[9]
         after = _state_after(now[0], now[1], now[4][at])
         begun, _, wrong = self.observer.observe_change(watching, saw, after)
@@ -534,7 +543,7 @@ def _repeated(
 
 
 def _recovering(down: int, behind: int, at: int, length: int) -> bool:
-    """Whether a replica that came back still lacks entries, and so does not answer yet."""
+    """Return whether a restarted replica is still catching up, and so serves no requests."""
     return down == CRASHED - at and length < behind
 
 
@@ -543,5 +552,5 @@ def _takes_effect(sent: Proposal, revision: int) -> bool:
 
 
 def _state_after(agreed: int, log: tuple[Proposal, ...], length: int) -> int:
-    """The state after the first entries of the log."""
+    """Return the state after the first `length` log entries."""
     return log[length - 1].target if length else agreed

@@ -1,8 +1,8 @@
-"""Whether a lifecycle survives its distribution, for each machine of a cell with `scale`.
+"""Checks that each state machine of a cell with `scale` stays correct when replicated.
 
-The systems of `replicas` are examined with two and three replicas. What they cannot do is proved of
-the protocol model, within its bounds. A line passes when the runtime delivers the consistency that
-the model is of (`somart.protocols.capabilities`); else it says that this is not enforced.
+The systems of `replica_model` are checked with two and three replicas. A result is a proof about
+the protocol model, within its bounds. A check passes only if the runtime delivers the modeled
+consistency level (`somart.protocols.capabilities`); otherwise it is reported as not enforced.
 """
 
 from __future__ import annotations
@@ -45,8 +45,8 @@ from .state_graph import MachineGraph
 from .state_space import SearchSummary, Trace, search, stopped_after, walk
 from .trace_steps import StepResolver
 
-LARGEST = 250  # states of a machine; a person writes fewer than twenty
-STATES_MAX = 300_000  # of all searches of a machine together: about two seconds
+LARGEST = 250  # Maximum states per machine. Handwritten machines have fewer than twenty.
+STATES_MAX = 300_000  # The budget for all searches of one machine (about two seconds).
 
 
 def check_replication(
@@ -57,7 +57,7 @@ def check_replication(
     driver: MachineOwner,
     memory: ModelCache,
 ) -> ReplicationReport | None:
-    """What becomes of a machine on its replicas. None if there is only one of them."""
+    """Check a machine on its replicas. Return None if there is only one replica."""
     if plan.replicas <= 1:
         return None
     return _ReplicationChecker(life, demands, plan, delivers, driver, memory).check_replicated()
@@ -66,7 +66,7 @@ def check_replication(
 def check_cluster(
     name: str, plan: ScalePlan, delivers: Delivers, memory: ModelCache
 ) -> ReplicationReport | None:
-    """What becomes of the cluster itself when nodes crash and links are cut (§5.8)."""
+    """Check the cluster itself under crashes and partitions. Return None for one replica."""
     if plan.replicas <= 1:
         return None
     nodes = tuple(count for count in NODES if count <= plan.replicas)
@@ -122,7 +122,7 @@ class _ReplicationChecker:
         doubles = list(self.duplicate_transitions())
         checks = list(self.checks())
         stopped = [explored for explored in found if not explored.complete]
-        if stopped:  # what was found goes wrong all the same; nothing else is proved
+        if stopped:  # The counterexamples found are valid, but nothing else is proved.
             checks = [pair for pair in checks if pair[1]]
             checks.append((warned(stopped_after(stopped[0].states)), ()))
         checks += self.liveness_checks()
@@ -134,10 +134,10 @@ class _ReplicationChecker:
         )
 
     def walk(self, setting: ModelBounds) -> SearchSummary:
-        """Examines one system, and keeps the way to each new thing that goes wrong.
+        """Check one bounded system, and keep a counterexample for each new violation.
 
-        That follows from what replicas do with a free lifecycle, unless this one is too large for
-        that, or its log is in doubt: then the system is searched, as far as the limit.
+        The result is derived from the free model. If the machine is too large for that, or the free
+        log model has a violation, the system is searched directly, up to the state limit.
         """
         if self.plan.consistency == "strong":
             free = log_results(self.memory, setting, self.histories)
@@ -160,12 +160,12 @@ class _ReplicationChecker:
         return SearchSummary(states, True, {})
 
     def question(self, setting: ModelBounds) -> list[Any]:
-        """What it depends on how replicas go on."""
+        """Return the cache key: everything that the replicas' behavior depends on."""
         watches = [(watch.forbidden, watch.start) for watch, _ in self.watched]
         return [self.plan.consistency, setting, shape(self.life.graph), watches]
 
     def search(self, setting: ModelBounds) -> SearchSummary:
-        """Explores one system itself."""
+        """Explore one bounded system directly."""
         system: LogSystem | MergeSystem
         if self.plan.consistency == "strong":
             system = LogSystem(self.observer, setting)
@@ -191,17 +191,20 @@ class _ReplicationChecker:
         return SearchSummary(states, complete, {})
 
     def trace(self, finding: Finding) -> tuple[Trace[Any], LogSystem | MergeSystem]:
-        """What happens until something is wrong."""
+        """Return the counterexample for a violation, and the system that it belongs to."""
         trace, system = self.ways[finding]
         return trace(), system
 
     def called(self, edges: Sequence[tuple[int, int]]) -> Iterator[str]:
-        """The lines below a diagram: which handlers make the calls in it."""
+        """Yield the lines below a diagram, which name the handlers behind its transitions."""
         yield from callers(self.driver, self.life, edges)
 
     def duplicate_transitions(self) -> Iterator[tuple[CheckResult, tuple[str, ...]]]:
-        """The steps that two replicas can both take for one entity, in the order of the drawing, a
-        line for each handler that this lets run twice. The first is told with its diagram."""
+        """Report the transitions that two replicas can both take for one entity.
+
+        They are in declaration order, and each handler that can run twice is named once. Only the
+        first has a diagram.
+        """
         twice = {finding[1:] for finding in self.ways if finding[0] == "twice"}
         edges = dict.fromkeys((edge.source, edge.target) for edge in self.life.edges)
         told: set[str] = set()
@@ -258,7 +261,7 @@ class _ReplicationChecker:
                 yield self.claim(f"{text} holds on every replica and for every client")
 
     def liveness_checks(self) -> Iterator[tuple[CheckResult, tuple[str, ...]]]:
-        """Properties of whole paths, on replicas that go on for ever."""
+        """Check convergence and the path properties on replicas that run forever."""
         level = self.plan.consistency
         for prospect in check_liveness(self.life, self.demands, level, self.memory):
             text = prospect.property
@@ -279,7 +282,7 @@ class _ReplicationChecker:
                 yield self.claim(f"{text} holds on every replica, if the network is fair")
 
     def order(self) -> tuple[CheckResult, tuple[str, ...]]:
-        """Whether what a transition rests on is there before it."""
+        """Check that no transition is delivered before its causal dependencies."""
         for finding in self.ways:
             if finding[0] == "early":
                 text = "a replica can hear of a transition before what it rests on"
@@ -287,7 +290,7 @@ class _ReplicationChecker:
         return self.claim("no replica hears of a transition before those that it rests on")
 
     def clients(self) -> tuple[CheckResult, tuple[str, ...]]:
-        """Whether what clients see goes with the lifecycle, wherever they read."""
+        """Check that a client sees a valid history, whichever replicas it reads from."""
         for finding in self.ways:
             if finding[:2] == ("client", "backwards"):
                 before, after = (self.life.names[cast(int, state)] for state in finding[2:])
@@ -299,7 +302,7 @@ class _ReplicationChecker:
     def told(
         self, finding: Finding, check: CheckResult, refutes: str = ""
     ) -> tuple[CheckResult, tuple[str, ...]]:
-        """What is wrong, with its diagram; kept as a story, too."""
+        """Return `check` with its diagram, and record the counterexample in `stories`."""
         trace, system = self.trace(finding)
         self.stories.append(
             ReplicaCounterexample(check.message, refutes, trace, system, self.life, self.driver)
@@ -307,7 +310,7 @@ class _ReplicationChecker:
         return check, self.diagram(trace, system)
 
     def diagram(self, trace: Trace[Any], system: LogSystem | MergeSystem) -> tuple[str, ...]:
-        """The lines of a trace, with those who make the calls in it."""
+        """Return the diagram of a trace, followed by the handlers that make its calls."""
         return (
             *diagram(trace, system),
             *self.called(transitions_taken(action for action, _ in trace)),
@@ -319,8 +322,11 @@ class _ReplicationChecker:
         return replace(_claimed(text, self.delivers(self.plan.consistency)), about=about), ()
 
     def _loss_rank(self, finding: Finding) -> tuple[int, int, int]:
-        """Which loss to show: one that breaks a property, then two ways out of one state, of which
-        neither leads to the other."""
+        """Rank a lost update for display, lowest first.
+
+        The best violates a property. Next come two transitions out of one state, where the losing
+        target cannot reach the winning one.
+        """
         _, source, target, other, winner = cast(tuple[str, int, int, int, int], finding)
         broken = {w for k, (w, _) in enumerate(self.watched) if ("watch", k) in self.ways}
         return (
@@ -339,7 +345,7 @@ class _ReplicationChecker:
 
 
 def _watch(life: MachineGraph, demand: TemporalProperty) -> tuple[SafetyMonitor, str] | None:
-    """What to look for on replicas; None for what one node refutes, or what is no such property."""
+    """Return a monitor and its name for a `never` property that holds on one node, else None."""
     graph = life.graph
     if demand.kind not in ("never", "after_never") or demand.names[0] not in graph.index:
         return None
@@ -356,7 +362,7 @@ def _watch(life: MachineGraph, demand: TemporalProperty) -> tuple[SafetyMonitor,
 
 
 def diagram(trace: Trace[Any], system: LogSystem | MergeSystem) -> Iterator[str]:
-    """A trace in space and time: a column per replica, a line per step, what happened behind it."""
+    """Yield a space-time diagram of a trace: a column per replica and a labelled line per step."""
     rows = [cast(Any, system).view(state) for _, state in trace]
     heads = [f"replica {number + 1}" for number in range(system.replicas)]
     width = max(len(cell) for row in [heads, *rows] for cell in row) + 4
@@ -370,8 +376,7 @@ def diagram(trace: Trace[Any], system: LogSystem | MergeSystem) -> Iterator[str]
 def on_replicas(
     verdicts: Iterable[PropertyVerdict], survival: ReplicationReport | None, consistency: str
 ) -> Iterator[PropertyVerdict]:
-    """Verdicts on one node, with those turned that the declared consistency refutes: what the user
-    has stated does not hold of what the user has declared."""
+    """Yield the single-node verdicts, failing those that the declared consistency violates."""
     told = {story.refutes: story for story in survival.stories} if survival is not None else {}
     for verdict in verdicts:
         story = told.get(verdict.property)

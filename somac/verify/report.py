@@ -1,5 +1,4 @@
-"""What the verifier found, as data. `somac.verify.text_report` turns it into text, and
-`somac.verify.json_report` into JSON."""
+"""The verifier's results as data. `text_report` and `json_report` format them."""
 
 from __future__ import annotations
 
@@ -15,14 +14,17 @@ from .trace_steps import TraceStep
 if TYPE_CHECKING:
     from .properties import TemporalProperty
     from .replica_counterexamples import (
-        ReplicaCounterexample,  # it imports the runtime, which most reports do without
+        ReplicaCounterexample,  # Imports the runtime, which most reports do not need.
     )
 
 
 class CheckSubject(Frozen):
-    """What a line is about, for whoever says it in other words (`telling`): a kind that lines of
-    one sort share, what they name, and the place in the source. An `advisory` is said of any
-    program that is built that way, and no doubt about this one."""
+    """The structured content of a check result, from which `finding_messages` rewords it.
+
+    `kind` groups similar results, `names` are the things that it mentions, and `place` is its
+    source location. `aside` marks an advisory, which applies to any program built this way and
+    casts no doubt on this one.
+    """
 
     kind: str
     names: tuple[str, ...] = ()
@@ -31,7 +33,10 @@ class CheckSubject(Frozen):
 
 
 class CheckResult(Frozen):
-    """One structural line: status is "pass", "warning" or "fail"; `trace` has its elements."""
+    """The result of one check. `status` is "pass", "warning" or "fail".
+
+    `trace` holds the elements of a counterexample, if there is one.
+    """
 
     status: str
     message: str
@@ -40,7 +45,7 @@ class CheckResult(Frozen):
 
     @property
     def doubted(self) -> bool:
-        """Whether the line is a doubt about this program."""
+        """Whether the result is a warning about this program, as opposed to an advisory."""
         return self.status == "warning" and not (self.about is not None and self.about.aside)
 
 
@@ -57,12 +62,12 @@ def failed(message: str, *trace: str, about: CheckSubject | None = None) -> Chec
 
 
 def advisory(message: str, kind: str = "", *names: str) -> CheckResult:
-    """A warning that is no doubt about this program."""
+    """Return a warning that casts no doubt on this program."""
     return warned(message, CheckSubject(kind, names, aside=True))
 
 
 class ReportBlock(Frozen):
-    """The lines on one machine, scale section, interior or protocol."""
+    """The check results for one machine, scale section, interior or protocol."""
 
     name: str
     states: tuple[str, ...] = ()
@@ -72,9 +77,12 @@ class ReportBlock(Frozen):
 
 
 class PropertyVerdict(Frozen):
-    """One temporal property of one machine. A failed one has a counter-example, and a property
-    that some path shows to hold has a witness. A `doubtful` one was not refuted, and is no proof
-    either: its message says what could break it. `demand` is what the user wrote, if it was one."""
+    """The verdict on one temporal property of one machine.
+
+    A failed property has a counterexample, and an existential one that holds has a witness. A
+    `doubtful` verdict is inconclusive, and its message says what could violate the property.
+    `demand` is the user's property, or None for a built-in check.
+    """
 
     property: str
     passed: bool
@@ -82,27 +90,32 @@ class PropertyVerdict(Frozen):
     counter_example: tuple[str, ...] = ()
     witness: tuple[str, ...] = ()
     steps: tuple[TraceStep, ...] = ()
-    loop: int | None = None  # where among the steps a lasso begins again
+    loop: int | None = None  # the step at which a lasso's loop starts
     doubtful: bool = False
     demand: TemporalProperty | None = field(default=None, compare=False)
 
     def on(self, demand: TemporalProperty | None, doubt: str = "") -> PropertyVerdict:
-        """The same as the answer to a demand; with a `doubt` it says that, and is no proof."""
+        """Return a copy tied to `demand`. A `doubt` becomes its message and makes it
+        inconclusive.
+        """
         message, doubtful = doubt or self.message, bool(doubt) or self.doubtful
         shown = self.counter_example, self.witness, self.steps, self.loop
         return PropertyVerdict(self.property, self.passed, message, *shown, doubtful, demand)
 
 
 def status_of(verdict: PropertyVerdict) -> str:
-    """The status of a verdict, in the words of `CheckResult`."""
+    """Return a verdict's status, using the values of `CheckResult.status`."""
     if not verdict.passed:
         return "fail"
     return "warning" if verdict.doubtful else "pass"
 
 
 class TemporalResults(Frozen):
-    """The properties of one machine, in the order of the manifest's keys. `drawn` says why it was
-    judged as it is drawn, and not on the steps of handlers; it is empty where these are known."""
+    """The verdicts on one machine, in the order of the manifest's keys.
+
+    `drawn` says why the declared graph was checked instead of the transitions that handlers take.
+    It is empty if those are known.
+    """
 
     machine: str
     verdicts: tuple[PropertyVerdict, ...]
@@ -110,9 +123,11 @@ class TemporalResults(Frozen):
 
 
 class ReplicationReport(Frozen):
-    """The lines on one machine on its replicas, or on the cluster itself. Each comes with the lines
-    of a space-time diagram, if something goes wrong; on replicas it is told in `stories`, too.
-    `headline` is the line that people must not miss, if there is one."""
+    """The check results for one machine on its replicas, or for the cluster itself.
+
+    A violation comes with the lines of a space-time diagram; on replicas its counterexample is also
+    in `stories`. `headline` is the warning to show first, if any.
+    """
 
     machine: str
     title: str
@@ -123,9 +138,12 @@ class ReplicationReport(Frozen):
 
 
 class VerifyReport(Frozen):
-    """All that was found about some programs. `diagnostics` are about the manifest and about places
-    in the source; an error among them means that nothing was verified. `notes` are what else there
-    is to know of the cells. `findings` are about data: rules, and calls that fail."""
+    """The complete result of verifying some programs.
+
+    `diagnostics` concern the manifest and source locations; if they include an error, nothing was
+    verified. `notes` are additional remarks on the cells. `findings` come from exploring data:
+    rules and failing calls.
+    """
 
     blocks: tuple[ReportBlock, ...] = ()
     temporal: tuple[TemporalResults, ...] = ()
@@ -138,7 +156,7 @@ class VerifyReport(Frozen):
 
     @property
     def is_empty(self) -> bool:
-        """Whether there was nothing to examine."""
+        """Whether there was nothing to verify."""
         return not self.blocks and not self.temporal and not self.findings
 
     @property
@@ -151,14 +169,14 @@ class VerifyReport(Frozen):
 
     @property
     def passed(self) -> bool:
-        """Whether nothing failed; warnings do not count."""
+        """Whether nothing failed. Warnings do not count."""
         found = [check.status for check in self.checks]
         found += [finding.status for finding in self.findings]
         return "fail" not in found and all(verdict.passed for verdict in self.verdicts)
 
     @property
     def has_warnings(self) -> bool:
-        """Whether something about this program is in doubt: what `--strict` refuses."""
+        """Whether there is a warning about this program, which `--strict` rejects."""
         on_replicas = [check for machine in self.survivals for check, _ in machine.checks]
         return (
             any(check.doubted for check in (*self.checks, *on_replicas))

@@ -1,4 +1,4 @@
-"""How lines of the report write lists of states, and the conditions of a refinement line (§5.4)."""
+"""Formatting of state lists and refinement conditions for the report."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ OTHER = "…"
 
 
 def format_states(names: list[str]) -> str:
-    """A list of states as the report prints it, in the order given."""
+    """Format a list of states in the given order."""
     return f"[{', '.join(names)}]"
 
 
 def expression(node: n.Node) -> str:
-    """A condition in one line; what has no short form is `…`."""
+    """Format a condition on one line, with `…` for parts that have no short form."""
     if isinstance(node, n.Name):
         return node.name
     if isinstance(node, n.Field):
@@ -43,7 +43,7 @@ def literal(node: n.Node) -> str:
 
 
 def pattern(node: n.Node) -> str:
-    """The pattern of a match arm: literals, `_` and names; of others `…`."""
+    """Format a match pattern: a literal, `_` or a name, or else `…`."""
     if isinstance(node, n.Wildcard):
         return "_"
     if isinstance(node, n.Binding):

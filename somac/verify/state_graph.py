@@ -1,4 +1,4 @@
-"""A state machine as a graph: wildcards expanded, edges in the order of the declarations (§2.1)."""
+"""A state machine as a graph, with wildcards expanded and edges in declaration order."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .kripke import Kripke
 
 
 class Edge(NamedTuple):
-    """One step that the machine allows, and the arrow that allows it."""
+    """An edge of the graph and the declared transition that it comes from."""
 
     source: int
     target: int
@@ -19,15 +19,14 @@ class Edge(NamedTuple):
 
 
 class MachineGraph:
-    """A machine, its states in order of first mention, and its edges: those of declared arrows
-    first, then those that each `* -> X` stands for (from every state but X).
+    """A machine with its states, in order of first mention, and its edges.
 
-    A target of `*` that other edges leave has a loop in the graph, too; a sink needs none, since an
-    entity rests there anyway. `final` names the states in which an entity may rest; without it,
-    those are the sinks. Guards never restrict the graph: what they forbid today they may allow
-    tomorrow.
+    The edges of explicit transitions come first, then those of each `* -> X` (from every state but
+    X). A wildcard target with other exits also gets a self-loop; a sink needs none, since an entity
+    rests there anyway. `final` names the states in which an entity may rest, by default the sinks.
+    Guards never restrict the graph, because a guard that fails now may pass later.
 
-    With `steps`, only those of its edges are there that are among them (`conduct`).
+    If `steps` is given, only the edges in it are kept (see `handler_graph`).
     """
 
     def __init__(
@@ -48,10 +47,10 @@ class MachineGraph:
         successors: list[list[int]] = [[] for _ in self.names]
         for edge in self.edges:
             successors[edge.source].append(edge.target)
-        loops = [index[name] for name in self.wildcard_targets]  # `* -> x` also leads from x to x
+        loops = [index[name] for name in self.wildcard_targets]  # `* -> x` includes `x -> x`.
         self.loops = frozenset(s for s in loops if steps is None or (s, s) in steps)
         for state in self.loops:
-            if successors[state]:  # for ever, if one likes
+            if successors[state]:  # The loop can be taken forever.
                 successors[state].append(state)
         rests = [index[name] for name in final or () if name in index]
         self.graph = Kripke(self.names, successors, index[machine.initial], rests)
@@ -62,12 +61,12 @@ class MachineGraph:
 
     @cached_property
     def wildcard_targets(self) -> list[str]:
-        """The targets of `*` arrows in declaration order, each once."""
+        """The distinct targets of `*` transitions, in declaration order."""
         return list(dict.fromkeys(a.target for a in self.machine.transitions if a.source == "*"))
 
     @cached_property
     def sinks(self) -> list[int]:
-        """The states that no edge leaves."""
+        """The states without outgoing edges."""
         return [state for state, targets in enumerate(self.graph.successors) if not targets]
 
     @cached_property
@@ -77,16 +76,16 @@ class MachineGraph:
 
     @cached_property
     def arrows(self) -> dict[tuple[int, int], n.Transition]:
-        """The arrow that a step takes: of several, the first, as at run time (§2.3)."""
+        """The declared transition for each edge. The first match wins, as at run time."""
         edges = self.edges
-        if self.wildcard_targets:  # their edges stand behind all others
+        if self.wildcard_targets:  # Wildcard edges were placed after all others.
             order = {id(arrow): at for at, arrow in enumerate(self.machine.transitions)}
             edges = sorted(edges, key=lambda edge: order[id(edge.arrow)])
         return {(edge.source, edge.target): edge.arrow for edge in reversed(edges)}
 
 
 def state_names(machine: n.Machine) -> list[str]:
-    """The states of a machine in order of first mention."""
+    """Return a machine's states in order of first mention."""
     mentioned = {machine.initial: None}
     for arrow in machine.transitions:
         mentioned[arrow.source] = mentioned[arrow.target] = None

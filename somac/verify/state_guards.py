@@ -1,7 +1,7 @@
-"""What a handler knows about an instance's state where it stands, from its own tests of it.
+"""Flow-sensitive facts about an instance's state, derived from a handler's own tests.
 
-A fact says which states `get_status(e)` may have. Tests of it, matches on it, `require` and earlier
-transitions make facts; whatever may move an instance ends them all.
+A fact lists the possible values of `get_status(e)`. Comparisons, matches, `require` and earlier
+transitions establish facts. Anything that may change an instance's state discards them all.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ Made = dict[n.Node, frozenset[int]]
 
 
 class StatusFacts:
-    """The facts at one point of a body. Instances are never changed once made."""
+    """The facts at one point in a body. The object is immutable."""
 
     def __init__(
         self,
@@ -27,11 +27,11 @@ class StatusFacts:
         made: Made | None = None,
         latest: frozenset[int] = frozenset(),
     ) -> None:
-        self.states = states  # of the machine that `get_status` asks
+        self.states = states  # all states that `get_status` can return
         self.known = known
         self.names = names  # variables that hold the status of an instance
-        self.made = made or {}  # which moves of this very run brought an instance where it is
-        self.latest = latest  # the moves of this run that no other has followed yet, perhaps
+        self.made = made or {}  # the calls in this run that put each instance in its state
+        self.latest = latest  # the calls in this run that may have no follower yet
 
     @classmethod
     def none(cls, states: Iterable[str]) -> StatusFacts:
@@ -41,16 +41,19 @@ class StatusFacts:
         return StatusFacts(self.states, {}, {}, {}, self.latest)
 
     def merged_with(self, before: StatusFacts) -> StatusFacts:
-        """Nothing but that a run may have come here with or without what it did since `before`."""
+        """Return empty facts for a point reached with or without the code since `before`."""
         return StatusFacts(self.states, {}, {}, {}, self.latest | before.latest)
 
     def of(self, instance: n.Node) -> frozenset[str] | None:
-        """The states that an instance may have here; None when nothing is known."""
+        """Return the possible states of `instance`, or None if nothing is known."""
         return self.known.get(instance)
 
     def moved(self, instance: n.Node, target: str | None, by: int) -> StatusFacts:
-        """After a transition, the one with that number: one instance is known (if the target is),
-        and others may be the same one."""
+        """Return the facts after the `transition` call numbered `by`.
+
+        Only `instance` is known afterwards, if its target is. Any other expression may be an alias
+        of it.
+        """
         latest = self.latest - self.made.get(instance, frozenset()) | {by}
         if target is None or not _is_stable(instance):
             return StatusFacts(self.states, {}, {}, {}, latest)
@@ -58,7 +61,7 @@ class StatusFacts:
         return StatusFacts(self.states, known, {}, made, latest)
 
     def bound(self, name: str, value: n.Node | None) -> StatusFacts:
-        """After `name = value`: facts that mention the name are gone."""
+        """Return the facts after `name = value`, dropping those that mention `name`."""
         known = {e: states for e, states in self.known.items() if not _mentions(e, name)}
         names = {k: e for k, e in self.names.items() if k != name and not _mentions(e, name)}
         instance = _instance(value)
@@ -68,14 +71,14 @@ class StatusFacts:
         return StatusFacts(self.states, known, names, made, self.latest)
 
     def merged(self, other: StatusFacts) -> StatusFacts:
-        """What holds when either of two ways led here."""
+        """Return the facts that hold where two control-flow paths join."""
         known = {e: self.known[e] | other.known[e] for e in self.known.keys() & other.known.keys()}
         shared = self.names.items() & other.names.items()
         made = {e: self.made[e] | other.made[e] for e in self.made.keys() & other.made.keys()}
         return StatusFacts(self.states, known, dict(shared), made, self.latest | other.latest)
 
     def assuming(self, condition: n.Node, truth: bool = True) -> StatusFacts:
-        """The facts where a condition has been found true (or false)."""
+        """Return the facts given that `condition` evaluated to `truth`."""
         if isinstance(condition, n.Unary) and condition.op == "!":
             return self.assuming(condition.operand, not truth)
         if isinstance(condition, n.Not):
@@ -103,13 +106,13 @@ class StatusFacts:
         return self
 
     def subject(self, node: n.Node) -> n.Node | None:
-        """The instance whose status an expression is."""
+        """Return the instance whose status `node` evaluates to, if any."""
         if isinstance(node, n.Name):
             return self.names.get(node.name)
         return _instance(node)
 
     def narrowed(self, instance: n.Node, texts: Sequence[str], among: bool = True) -> StatusFacts:
-        """The facts once the status is (or is not) among some texts."""
+        """Return the facts given that the status is in `texts` or, without `among`, is not."""
         before = self.known.get(instance, self.states)
         states = before & frozenset(texts) if among else before - frozenset(texts)
         known = {**self.known, instance: states}
@@ -117,7 +120,7 @@ class StatusFacts:
 
 
 def _parts(condition: n.Node) -> tuple[tuple[n.Node, ...], bool]:
-    """The parts of a conjunction (True) or of a disjunction (False)."""
+    """Return the operands of a conjunction (with True) or of a disjunction (with False)."""
     if isinstance(condition, n.Binary) and condition.op in ("&&", "||"):
         return (condition.left, condition.right), condition.op == "&&"
     if isinstance(condition, n.AllOf | n.AnyOf):
@@ -126,14 +129,14 @@ def _parts(condition: n.Node) -> tuple[tuple[n.Node, ...], bool]:
 
 
 def _instance(value: n.Node | None) -> n.Node | None:
-    """The `e` of `get_status(e)`, if naming it twice means the same instance."""
+    """Return the `e` of `get_status(e)`, if evaluating it twice gives the same instance."""
     if isinstance(value, n.Call) and value.name == "get_status" and len(value.args) == 1:
         return value.args[0] if _is_stable(value.args[0]) else None
     return None
 
 
 def _is_stable(node: n.Node) -> bool:
-    """Whether an expression keeps its value while its variables keep theirs."""
+    """Return whether an expression's value depends only on its variables."""
     if isinstance(node, n.Field):
         return _is_stable(node.target)
     return isinstance(node, n.Name | n.Int) or literal_string(node) is not None

@@ -1,7 +1,7 @@
-"""Explores the states of a small system, given as a function from a state to what may follow.
+"""Explicit-state exploration of a small system, defined by a successor function.
 
-States are hashable values, tuples as a rule. The search is breadth first, so a trace has the fewest
-steps. Only one number per state is kept besides the states: the one that it was found from.
+States are hashable values, usually tuples. The search is breadth-first, so traces are shortest.
+Only one integer is stored with each state: the number of its predecessor.
 """
 
 from __future__ import annotations
@@ -12,16 +12,19 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 S = TypeVar("S", bound=Hashable)
 
-Action = Any  # what a step is called; only compared, and shown in traces
+Action = Any  # A step's label, which is only compared and shown in traces.
 Successors = Callable[[S], Iterable[tuple[Action, S]]]
 Trace = list[tuple[Action, S]]
-Way = list[int]  # a trace as numbers: that of an initial state, then those of the steps taken
+Way = list[int]  # A trace as indexes: of the initial state, then of each step taken.
 
 
 class ReachabilityResult(NamedTuple, Generic[S]):
-    """What an exploration met. `broken` has, for each property that some state breaks, the first
-    such state as a trace: pairs of an action and the state after it, an initial one (action "")
-    first. `complete` is false when the search stopped at its limit: then nothing is proved."""
+    """The result of an exploration.
+
+    `broken` maps each violated property to the trace of its first violation: (action, next state)
+    pairs, starting with an initial state and the action "". If `complete` is False, the search hit
+    its limit and nothing is proved.
+    """
 
     states: int
     complete: bool
@@ -29,7 +32,7 @@ class ReachabilityResult(NamedTuple, Generic[S]):
 
     @property
     def limit_message(self) -> str:
-        """What to say of a search that was stopped; empty for a complete one."""
+        """The message for a search that hit its limit, or "" for a complete one."""
         return "" if self.complete else stopped_after(self.states)
 
 
@@ -38,8 +41,7 @@ def stopped_after(states: int) -> str:
 
 
 class SearchSummary(NamedTuple):
-    """What a search met: how many states, whether these are all, and the way to the first state
-    that breaks each property."""
+    """A search's state count, completeness, and first counterexample for each property."""
 
     states: int
     complete: bool
@@ -52,9 +54,9 @@ def explore(
     breaks: Callable[[S], Iterable[Hashable]] | None = None,
     limit: int = 1_000_000,
 ) -> ReachabilityResult[S]:
-    """Visits each state that `successors` lead to, at most `limit` of them.
+    """Visit the reachable states, stopping once there are more than `limit`.
 
-    `breaks` names the properties that a state breaks.
+    `breaks` returns the properties that a state violates.
     """
     starts = list(initial)
     found = search(starts, successors, breaks, limit)
@@ -68,12 +70,12 @@ def search(
     breaks: Callable[[S], Iterable[Hashable]] | None = None,
     limit: int = 1_000_000,
 ) -> SearchSummary:
-    """The same, with ways instead of traces."""
+    """Search like `explore`, but return each counterexample as a `Way` instead of a trace."""
     found = dict.fromkeys(initial, -1)
     queue = list(found)
     broken: dict[Hashable, int] = {}
     complete = True
-    for number, state in enumerate(queue):  # grows while it is walked
+    for number, state in enumerate(queue):  # The queue grows during iteration.
         if breaks is not None:
             for name in breaks(state):
                 broken.setdefault(name, number)
@@ -84,7 +86,7 @@ def search(
             found.setdefault(following, number)
             if len(found) > len(queue):
                 queue.append(following)
-    after: dict[int, list[S]] = {}  # many ways lead through the same states
+    after: dict[int, list[S]] = {}  # Cached, since counterexamples share many states.
     ways = {}
     for name, at in broken.items():
         way: Way = []
@@ -98,7 +100,7 @@ def search(
 
 
 def walk(initial: Iterable[S], successors: Successors[S], way: Way) -> Trace[S]:
-    """The trace of a way."""
+    """Expand a `Way` into its trace."""
     trace: Trace[S] = [("", list(dict.fromkeys(initial))[way[0]])]
     for number in way[1:]:
         trace.append(list(successors(trace[-1][1]))[number])
@@ -106,7 +108,7 @@ def walk(initial: Iterable[S], successors: Successors[S], way: Way) -> Trace[S]:
 
 
 def choices_of(initial: Iterable[S], successors: Successors[S], trace: Trace[S]) -> Way:
-    """The way that a trace takes."""
+    """Encode a trace as a `Way`."""
     way = [list(dict.fromkeys(initial)).index(trace[0][1])]
     for (_, before), step in pairwise(trace):
         way.append(list(successors(before)).index(step))
@@ -114,17 +116,20 @@ def choices_of(initial: Iterable[S], successors: Successors[S], trace: Trace[S])
 
 
 class Unfolded(NamedTuple, Generic[S]):
-    """All states of a system in the order in which they were found, the initial ones first, and per
-    state its steps: an action and the number of the state after it. Without `complete` the search
-    stopped at its limit, and the last states have no steps here."""
+    """The state graph of a system.
+
+    `states` is in discovery order, initial states first. `steps` lists each state's (action,
+    successor number) pairs. If `complete` is False, the search hit its limit and the last states
+    have no steps.
+    """
 
     states: list[S]
     steps: list[list[tuple[Action, int]]]
-    initial: int  # how many states are initial
+    initial: int  # the number of initial states
     complete: bool
 
     def trace(self, path: Iterable[int]) -> Trace[S]:
-        """A path of state numbers as a trace; of several steps between two states, the first."""
+        """Convert a path of state numbers to a trace, using the first of any parallel steps."""
         numbers = list(path)
         trace: Trace[S] = [("", self.states[numbers[0]])] if numbers else []
         for before, after in pairwise(numbers):
@@ -134,12 +139,12 @@ class Unfolded(NamedTuple, Generic[S]):
 
 
 def unfold(initial: Iterable[S], successors: Successors[S], limit: int = 1_000_000) -> Unfolded[S]:
-    """The graph of a system, for questions about its paths; at most about `limit` states."""
+    """Build a system's state graph for path queries, with at most about `limit` states."""
     found = {state: number for number, state in enumerate(dict.fromkeys(initial))}
     begun = len(found)
     queue = list(found)
     steps: list[list[tuple[Action, int]]] = []
-    for state in queue:  # grows while it is walked
+    for state in queue:  # The queue grows during iteration.
         if len(queue) > limit:
             break
         leaving = []

@@ -1,4 +1,4 @@
-"""Decides the temporal properties of one machine, each with the trace that shows it (§5.3)."""
+"""Checking of one machine's temporal properties, with counterexamples and witnesses."""
 
 from __future__ import annotations
 
@@ -24,8 +24,10 @@ ON_ALL_PATHS = "all paths eventually satisfy the predicate"
 
 
 def constraints(graph: Kripke, fair: tuple[tuple[Arrow, ...], ...]) -> list[FairnessConstraint]:
-    """The fairness constraints that speak of edges which the graph has, the loop of a `* -> x`
-    included. An arrow that nobody takes promises nothing."""
+    """Return the fairness constraints over the graph's edges, including `* -> x` self-loops.
+
+    A constraint whose transitions no handler takes is dropped.
+    """
     found = []
     names = graph.names
     for arrows in fair:
@@ -41,7 +43,7 @@ def constraints(graph: Kripke, fair: tuple[tuple[Arrow, ...], ...]) -> list[Fair
 
 
 class TemporalChecker:
-    """Decides what is demanded of one machine."""
+    """Checker of the temporal properties of one machine."""
 
     def __init__(
         self,
@@ -61,7 +63,7 @@ class TemporalChecker:
         self.diagnostics: list[Diagnostic] = []
 
     def verdicts(self) -> Iterator[PropertyVerdict]:
-        """`deadlock_free`, then the properties in the order of the manifest's keys."""
+        """Yield the verdict on `deadlock_free`, then the others in the manifest's key order."""
         demanded = TemporalProperty("deadlock_free") if self.demands.deadlock_free else None
         yield self.deadlock_free().on(demanded)
         decide = {
@@ -139,10 +141,10 @@ class TemporalChecker:
         return self.explainer.avoid(self.checker.states(goals), start)
 
     def _reaching(self, start: int, demand: TemporalProperty) -> Trace | None:
-        """A path of at least one step to the forbidden state."""
+        """Return a shortest path of at least one step to the forbidden state, if any."""
         goals = self.graph.named(demand.names[0])
         if start in goals and start in self.life.loops:
-            return Trace((start, start))  # at run time `* -> x` also leads from x to x
+            return Trace((start, start))  # At run time `* -> x` includes `x -> x`.
         found = [
             path
             for state in self.graph.successors[start]
@@ -175,10 +177,10 @@ class TemporalChecker:
             return PropertyVerdict(text, False, "no path shows it")
         return self.refuted(text, "violated", self.explainer.counter_example(formula))
 
-    # --- what they share -------------------------------------------------------------------------
+    # --- Shared helpers ---------------------------------------------------------------------------
 
     def reached(self, name: str) -> list[int]:
-        """The numbers of a state, if instances come to it."""
+        """Return the numbers of the reachable states called `name`."""
         return [state for state in self.graph.named(name) if self.graph.reachable[state]]
 
     def path_to(self, name: str) -> Trace:

@@ -1,13 +1,14 @@
-"""Whether handlers end by their structure alone (§5.6).
+"""Structural termination checking of handlers.
 
-A loop over a finite value ends. Handlers that call each other in a circle end when, at each call,
-some argument decreases: arguments are compared position by position, lexicographically, and only
-`param - k` with a positive literal k counts as smaller. A circle that nothing can leave is refused
-even then, and so is one that goes through a guard, an effect or an invariant, which have no
-arguments. What lies below a lower bound nobody checks: there the recursion limit ends the run.
+A loop over a finite value terminates. Mutually recursive handlers terminate if the arguments
+decrease lexicographically on every call, where only `param - k` with a positive literal k counts as
+smaller. A cycle without a base case is rejected even then. So is a cycle through a guard, effect or
+invariant, which has no arguments. Lower bounds are not checked; a run that misses its base case
+ends at the recursion limit.
 
-A lambda knows only what was there before it. So it cannot call itself, unless it is given to itself
-as in `let f = g => { g(g) }  f(f)`: one that hands functions on to what it was given is refused.
+A lambda sees only what was defined before it, so it can call itself only if it is passed to itself,
+as in `let f = g => { g(g) }  f(f)`. A lambda that passes a function to its own parameter is
+therefore rejected.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ UNSURE = "which may not terminate"
 
 
 class TerminationChecker:
-    """Judges the cells of one program, on one graph of calls."""
+    """Termination checker for the cells of one program, which share a call graph."""
 
     def __init__(self, program: Program) -> None:
         self.program = program
@@ -46,7 +47,7 @@ class TerminationChecker:
 
     @cached_property
     def recursive(self) -> set[int]:
-        """The pieces that call themselves, alone or in a circle, without a proof that this ends."""
+        """The directly or mutually recursive bodies that have no termination proof."""
         unproven: set[int] = set()
         for circle in _cycles(self.graph):
             if not _decreases(self.graph.pieces, circle):
@@ -55,12 +56,12 @@ class TerminationChecker:
 
     @cached_property
     def _loops(self) -> list[list[str]]:
-        """For each piece, why it may not end by itself."""
+        """For each body, the reasons why its own code may not terminate."""
         written = resolve(self.program).written
         return [list(_loops(written(piece.root))) for piece in self.graph.pieces]
 
     def checks(self, cell: n.Cell) -> Iterator[CheckResult]:
-        """One line for all handlers of a cell, or one per reason to doubt."""
+        """Yield one pass for all handlers of a cell, or one warning per possible problem."""
         handlers = handler_bodies(cell)
         doubts = [
             f"handler `{piece.name}`: {reason}"
@@ -70,14 +71,14 @@ class TerminationChecker:
         ]
         doubts = doubts or list(self._inconclusive_callees(cell))
         if doubts:
-            for doubt in doubts:  # lists are finite, wherever they come from
+            for doubt in doubts:  # `for` is only an advisory, since every list is finite.
                 yield (advisory if doubt.endswith(FOR) else warned)(doubt)
         elif handlers:
             text = f"termination: all {len(handlers)} handlers structurally terminate"
             yield passed(text, CheckSubject("every handler ends"))
 
     def _inconclusive_callees(self, cell: n.Cell) -> Iterator[str]:
-        """Which pieces of a cell call something doubtful that another cell has."""
+        """Report the cell's bodies that call a possibly non-terminating body of another cell."""
         pieces = self.graph.pieces
         for at, piece in enumerate(pieces):
             if piece.cell is cell:
@@ -90,7 +91,7 @@ class TerminationChecker:
 
 
 def _cycles(graph: CallGraph) -> Iterator[list[CallEdge]]:
-    """The calls inside of each circle of pieces."""
+    """Yield the calls within each recursive component of the call graph."""
     size = len(graph.pieces)
     if not size:
         return
@@ -122,7 +123,7 @@ def _loops(nodes: Sequence[n.Node]) -> Iterator[str]:
 
 
 def _passes_functions(nodes: Sequence[n.Node]) -> bool:
-    """Whether a lambda calls a function that it was given with one among the arguments."""
+    """Return whether a lambda calls a function parameter with a function as an argument."""
     lambdas = [node for node in nodes if isinstance(node, n.Lambda)]
     if not lambdas:
         return False
@@ -141,7 +142,7 @@ def _passes_functions(nodes: Sequence[n.Node]) -> bool:
 
 
 def _decreases(pieces: Sequence[Body], circle: list[CallEdge]) -> bool:
-    """Whether the calls of a circle decrease lexicographically, and something can leave it."""
+    """Return whether a cycle has a base case and its arguments decrease lexicographically."""
     callers = {call.caller for call in circle}
     if not any(_has_base_case(pieces[at]) for at in callers):
         return False
@@ -161,8 +162,9 @@ def _decreases(pieces: Sequence[Body], circle: list[CallEdge]) -> bool:
 
 
 def _step(call: CallEdge, position: int, params: list[str]) -> int:
-    """-1 when the argument is the caller's parameter minus a literal, 0 when it is the parameter,
-    1 for all else."""
+    """Return -1 if the argument is the parameter minus a positive literal, 0 if it is the parameter
+    itself, or else 1.
+    """
     if position >= len(call.args) or not params[position]:
         return 1
     arg, name = call.args[position], params[position]
@@ -175,7 +177,7 @@ def _step(call: CallEdge, position: int, params: list[str]) -> int:
 
 
 def _unchanged_params(piece: Body) -> list[str]:
-    """The parameters by position; an empty text for one that the piece binds anew."""
+    """Return the parameter names by position, with "" for each one that the body rebinds."""
     bound: set[str] = set()
     for node in walk(piece.root):
         if isinstance(node, n.Let | n.Assign | n.For | n.Binding):
@@ -188,7 +190,7 @@ def _unchanged_params(piece: Body) -> list[str]:
 
 
 def _has_base_case(piece: Body) -> bool:
-    """Whether something in a piece is conditional, so that a call need not happen."""
+    """Return whether a body has conditional code, so that a recursive call may be skipped."""
     for node in walk(piece.root):
         if isinstance(node, n.If | n.IfExpr | n.Match | n.Require | n.Ensure | n.For | n.Lambda):
             return True

@@ -1,4 +1,4 @@
-"""The report as text, to the letter of §5.1. `somac.verify.json_report` has it for machines."""
+"""The report as text, in its fixed format. `json_report` is the machine-readable form."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from .report import PropertyVerdict, ReportBlock, TemporalResults, VerifyReport,
 
 MARKS = {"pass": ("✓", "32"), "warning": ("⚠", "33"), "fail": ("✗", "31")}
 PER_CELL = "verification is per-cell. Cross-cell signal composition is not yet verified."
-STEPS_MAX = 100  # steps of one trace that are explained
+STEPS_MAX = 100  # Maximum number of steps explained per trace.
 
 
 def text_report(report: VerifyReport, colour: bool = False) -> str:
-    """What goes to stdout; empty when there is nothing to report."""
+    """Return the report for stdout, or "" if there is nothing to report."""
     lines = [line for block in report.blocks for line in _block(block, colour)]
     if report.blocks:
         count = count_statuses(report)
@@ -26,7 +26,7 @@ def text_report(report: VerifyReport, colour: bool = False) -> str:
 
 
 def count_statuses(report: VerifyReport) -> dict[str, int]:
-    """How many structural lines passed, warn and failed."""
+    """Return the number of structural checks with each status."""
     count = dict.fromkeys(MARKS, 0)
     for check in report.checks:
         count[check.status] += 1
@@ -62,7 +62,7 @@ def _temporal(machine: TemporalResults, colour: bool) -> Iterator[str]:
 
 
 def step_lines(report: VerifyReport) -> list[str]:
-    """Who takes each step of each counter-example and witness, for stderr."""
+    """Return stderr lines naming the handler of each counterexample and witness step."""
     lines = []
     for machine in report.temporal:
         for verdict in machine.verdicts:
@@ -81,15 +81,14 @@ def _steps(verdict: PropertyVerdict) -> Iterator[str]:
 
 
 def headlines(report: VerifyReport) -> list[str]:
-    """What people must not miss among all that follows, for stderr before the report."""
+    """Return the most important warnings, which go to stderr before the report."""
     return [
         f"{MARKS['warning'][0]} {found.headline}" for found in report.survivals if found.headline
     ]
 
 
 def replica_lines(report: VerifyReport) -> list[str]:
-    """What becomes of each lifecycle on its replicas, for stderr: the report on stdout is as §5.1
-    has it."""
+    """Return the replica results. They go to stderr, because the format of stdout is fixed."""
     lines = []
     for machine in report.survivals:
         lines.append(machine.title)
@@ -100,8 +99,7 @@ def replica_lines(report: VerifyReport) -> list[str]:
 
 
 def note_lines(report: VerifyReport) -> list[str]:
-    """What the lines on stdout do not say, for stderr: what is true of the cells, and which
-    machines are judged as they are drawn."""
+    """Return stderr notes about the cells, and about machines checked only as declared."""
     drawn = [
         f"state machine '{found.machine}' is judged as it is drawn: {found.drawn}"
         for found in report.temporal
@@ -111,7 +109,7 @@ def note_lines(report: VerifyReport) -> list[str]:
 
 
 def summary_lines(report: VerifyReport) -> list[str]:
-    """The lines of stderr behind the report."""
+    """Return the summary that goes to stderr after the report."""
     lines = []
     if report.user_properties:
         lines.append(f"soma.toml: {report.user_properties} user-defined properties loaded")
@@ -130,7 +128,8 @@ def summary_lines(report: VerifyReport) -> list[str]:
         lines.append(f"note: {PER_CELL}")
     failed += broken
     everything = count_statuses(report)["fail"] + failed
-    if everything > failed or (failed and report.cells > 1):  # else the last line has said it
+    # Otherwise the previous line already gives the total.
+    if everything > failed or (failed and report.cells > 1):
         several = "s" if everything > 1 else ""
         lines.append(f"{everything} failure{several} in all, properties included")
     return lines

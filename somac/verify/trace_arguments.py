@@ -1,8 +1,8 @@
-"""What to call a handler with, so that it takes one step of a trace (`verify --emit-tests`).
+"""Inference of arguments that make a handler take a trace step (`verify --emit-tests`).
 
-A handler tells by its text which parameter becomes the id of the instance that it moves. For the
-others there are values of their types, those near the literals of the handler among them: one of
-these may lead into the branch that is wanted. Whether it does, the running program says.
+The handler's source shows which parameter becomes the id of the instance. The other parameters get
+values of their types, including those near the handler's literals, one of which may select the
+desired branch. Running the program shows whether it does.
 """
 
 from __future__ import annotations
@@ -16,19 +16,18 @@ from ..frontend.lazy_dataclass import Frozen
 from ..resolve.call_syntax import literal_string
 from .transition_calls import TransitionCall
 
-VALUES_MAX = 8  # to try for one parameter
-_THROUGH = frozenset({"to_string", "to_int", "trim"})  # calls that hand their argument on
+VALUES_MAX = 8  # Maximum number of values to try per parameter.
+_THROUGH = frozenset({"to_string", "to_int", "trim"})  # Calls that pass an id through.
 
 
 class EntityPlaceholder(Frozen):
-    """Stands for the id of the entity that a trace is about."""
+    """A placeholder for the id of the entity in a trace."""
 
-    number: bool = False  # as an Int; an id of the machine is its text
+    number: bool = False  # pass it as an Int, whose string form is the machine's id
 
 
 class CandidateCall(Frozen):
-    """A handler and, per parameter, the values to try. `entity` is the id that it moves if that is
-    fixed by its text."""
+    """A handler with candidate values for each parameter. `entity` is its hard-coded id, if any."""
 
     handler: str
     values: tuple[tuple[object, ...], ...]
@@ -36,14 +35,16 @@ class CandidateCall(Frozen):
 
     @property
     def text(self) -> str:
-        """As Python source: `("close", [[ENTITY], [True, False]])`."""
+        """The call as Python source, such as `("close", [[ENTITY], [True, False]])`."""
         lists = ", ".join(f"[{', '.join(map(python, values))}]" for values in self.values)
         return f"({python(self.handler)}, [{lists}])"
 
 
 def candidate_call(name: str, move: TransitionCall, target: str) -> CandidateCall | None:
-    """How to make a handler do a move to a target; None if its text does not tell which instance
-    it moves, or if it is no handler."""
+    """Return the arguments to try so that a handler takes `move` to `target`.
+
+    Return None if the body is not a handler or the instance cannot be inferred from its source.
+    """
     handler = move.body.handler
     if handler is None:
         return None
@@ -66,7 +67,7 @@ def candidate_call(name: str, move: TransitionCall, target: str) -> CandidateCal
 
 
 def _origin(node: n.Node, handler: n.Handler, depth: int = 4) -> tuple[str, str | None] | None:
-    """The parameter that an id comes from, and its field if it is one."""
+    """Return the parameter that an id comes from, and the field of it, if any."""
     if isinstance(node, n.Name):
         if any(param.name == node.name for param in handler.params):
             return node.name, None
@@ -87,7 +88,7 @@ def _origin(node: n.Node, handler: n.Handler, depth: int = 4) -> tuple[str, str 
 
 
 def _key(node: n.Node) -> tuple[n.Node, str] | None:
-    """The target and the name of `x.name` or `x.get("name")`."""
+    """Return the target and the name of `x.name` or `x.get("name")`."""
     if isinstance(node, n.Field):
         return node.target, node.name
     if isinstance(node, n.Method) and node.name == "get" and node.args:
@@ -97,7 +98,7 @@ def _key(node: n.Node) -> tuple[n.Node, str] | None:
 
 
 def _with_entity(param: n.Param, key: str | None, handler: n.Handler) -> Iterator[object]:
-    """The entity as an argument: alone, or in the field of a map."""
+    """Yield arguments that carry the entity's id, directly or in the map field `key`."""
     if key is None:
         yield EntityPlaceholder(param.type.name == "Int")
         return
@@ -106,7 +107,7 @@ def _with_entity(param: n.Param, key: str | None, handler: n.Handler) -> Iterato
 
 
 def _values(param: n.Param, handler: n.Handler) -> Iterator[object]:
-    """Values of a parameter's type, the most ordinary one first."""
+    """Yield values of the parameter's type, the most typical first."""
     below = list(walk(handler.body))
     match param.type.name:
         case "Int":
@@ -134,7 +135,7 @@ def _values(param: n.Param, handler: n.Handler) -> Iterator[object]:
 
 
 def _compared_strings(node: n.Node) -> Iterator[str]:
-    """The literal texts that a node compares something with."""
+    """Yield the string literals that `node` compares a value with."""
     sides: tuple[n.Node, ...] = ()
     if isinstance(node, n.Binary) and node.op in ("==", "!="):
         sides = (node.left, node.right)
@@ -150,7 +151,7 @@ def _compared_strings(node: n.Node) -> Iterator[str]:
 
 
 def _records(param: n.Param, handler: n.Handler) -> Iterator[dict[str, object]]:
-    """Maps with the fields that the handler reads of a parameter."""
+    """Yield maps with the fields that the handler reads from `param`."""
     keys = [key for node in walk(handler.body) if (key := _key(node)) is not None]
     names = [k for target, k in keys if isinstance(target, n.Name) and target.name == param.name]
     for value in (1, "x", 1.0, True) if names else (1,):
@@ -158,11 +159,11 @@ def _records(param: n.Param, handler: n.Handler) -> Iterator[dict[str, object]]:
 
 
 def python(value: object) -> str:
-    """A value as Python source."""
+    """Return a value as Python source."""
     if isinstance(value, EntityPlaceholder):
         return "int(ENTITY)" if value.number else "ENTITY"
     if isinstance(value, str):
-        return json.dumps(value)  # JSON's escapes are Python's
+        return json.dumps(value)  # JSON escapes are valid in Python.
     if isinstance(value, list):
         return f"[{', '.join(map(python, value))}]"
     if isinstance(value, dict):

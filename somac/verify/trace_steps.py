@@ -12,8 +12,11 @@ from .transition_calls import TransitionCall
 
 
 class TraceStep(Frozen):
-    """One edge of a trace: who takes it, and where that is written (None: nobody does). `moves`
-    are the calls of `transition` in the takers, under their names."""
+    """One edge of a trace and the handlers that take it (`takers`).
+
+    `place` is the location of the first such call or, without one, of the declared transition.
+    `moves` pairs each taker's name with its `transition` call.
+    """
 
     source: str
     target: str
@@ -23,21 +26,20 @@ class TraceStep(Frozen):
 
     @property
     def told(self) -> str:
-        """The step in words: who takes it, and where."""
+        """A description of the step, with its handlers and location."""
         who = ", ".join(f"`{name}`" for name in self.takers) or "no handler"
         return f"{self.source} → {self.target}: {who}{self.where}"
 
     @property
     def where(self) -> str:
-        """The place in brackets, behind a space; empty without one."""
+        """The location as " (path:line)", or "" if there is none."""
         if self.place is None or not self.place.source.path:
             return ""
         return f" ({self.place.source.path}:{self.place.line})"
 
 
 def edges_taken(move: TransitionCall, life: MachineGraph) -> list[tuple[int, int]]:
-    """The edges that a move can take, as far as the body tells. One without a known target may
-    take any."""
+    """Return the edges that a `transition` call can take. A computed target can take any."""
     graph = life.graph
     if move.target is None:
         return [(edge.source, edge.target) for edge in life.edges]
@@ -53,8 +55,7 @@ def edges_taken(move: TransitionCall, life: MachineGraph) -> list[tuple[int, int
 
 
 class StepResolver:
-    """Who takes the steps of traces: the handlers, and where the first of them does it. Traces of
-    one machine have most of their steps in common."""
+    """A cached lookup of the handlers that take each edge, as traces share most of their steps."""
 
     def __init__(self, driver: MachineOwner, life: MachineGraph) -> None:
         self._life = life
@@ -68,7 +69,7 @@ class StepResolver:
                     self._by_edge.setdefault(edge, []).append((name, move))
 
     def of(self, edges: Iterable[tuple[str, str]]) -> tuple[TraceStep, ...]:
-        """The steps from these states to those."""
+        """Return the step for each (source, target) pair of state names."""
         return tuple([self._steps.get(edge) or self._step(*edge) for edge in edges])
 
     def _step(self, source: str, target: str) -> TraceStep:

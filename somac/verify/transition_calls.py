@@ -1,4 +1,4 @@
-"""Every `transition` that a body can call: its target, and under which conditions (§5.4)."""
+"""Collection of the `transition` calls in a body, with their targets and path conditions."""
 
 from __future__ import annotations
 
@@ -17,16 +17,18 @@ from . import report_format
 from .constant_propagation import NOTHING
 from .state_guards import StatusFacts
 
-THE_ARROW = -1  # the number of the transition whose effect a body is
+THE_ARROW = -1  # The call number of the transition whose effect is being analyzed.
 
 
 class TransitionCall(NamedTuple):
-    """One call of `transition`. `target` is None when it is computed; `sources` are the states that
-    the instance can have there, None when the body does not say. `instance` and `written` are its
-    arguments.
+    """One call of `transition`.
 
-    `number` counts the calls of the body. A call that `follows` others moves an instance on that
-    one of them has just brought where it is; those that are `last` in some runs leave it there."""
+    `target` is None if it is computed. `sources` are the instance's possible states at the call, or
+    None if unknown. `instance` and `written` are the call's arguments.
+
+    `number` is the call's index in the body. `follows` holds the calls that may have just put the
+    instance in its current state. `last` holds those of them that, in some runs, nothing follows.
+    """
 
     body: Body
     target: str | None
@@ -42,7 +44,7 @@ class TransitionCall(NamedTuple):
 
     @property
     def shown(self) -> str:
-        """The target with its conditions, as the report lists it."""
+        """The target with its path condition, as the report lists it."""
         return f"{self.target} [{self.path}]" if self.path else str(self.target)
 
 
@@ -55,12 +57,12 @@ def transition_calls(
     entered: str = "",
     found: str = "",
 ) -> list[TransitionCall]:
-    """The moves of a body in source order.
+    """Return the `transition` calls of a body in source order.
 
-    `states` are those of the machine that `get_status` asks; `effects_move` says that a transition
-    may cause another one; `constants` are the parameters whose values are known (`constants`). The
-    effect of an arrow runs when its instance has just `entered` a state: moves from there follow
-    `THE_ARROW`. An `after` of a state has `found` its instance there.
+    `states` are the values that `get_status` can return. `effects_move` means that one transition
+    may cause another. `constants` holds the known parameter values (see `constant_propagation`).
+    For an effect, `entered` is the state just entered, and calls from there follow `THE_ARROW`. For
+    a state timeout, `found` is the instance's state.
     """
     facts = StatusFacts.none(states)
     if found:
@@ -77,7 +79,7 @@ def transition_calls(
 
 
 class _TransitionCollector:
-    """Walks a body in the order of evaluation. Statements return whether they surely leave."""
+    """A visitor in evaluation order. Statement methods return whether they always exit."""
 
     def __init__(
         self,
@@ -94,8 +96,8 @@ class _TransitionCollector:
         self.effects_move = effects_move
         self.path: list[str] = []
         self.moves: list[TransitionCall] = []
-        self.calls = 0  # of `transition`
-        self.last: frozenset[int] = frozenset()  # moves that nothing follows when the run turns off
+        self.calls = 0  # `transition` calls so far
+        self.last: frozenset[int] = frozenset()  # calls with no follower at an early exit
         self.statement_span = body.root.span
 
     def block(self, block: n.Block) -> bool:
@@ -104,7 +106,7 @@ class _TransitionCollector:
             self.statement_span = statement.span
             left = self.statement(statement) or left
         for statement in block.statements:
-            if isinstance(statement, n.Let):  # the name means something else outside
+            if isinstance(statement, n.Let):  # The binding ends with the block.
                 self.facts = self.facts.bound(statement.name, None)
         return left
 
@@ -139,7 +141,9 @@ class _TransitionCollector:
         return leaves
 
     def each(self, node: n.Each) -> None:
-        """Transactions of their own: others see what there was before each, and may move it on."""
+        """Visit an `each`, whose steps are separate transactions that others may interleave
+        with.
+        """
         self.visit(node.iterable)
         self.commit()
         self.repeat(f"(in each {node.size})", node.loop.body)
@@ -147,7 +151,7 @@ class _TransitionCollector:
         self.block(node.following)
 
     def commit(self) -> None:
-        """Ends a transaction: what it has moved stays where it is, for others to see."""
+        """End a transaction, which makes its transitions visible and discards all facts."""
         self.last |= self.facts.latest
         self.facts = StatusFacts.none(self.facts.states)
 
@@ -175,7 +179,7 @@ class _TransitionCollector:
         return self.block(node) if isinstance(node, n.Block) else self.branch(node)
 
     def visit_under(self, condition: str, facts: StatusFacts, work: Callable[[], bool]) -> bool:
-        """Does some work below one more condition."""
+        """Run `work` with `facts` and one more path condition."""
         self.path.append(condition)
         self.facts = facts
         left = work()
@@ -183,8 +187,7 @@ class _TransitionCollector:
         return left
 
     def repeat(self, text: str, body: n.Block, condition: n.Node | None = None) -> None:
-        """A body that runs any number of times: what was known before its first run is not known
-        before the others."""
+        """Visit a loop body, discarding the facts that hold only before its first iteration."""
         before = self.facts
         start = self.facts.empty()
         self.facts = start
@@ -194,7 +197,7 @@ class _TransitionCollector:
         self.visit_under(text, start, lambda: self.block(body))
         self.facts = self.facts.merged_with(before)
 
-    # --- expressions -----------------------------------------------------------------------------
+    # --- Expressions ------------------------------------------------------------------------------
 
     def visit_all(self, nodes: Iterable[n.Node]) -> None:
         for node in nodes:
@@ -215,7 +218,7 @@ class _TransitionCollector:
         elif isinstance(node, n.Pipe):
             self.pipe(node)
         elif not self.resolution.scopes(self.body).runs(node):
-            return  # a hole that stays text
+            return  # An interpolation that stays literal text.
         elif isinstance(node, n.Binary) and node.op in ("&&", "||", "??"):
             self.visit(node.left)
             before = self.facts
@@ -226,11 +229,11 @@ class _TransitionCollector:
             self.facts = before if self.facts is assumed else self.facts.merged_with(before)
         else:
             self.visit_all(children(node))
-            if isinstance(node, n.Propagate):  # `e?` may leave here
+            if isinstance(node, n.Propagate):  # `e?` may exit here.
                 self.last |= self.facts.latest
 
     def apart(self, node: n.Lambda | n.Try) -> None:
-        """What runs later, or runs in part: it knows nothing of here, and here nothing of it."""
+        """Visit code that runs later or only in part, and discard the facts afterwards."""
         before = self.facts
         if isinstance(node, n.Lambda):
             self.facts = self.facts.empty()
@@ -272,12 +275,12 @@ class _TransitionCollector:
             )
         if len(names) != 1 or self.effects_move:
             self.facts = self.facts.moved(instance, None, self.calls)
-        elif names[0] in self.facts.states:  # else it moves another machine's instance
+        elif names[0] in self.facts.states:  # Otherwise it belongs to another machine.
             self.facts = self.facts.moved(instance, names[0], self.calls)
         self.calls += 1
 
     def targets(self, target: n.Node) -> list[str]:
-        """The states that a target can be; none when it is computed."""
+        """Return the possible states of a target, or [] if it is computed."""
         if isinstance(target, n.Name) and target.name in self.constants:
             return sorted(self.constants[target.name])
         state = self.resolution.state(self.body, target)
@@ -315,7 +318,7 @@ class _TransitionCollector:
 
 
 def _matched_strings(arm: n.Arm) -> list[str] | None:
-    """The literal texts that an arm matches; None when it matches something else, too."""
+    """Return the string literals that an arm matches, or None if it also matches other values."""
     found = []
     for pattern in arm.patterns:
         if not isinstance(pattern, n.LiteralPattern) or not isinstance(pattern.value, n.Str):
@@ -325,7 +328,7 @@ def _matched_strings(arm: n.Arm) -> list[str] | None:
 
 
 def _bound_names(arm: n.Arm) -> list[str]:
-    """The variables that the patterns of an arm bind."""
+    """Return the variables that an arm's patterns bind."""
     nodes = [node for pattern in arm.patterns for node in walk(pattern)]
     names = [node.name for node in nodes if isinstance(node, n.Binding)]
     return names + [node.rest for node in nodes if isinstance(node, n.PrefixPattern)]

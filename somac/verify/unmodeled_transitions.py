@@ -1,7 +1,7 @@
-"""What can break a property that holds on the graph: steps that no graph of a lifecycle has.
+"""State changes outside the graph that can violate a property that holds on it.
 
-A restart forgets the states of a program that stores nothing, and a guard that moves instances does
-so between the look at the state and the write. Such a property is not refuted, and not proved.
+A restart loses the states of a program with no persistent memory. A guard that calls `transition`
+changes a state between its check and its write. An affected property is inconclusive.
 """
 
 from __future__ import annotations
@@ -18,22 +18,21 @@ from .machine_owner import MachineOwner
 from .model_checker import CtlChecker
 from .properties import TemporalProperty
 
-WITNESSED = ("EF", "EG", "EX", "EU")  # formulas that one path shows, with which nothing interferes
+WITNESSED = ("EF", "EG", "EX", "EU")  # One path proves these, so nothing can interfere.
 RESTART = "holds until the process ends: a restart forgets all states"
 
 
 class Interference(Frozen):
-    """What interferes with a machine: whether a restart forgets its states, and the guards that may
-    move instances."""
+    """The interference with a machine: state loss on restart, and guards that may transition."""
 
     machine: n.Machine
     forgotten: bool = False
     guards: tuple[str, ...] = ()
 
     def of(self, demand: TemporalProperty, checker: CtlChecker) -> str:
-        """Why a property that holds on the graph of a checker is no proof; empty if it is one."""
+        """Return why a property that holds on the checker's graph is inconclusive, or ""."""
         if demand.kind in ("never", "always") or demand.to_formula.op in WITNESSED:
-            return ""  # neither a restart nor a guard leads to new states
+            return ""  # Neither a restart nor a guard makes new states reachable.
         if self.guards:
             return f"not proved: the guard of {self.guards[0]} may move an instance itself"
         if self.forgotten and not _survives_a_restart(demand, checker):
@@ -41,7 +40,7 @@ class Interference(Frozen):
         return ""
 
     def remark(self) -> Diagnostic:
-        """What to tell once when a restart is what breaks a property."""
+        """Return the warning to show once if a restart can violate a property."""
         return Diagnostic(
             "W283",
             Severity.WARNING,
@@ -52,7 +51,7 @@ class Interference(Frozen):
 
 
 def interference_of(driver: MachineOwner, machine: n.Machine) -> Interference:
-    """What interferes with a machine of a program."""
+    """Return the interference with one machine of a program."""
     forgotten = any(found is machine for _, found in volatile_machines(driver.program))
     return Interference(machine, forgotten, tuple(_transitioning_guards(driver, machine)))
 
@@ -64,9 +63,10 @@ def _transitioning_guards(driver: MachineOwner, machine: n.Machine) -> Iterator[
 
 
 def _survives_a_restart(demand: TemporalProperty, checker: CtlChecker) -> bool:
-    """Whether a property still holds when instances may find themselves in the initial state, once.
+    """Return whether a property still holds if one restart may reset to the initial state.
 
-    The graph is there twice: before the restart, from where it can happen in any state, and after.
+    The graph is doubled. Every state of the first copy has an edge to the second copy's initial
+    state.
     """
     graph = checker.graph
     size = len(graph)

@@ -1,8 +1,8 @@
-"""Why a formula holds or fails: a path that a person can follow, edge by edge.
+"""Construction of counterexamples and witnesses for CTL formulas.
 
-A counter-example to "all paths …" and a witness of "some path …" are the same thing: a path, or a
-lasso, which is a path and the cycle that it ends in. Paths are shortest where a state is to be
-reached; where one is to be avoided for ever, the walk takes the first edge that still allows it.
+A counterexample to a universal formula and a witness of an existential one are the same thing: a
+path, or a lasso (a path that ends in a cycle). A path that must reach a state is a shortest one. A
+path that must avoid a state forever takes the first edge that still allows that.
 """
 
 from __future__ import annotations
@@ -17,41 +17,43 @@ from .model_checker import CtlChecker, complement, intersect_states
 
 
 class Trace(NamedTuple):
-    """States in order. With `loop`, an edge leads from the last state back to `states[loop]`."""
+    """A sequence of states. With `loop`, an edge leads from the last back to `states[loop]`."""
 
     states: tuple[int, ...]
     loop: int | None = None
 
     def edges(self) -> Iterator[tuple[int, int]]:
-        """The edges that the trace walks, the closing one of a lasso included."""
+        """Yield the trace's edges, including the one that closes a lasso."""
         yield from zip(self.states, self.states[1:], strict=False)
         if self.loop is not None:
             yield self.states[-1], self.states[self.loop]
 
     def after(self, path: list[int]) -> Trace:
-        """This trace behind a path that ends where this one begins."""
+        """Return this trace prefixed with `path`, which must end where the trace begins."""
         before = len(path) - 1
         loop = None if self.loop is None else self.loop + before
         return Trace((*path[:-1], *self.states), loop)
 
 
 class TraceFinder:
-    """Finds traces for the formulas of a checker."""
+    """Finder of counterexamples and witnesses for one checker."""
 
     def __init__(self, checker: CtlChecker) -> None:
         self.checker = checker
         self.graph = checker.graph
 
     def counter_example(self, formula: Formula) -> Trace:
-        """Why a formula fails in the initial state."""
+        """Return a trace that shows why `formula` fails in the initial state."""
         return self.explain(negation(formula), self.graph.initial)
 
     def witness(self, formula: Formula) -> Trace:
-        """Why a formula holds in the initial state."""
+        """Return a trace that shows why `formula` holds in the initial state."""
         return self.explain(formula, self.graph.initial)
 
     def explain(self, formula: Formula, start: int) -> Trace:
-        """A trace from a state in which the formula holds that shows as much as one path can."""
+        """Return a trace that shows as much of `formula` as one path can. It must hold in
+        `start`.
+        """
         path = [start]
         pending = formula
         while True:
@@ -77,8 +79,7 @@ class TraceFinder:
         return path + found[1:], args[-1]
 
     def _choose(self, formula: Formula, state: int) -> Formula:
-        """The part of a formula with the most to show: of `&` what speaks of paths, of `|` what
-        holds."""
+        """Return the operand that a trace shows best. An operand of `|` must hold in `state`."""
         while formula.op in ("&", "|"):
             parts = [_positive(arg) for arg in formula.args]
             if formula.op == "|":
@@ -87,7 +88,7 @@ class TraceFinder:
         return formula
 
     def avoid(self, avoided: States, start: int) -> Trace:
-        """A maximal fair path that never meets the avoided states, from where there is one."""
+        """Return a maximal fair path from `start` that avoids `avoided`. One must exist."""
         inside = complement(avoided)
         if self.checker.fair:
             return self._avoid_fairly(inside, start)
@@ -123,7 +124,7 @@ class TraceFinder:
 
 
 def _weight(formula: Formula) -> int:
-    """How much a trace can show of a formula: lassos most, then paths, then states."""
+    """Rank how much a trace can show of a formula: lassos, then paths, then single states."""
     if formula.op in ("&", "|"):
         return max(_weight(_positive(arg)) for arg in formula.args)
     return {"EG": 3, "EU": 2, "EF": 2, "EX": 2}.get(formula.op, 0)
@@ -133,7 +134,7 @@ _DUAL = {"EX": "AX", "EF": "AG", "EG": "AF", "AX": "EX", "AF": "EG", "AG": "EF"}
 
 
 def _positive(formula: Formula) -> Formula:
-    """The same formula with its outermost negation pushed inwards, and without `->` on top."""
+    """Return an equivalent formula with a top-level `!` pushed inwards or `->` expanded."""
     if formula.op == "->":
         return Formula("|", (negation(formula.args[0]), formula.args[1]))
     if formula.op != "!":
@@ -152,11 +153,11 @@ def _positive(formula: Formula) -> Formula:
         left, right = negation(args[0]), negation(args[1])
         escape = Formula("EU", (right, Formula("&", (left, right))))
         return Formula("|", (escape, Formula("EG", (right,))))
-    return formula  # of a state, or of all paths: there is nothing to walk
+    return formula  # A state formula or a universal one has no trace.
 
 
 def format_trace(trace: Trace, names: Sequence[str]) -> list[str]:
-    """The elements of a trace as they are printed: `a`, `b`, `a`, `... cycle back to 'a'`."""
+    """Return a trace's elements as printed: `a`, `b`, `a`, `... cycle back to 'a'`."""
     elements = [names[state] for state in trace.states]
     if trace.loop is not None:
         start = names[trace.states[trace.loop]]
