@@ -251,9 +251,7 @@ class _LineBreaker:
         return loosest[1:] if self._is_new_line_minus(first, loosest[0]) else loosest
 
     def _is_new_line_minus(self, first: int, operator: int) -> bool:
-        """Return whether this `-` follows a call, so that on a new line it would start a
-        statement.
-        """
+        """Return whether this `-` follows a call, and would start a statement on a new line."""
         called = first in self.marks.statements and self.spacing.opens_arguments(first + 1)
         return called and self.words[operator] == "-" and self.partner[first + 1] == operator - 1
 

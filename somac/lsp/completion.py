@@ -115,9 +115,7 @@ def _symbols(symbol_index: SymbolIndex, *kinds: SymbolKind) -> list[CompletionCa
 def _members(
     program: Program | None, symbol_index: SymbolIndex, cell: str, name: str
 ) -> list[CompletionCandidate]:
-    """Return a slot's operations, else the fields of the variable's record type or of all
-    records.
-    """
+    """Return a slot's operations, or else the fields of the declared record type or of all."""
     if name not in _variables(cell) and symbol_index.named(name, [SymbolKind.SLOT]):
         operations = {operation.name: operation for operation in OPERATIONS.values()}
         return [

@@ -24,9 +24,8 @@ ADDRESSES = frozenset(_ADDRESSES.split())
 LOADING_ELEMENTS = frozenset({"base", "embed", "link", "object", "script"})
 SETTING_ELEMENTS = frozenset({"animate", "set"})  # SVG elements that set other attributes.
 CODE_ATTRIBUTES = re.compile(r"on|(?:data-)?hx-on|x-|v-|@|:|_$")  # DOM, htmx, Alpine, Vue
-HTMX_DATA = re.compile(
-    r"(?:data-)?hx-(?:headers|request|trigger|vals|vars)$"
-)  # These hold data, or code after `js:`.
+# These attributes hold data, or code after `js:`.
+HTMX_DATA = re.compile(r"(?:data-)?hx-(?:headers|request|trigger|vals|vars)$")
 REQUESTS = re.compile(r"(?:(?:data-)?hx-(?:get|post|put|patch|delete)|(?:sse|ws)-connect)$")
 _CODE_SCHEME = re.compile(
     r"(?:javascript|vbscript|data(?!:image/(?:avif|gif|jpeg|png|webp)[;,])):", re.IGNORECASE

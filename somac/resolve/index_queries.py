@@ -155,9 +155,7 @@ class QueryAnalysis:
 
 
 def declared_indexes(slot: n.Slot) -> tuple[Columns, ...]:
-    """Return the indexes that a slot declares, as in `[indexed(customer), indexed(customer,
-    due)]`.
-    """
+    """Return a slot's declared indexes, as in `[indexed(customer), indexed(customer, due)]`."""
     found = []
     for prop in slot.properties:
         names = [arg.value for arg in prop.args if isinstance(arg, n.Str)]
@@ -299,9 +297,7 @@ class _QueryFinder:
         return GroupCountQuery(slot, args[0], node, column)
 
     def _order(self, rows: n.Expr) -> tuple[n.Expr | None, str, bool]:
-        """Return the rows, column and direction of a `sort_by`; no rows if no index can serve
-        it.
-        """
+        """Return a `sort_by`'s rows, column and direction. The rows are None if no index fits."""
         found = self._call(rows, "sort_by")
         if found is None:
             return rows, "", False

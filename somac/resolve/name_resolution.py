@@ -56,9 +56,7 @@ FoundSlot = tuple[n.Cell, n.Slot]
 
 
 def resolve(program: Program) -> Resolution:
-    """Return the program's `Resolution`, which is created on first use and cached on the
-    program.
-    """
+    """Return the program's `Resolution`, creating and caching it on first use."""
     found = program.answers.get(Resolution)
     if not isinstance(found, Resolution):
         found = program.answers[Resolution] = Resolution(program)
@@ -276,9 +274,7 @@ class Resolution:
         return owners[0] if len(owners) == 1 else None
 
     def peers(self, cell: n.Cell) -> tuple[n.Cell, ...]:
-        """Return the cells that exchange signals with `cell`: its interior block or the top
-        level.
-        """
+        """Return the cells in the signal scope of `cell`: its interior block or the top level."""
         parent = self._parents.get(id(cell))
         if parent is None:
             return tuple(c for c in self.program.cells if c.kind != "test")

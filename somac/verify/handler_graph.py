@@ -121,9 +121,8 @@ class _RunGraphBuilder:
     def __init__(self, life: MachineGraph, moves: Sequence[TransitionCall]) -> None:
         self.life = life
         self.moves = moves
-        self.followers: dict[int, list[TransitionCall]] = (
-            {}
-        )  # Keyed by the id of a call or an effect.
+        # Keyed by the id of a call or an effect.
+        self.followers: dict[int, list[TransitionCall]] = {}
         self.last: set[int] = set()  # Keys of `followers` that nothing follows in some runs.
         calls = {(id(move.body.root), move.number): id(move) for move in moves}
         for move in moves:

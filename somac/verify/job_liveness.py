@@ -49,9 +49,7 @@ class JobProgress:
         self.remarks: list[Diagnostic] = []
 
     def graph_with_stuck_states(self, graph: Kripke) -> tuple[Kripke, frozenset[int]]:
-        """Return `graph` with a sink for each state where an instance may be stuck, and the
-        sinks.
-        """
+        """Return `graph` with a sink for each state an instance may be stuck in, and the sinks."""
         waiting = self._waiting(graph) if self.calls else []
         if not waiting:
             return graph, frozenset()

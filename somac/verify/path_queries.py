@@ -79,9 +79,7 @@ class ProductGraph(Generic[S]):
         return at if at >= 0 else None
 
     def counter_example(self, formula: Formula, start: int) -> tuple[Trace[S], int | None]:
-        """Return a counterexample from `start` and, for a lasso, the index where its loop
-        starts.
-        """
+        """Return a counterexample from `start` and, for a lasso, the index of its loop."""
         path: Path = TraceFinder(self.checker).explain(Formula("!", (formula,)), start)
         return self.unfolded.trace(path.states), path.loop
 

@@ -446,10 +446,7 @@ def product_of(
             yield "somebody calls"
         elif kind != "cut":
             yield action
-        if kind in (
-            "acknowledges",
-            "takes",
-        ):  # Fairness is per replica, or shared through the log.
+        if kind in ("acknowledges", "takes"):  # Fairness is per replica, or shared by the log.
             who = at if kind == "acknowledges" else "the log"
             yield from ((who, k) for k, edges in enumerate(arrows) if tuple(arrow) in edges)
 

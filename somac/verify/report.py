@@ -95,9 +95,7 @@ class PropertyVerdict(Frozen):
     demand: TemporalProperty | None = field(default=None, compare=False)
 
     def on(self, demand: TemporalProperty | None, doubt: str = "") -> PropertyVerdict:
-        """Return a copy tied to `demand`. A `doubt` becomes its message and makes it
-        inconclusive.
-        """
+        """Return a copy tied to `demand`. A `doubt` makes it inconclusive, with that message."""
         message, doubtful = doubt or self.message, bool(doubt) or self.doubtful
         shown = self.counter_example, self.witness, self.steps, self.loop
         return PropertyVerdict(self.property, self.passed, message, *shown, doubtful, demand)

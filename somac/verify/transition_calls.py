@@ -141,9 +141,7 @@ class _TransitionCollector:
         return leaves
 
     def each(self, node: n.Each) -> None:
-        """Visit an `each`, whose steps are separate transactions that others may interleave
-        with.
-        """
+        """Visit an `each`, between whose steps other transactions may run."""
         self.visit(node.iterable)
         self.commit()
         self.repeat(f"(in each {node.size})", node.loop.body)

@@ -51,9 +51,7 @@ class TraceFinder:
         return self.explain(formula, self.graph.initial)
 
     def explain(self, formula: Formula, start: int) -> Trace:
-        """Return a trace that shows as much of `formula` as one path can. It must hold in
-        `start`.
-        """
+        """Return the most informative trace for `formula`, which must hold in `start`."""
         path = [start]
         pending = formula
         while True:
