@@ -123,7 +123,7 @@ class RoutineLowering:
         asked = analyze_queries(self.routines.program).of(routine.source)
         self.asked = {id(one.read): one for one in asked if isinstance(one, SlotQuery)}
         self.firsts = {id(one.node): one for one in asked if isinstance(one, TopNQuery)}
-        self.call_metrics = {id(one.node): one for one in asked if isinstance(one, GroupCountQuery)}
+        self.group_counts = {id(one.node): one for one in asked if isinstance(one, GroupCountQuery)}
         parts = paged_reads(self.routines.resolution, routine.source)
         self.pages = {id(one.read): one for one in parts}
         self.annotated: set[Var] = set()
@@ -1043,7 +1043,7 @@ class RoutineLowering:
                 error = f"unsupported({string(name)}, {string(target.builtin.family)})"
                 return self.after(self.operands(args), self.fail(error))
             found = self.builtin_call(target, name, args, piped)
-            tally = self.call_metrics.get(id(node))
+            tally = self.group_counts.get(id(node))
             return found if tally is None else self.tally(tally, found)
         if isinstance(target, HandlerCall):
             return self.handler_call(target, name, args)

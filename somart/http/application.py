@@ -28,7 +28,7 @@ from ..values.json_codec import to_json
 from .access_log import HIDDEN, SECRET_NAME, ServerLog
 from .auth.credentials import Credentials, credentials_of
 from .authenticator import NOBODY, Authenticator, Caller
-from .cors import CROSS_SITE, SITE, CorsPolicy, is_forwarded
+from .cors import CorsPolicy, is_forwarded
 from .dashboard.routes import Dashboard
 from .idempotency import HEADER, IdempotencyStore, RequestIdentity, identify_request
 from .limits import DEFAULT_LIMITS, ServeLimits
@@ -413,11 +413,10 @@ class Site:
             headers = request.headers
             fast_path.is_open = not (
                 request.method == "HEAD"
-                or headers.get(SITE) == CROSS_SITE
+                or self.origins.is_cross_origin(request)
                 or _CALL_HEADER in headers
                 or HEADER in headers
-                or b"origin" in headers
-                or self.gate.may_have_session(request)
+                or (self.app.sessions.table is not None and self.gate.may_have_session(request))
                 or (self._causal is not None and _TOKEN in headers)
             )
             fast_path.is_traced = _TRACE_HEADER in headers

@@ -15,8 +15,8 @@ from urllib.parse import urlsplit
 from .message import METHODS, Headers, Request, RequestRejected, Response
 
 _SAFE = frozenset({"GET", "HEAD", "OPTIONS"})
-SITE = b"sec-fetch-site"
-CROSS_SITE = b"cross-site"
+_SITE = b"sec-fetch-site"
+_CROSS_SITE = b"cross-site"
 _FORWARDED = (b"forwarded", b"x-forwarded-for", b"x-real-ip")
 _SET_BY_POLICY = frozenset({"access-control-allow-origin", "access-control-allow-credentials"})
 _NEVER_EXPOSED = re.compile("set-cookie|access-control-", re.IGNORECASE)
@@ -58,11 +58,11 @@ class CorsPolicy:
     def is_cross_origin(self, request: Request) -> bool:
         """Whether a page of elsewhere that may not call has made a browser send this."""
         headers = request.headers
-        site, origin = headers.get(SITE), headers.get(b"origin")
+        site, origin = headers.get(_SITE), headers.get(b"origin")
         if site == b"same-origin":
             return False
         if origin is None:
-            return site == CROSS_SITE and "*" not in self._allowed
+            return site == _CROSS_SITE and "*" not in self._allowed
         return not self.allows(origin.decode("latin-1"), _host_of(request))
 
     def check(self, request: Request, changes: str = "") -> None:
