@@ -1,8 +1,9 @@
-"""Handlers that call their own server over HTTP: such a call runs at once, on its caller's turn.
+"""Reentrant calls: HTTP requests that a handler sends to its own server.
 
-It cannot wait for the turn of a cell, for its caller may hold it and waits for the answer. It is
-a transaction of its own; what it changes is no conflict for its callers, who asked for it. A
-request names the running calls behind it in a header with tokens that nobody can guess.
+Such a call runs immediately under its caller's lock. Waiting for the cell's lock could deadlock,
+because the caller may hold it while it waits for the response. The call is a separate transaction,
+but its writes do not conflict with its callers, which requested them. A header identifies the chain
+of callers with unguessable tokens.
 """
 
 from __future__ import annotations
@@ -20,17 +21,17 @@ if TYPE_CHECKING:
 
 HEADER = "Soma-Call"
 MAX_DEPTH = 32
-"""Calls behind a request: a handler that calls itself over HTTP ends before sockets run out."""
+"""The longest call chain, so that a handler that calls itself fails before sockets run out."""
 
 _CHAIN: ContextVar[tuple[str, ...]] = ContextVar("somart_chain", default=())
 
 
 class CallDepthExceeded(Exception):
-    """More calls stand behind a request than are allowed."""
+    """A request's call chain is longer than MAX_DEPTH."""
 
 
 def accept_call_chain(header: bytes | None) -> None:
-    """Notes the calls behind the request that this task is about to answer. Raises TooDeep."""
+    """Record the call chain of the request that this task serves. Raises CallDepthExceeded."""
     if header is None:
         if _CHAIN.get():
             _CHAIN.set(())
@@ -42,11 +43,11 @@ def accept_call_chain(header: bytes | None) -> None:
 
 
 def header_for(host: str, port: int) -> str | None:
-    """The header of a request from the running handler; None for hosts that need not know."""
+    """Return the call chain header for an outgoing request, or None if the host needs none."""
     transaction = CURRENT.get(None)
     if transaction is None:
         return None
-    if type(transaction) is ReadOnlyTransaction:  # it holds no turn: its calls can wait for theirs
+    if type(transaction) is ReadOnlyTransaction:  # holds no lock, so its calls can wait for one
         return ", ".join(_CHAIN.get()) or None
     calls = transaction.app.calls
     local = host in ("localhost", "::1") or host.startswith("127.")
@@ -56,26 +57,26 @@ def header_for(host: str, port: int) -> str | None:
 
 
 class ReentrantCalls:
-    """The calls of an app that run now and have sent requests. `ports` are the app's own."""
+    """An app's running calls that have sent HTTP requests. `ports` are the app's own ports."""
 
     def __init__(self) -> None:
         self.ports: set[int] = set()
         self._running: dict[str, Transaction] = {}
 
     def token(self, transaction: Transaction) -> str:
-        """The name of a running call in headers, until it ends."""
+        """Return the token that identifies a running call in headers until it ends."""
         if transaction.token is None:
             transaction.token = secrets.token_hex(8)
             self._running[transaction.token] = transaction
         return transaction.token
 
     def ended(self, transaction: Transaction) -> None:
-        """The call's name means nothing any more."""
+        """Invalidate the token of a call that has ended."""
         if transaction.token is not None:
             self._running.pop(transaction.token, None)
 
     def caller(self) -> Transaction | None:
-        """The running call that waits for what this task is about to do."""
+        """Return the running call that is waiting for this task's request, or None."""
         chain = _CHAIN.get()
         if not chain:
             return None
@@ -83,7 +84,7 @@ class ReentrantCalls:
 
 
 class CallerReads:
-    """Reads of a call's callers that are valid before the call commits, and shall stay so."""
+    """Keeps the callers' valid reads valid across the commit of a reentrant call."""
 
     def __init__(self, call: Transaction) -> None:
         self._kept: list[tuple[Transaction, list[tuple[Table, Key]], list[Table], list[Table]]] = []
@@ -99,7 +100,7 @@ class CallerReads:
             self._kept.append((caller, keys, shapes, values))
 
     def refresh(self) -> None:
-        """Call it once the commit has been applied."""
+        """Update the callers' reads to the new revisions, after the commit has been applied."""
         for caller, keys, shapes, values in self._kept:
             if keys:
                 caller.key_reads.update({(table, key): table.revision(key) for table, key in keys})

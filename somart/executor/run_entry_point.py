@@ -1,4 +1,4 @@
-"""Which handler `run` calls, and how the words of a command line become values (core §4.1)."""
+"""Selection of the handler that `run` calls, and parsing of its command-line arguments."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _I64 = range(-(2**63), 2**63)
 
 @dataclass(frozen=True, slots=True)
 class EntryCall:
-    """A call to make from outside. `cell` is a path: "Shop.Till" lies in the interior of "Shop"."""
+    """An external call. `cell` is a path: "Shop.Till" is in the interior of "Shop"."""
 
     cell: str
     handler: str
@@ -29,11 +29,11 @@ class EntryCall:
 
 
 def parse_argument(word: str, declared: str = "") -> Value:
-    """The value of a word for a parameter of the `declared` type, "" when that is not known.
+    """Parse a command-line word for a parameter of type `declared` ("" if unknown).
 
-    Int within 64 bit, else Float, else Bool, else String. But a String is the word itself, an Int
-    has any length, and a Map or a List may be written as JSON. Raises InvalidJSON for what begins
-    like that and is not.
+    By default the result is a 64-bit Int, a Float, a Bool or a String, tried in that order. A
+    declared String is the word itself, a declared Int may have any size, and a declared Map or List
+    may be JSON. Raises InvalidJSON if such a word starts like JSON but is invalid.
     """
     if declared == "String":
         return word
@@ -53,9 +53,9 @@ def parse_argument(word: str, declared: str = "") -> Value:
 def choose_entry(
     program: ProgramSpec, args: Sequence[Value], signal: str | None = None
 ) -> EntryCall | None:
-    """The handler that `run` calls with parsed arguments; None when no cell is runnable.
+    """Return the call that `run` makes with parsed arguments, or None if no cell is runnable.
 
-    With `signal` the handler may not exist: the call then fails with the error for that.
+    The handler named by `signal` need not exist. The call then fails with the usual error.
     """
     first = args[0] if args and isinstance(args[0], str) else None
     cell = _choose_cell(program, first)

@@ -1,6 +1,6 @@
-"""Serving a program: HTTP, event streams, WebSocket, static files (spec 3 §8).
+"""Serving a program over HTTP, server-sent events and WebSocket, with static files.
 
-Decisions are plain functions without I/O: `parsing` (bytes to requests, limits), `routing` (request
-to handler and arguments), `replies` (value to response), `message` (response to bytes). `http`,
-`websocket` and `sse` are the drivers on trio streams, `site` joins both halves.
+The logic is sans-I/O: `request_parser` (bytes to requests, with limits), `routing` (request to
+handler and arguments), `response_builder` (value to response) and `message` (response to bytes).
+`server`, `connection`, `websocket` and `sse` do the I/O on trio, and `application` joins the two.
 """

@@ -1,5 +1,4 @@
-"""What the server says: one line per request, and where a failure happened. On stderr, or in a file
-that can be opened anew."""
+"""The server log: one line per request, plus error locations, on stderr or in a rotatable file."""
 
 from __future__ import annotations
 
@@ -24,15 +23,14 @@ from .log_format import ERROR, INFO, JSON, TEXT, UNNAMED, Fields, as_json, as_te
 _IN_QUERY = re.compile(rf"([?&][^=&]*(?:{SECRET})[^=&]*=)[^&]+", re.IGNORECASE)
 
 LOG_RIGHTS = 0o640
-"""Owner and group: those who collect logs are seldom those who write them."""
+"""Readable by the group too, since log collectors usually run as a different user."""
 
 
 class LogFile:
-    """A file at whose end lines are written. Tools like logrotate move it away and ask for a new
-    one."""
+    """An append-only log file that can be reopened after a tool such as logrotate moves it."""
 
     def __init__(self, path: Path) -> None:
-        """Raises OSError when the file cannot be written."""
+        """Open the file. Raises OSError if it is not writable."""
         self._path = path
         self._stream = self._open()
         self._moved = False
@@ -51,8 +49,10 @@ class LogFile:
         self._stream.flush()
 
     def reopen(self) -> None:
-        """Goes on in the file that has the name now, from the next line on: signal handlers may
-        call this while a line is written. Without such a file it goes on in the old one."""
+        """Reopen the path before the next line. If that fails, keep writing to the old file.
+
+        The reopening is deferred because a signal handler may call this in the middle of a write.
+        """
         self._moved = True
 
     def _reopen_stream(self) -> None:
@@ -66,13 +66,16 @@ class LogFile:
     def close(self) -> None:
         try:
             self._stream.close()
-        except OSError:  # there is no room for the last line
+        except OSError:  # no disk space for the last line
             return
 
 
 class ServerLog:
-    """Lines on stderr, or on `stream`. `requests` switches the request log, `verbose` adds what
-    went in and out. `node` stands in each line, as soon as it is known."""
+    """Writes log lines to `stream`, or to stderr by default.
+
+    `requests` enables the access log, and `verbose` adds inputs and outputs. Each line includes
+    `node` once that is known.
+    """
 
     def __init__(
         self,
@@ -90,13 +93,15 @@ class ServerLog:
         self._clock = clock
 
     def line(self, text: str) -> None:
-        """Writes a line; its words say how grave it is."""
+        """Write each line of `text`, inferring its level from its wording."""
         for one in text.split("\n"):
             self.record(*split_level(one))
 
     def record(self, level: str, text: str, fields: Fields | None = None) -> None:
-        """Writes one line. One that cannot be written is lost: there may be room for the next.
-        `fields` are for machines: people read all that matters in `text`."""
+        """Write one line, dropping it if the write fails, since the next one may succeed.
+
+        `fields` only appear in JSON logs, so `text` must contain everything that a reader needs.
+        """
         stream = self._stream if self._stream is not None else sys.stderr
         try:
             stream.write(self.shaped(level, text, fields))
@@ -105,23 +110,23 @@ class ServerLog:
             return
 
     def shaped(self, level: str, text: str, fields: Fields | None = None) -> str:
-        """The line as it is written."""
+        """Return the line in the configured log format."""
         now = self._clock()
         if not self.structured:
             return as_text(now, self.node, level, text)
         return as_json(now, self.node, level, text, {**_context_fields(), **(fields or {})})
 
     def output(self, stream: TextIO) -> HandlerStdout:
-        """What handlers print to."""
+        """Wrap `stream` for use as the standard output of handlers."""
         return JsonStdout(stream, self) if self.structured else HandlerStdout(stream)
 
     def reopen(self) -> None:
-        """Goes on in a new file, if the log is in one."""
+        """Reopen the log file, if there is one."""
         if isinstance(self._stream, LogFile):
             self._stream.reopen()
 
     def close(self) -> None:
-        """The end of the log, if it has a file."""
+        """Close the log file, if there is one."""
         if isinstance(self._stream, LogFile):
             self._stream.close()
 
@@ -134,7 +139,7 @@ class ServerLog:
         error: str | None,
         fields: Fields | None = None,
     ) -> None:
-        """`{METHOD} {url} → {status} {ms}ms`, with the error's text on 500."""
+        """Log `{METHOD} {url} → {status} {ms}ms`, with the error message for status 500."""
         if not self.requests:
             return
         tail = f" {printable(error)}" if error is not None and status == 500 else ""
@@ -150,22 +155,22 @@ class ServerLog:
         self.record(level, text, {**shown, "error": error, **(fields or {})})
 
     def place(self, place: str, status: int = 500) -> None:
-        """Where in the source the failure just logged came from."""
+        """Log the source location of the failure that was just logged."""
         self.record(ERROR if status >= 500 else INFO, f"  at {printable(place)}")
 
     def fault(self, error: BaseException) -> None:
-        """A failure of the server itself, with its traceback."""
+        """Log an internal server error with its traceback."""
         for text in "".join(traceback.format_exception(error)).splitlines():
             self.record(ERROR, f"internal error: {printable(text)}")
 
     def detail(self, name: str, value: str) -> None:
-        """A line of `--verbose` under a request."""
+        """Log a detail of a request, if `--verbose` is set."""
         if self.verbose:
             self.record(INFO, f"  {name}: {printable(value)}")
 
 
 def _context_fields() -> Fields:
-    """To what a line belongs that is written now, as far as that is known."""
+    """Return the current trace, handler and entity, where known, as log fields."""
     trace, transaction = trace_context.CURRENT.get(), CURRENT.get(None)
     cause = CAUSE.get() if transaction is None else transaction.cause
     return {
@@ -176,7 +181,7 @@ def _context_fields() -> Fields:
 
 
 class HandlerStdout:
-    """Standard output while a program is served: who reads it, or a full disk, fails no handler."""
+    """Standard output for handlers. Ignores write errors such as a closed pipe or a full disk."""
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
@@ -198,7 +203,7 @@ class HandlerStdout:
 
 
 class JsonStdout(HandlerStdout):
-    """The same where logs are read by machines: each printed line is an object, too."""
+    """Standard output for handlers under JSON logging. Each printed line becomes a log record."""
 
     def __init__(self, stream: TextIO, log: ServerLog) -> None:
         super().__init__(stream)

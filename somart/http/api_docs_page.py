@@ -1,8 +1,8 @@
-"""The page under `/docs`: each operation of the served document with a form that calls it.
+"""The `/docs` page, which has a form for calling each operation of the OpenAPI document.
 
-One HTML page without anything from elsewhere. All names and texts are escaped; what is answered is
-put in as text. The browser runs the one script whose digest the policy names, and it may call this
-server only.
+It is one self-contained HTML page. All names and descriptions are escaped, and responses are
+inserted as text. The Content-Security-Policy allows only the page's own script, by digest, and only
+requests to this server.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from .message import HTML_TYPE, JSON_TYPE, Response
 Json = dict[str, Any]
 
 _DEEPEST = 8
-"""Records may need each other; an example ends somewhere."""
+"""The depth limit for examples, since record types may be recursive."""
 _STYLE = """
 body { font: 15px/1.5 system-ui, sans-serif; max-width: 56rem; margin: 2rem auto; padding: 0 1rem }
 details { border: 1px solid #8886; border-radius: .4rem; margin: .6rem 0; padding: .4rem .8rem }
@@ -66,13 +66,13 @@ _POLICY = (
 
 
 def docs_reply(document: Json, root: str, source: str) -> Response:
-    """The page; `root` leads from it to the handlers, and `source` to the document."""
+    """Return the page. `root` and `source` are relative URLs of the handlers and the document."""
     headers = (("Content-Security-Policy", _POLICY), ("Cache-Control", "no-cache"))
     return Response(200, docs_page(document, root, source).encode(), HTML_TYPE, headers)
 
 
 def docs_page(document: Json, root: str, source: str) -> str:
-    """The page as text."""
+    """Return the page's HTML."""
     info = document["info"]
     title = escape(f"{info['title']} {info['version']}")
     about = f"<p>{escape(info['description'])}</p>" if "description" in info else ""
@@ -91,14 +91,14 @@ def docs_page(document: Json, root: str, source: str) -> str:
 
 
 def _key(document: Json) -> str:
-    """Where a key is entered, if any handler asks who calls. It stays in the page."""
+    """Return the API key input, if any handler requires authentication. The key is not stored."""
     if "securitySchemes" not in document["components"]:
         return ""
     return '<label>Key <input id="key" type="password" autocomplete="off"></label>'
 
 
 def _callers(operation: Json) -> str:
-    """Who may call, for a handler that asks."""
+    """Return a paragraph that describes the operation's access requirements, if it has any."""
     found = [operation["description"]] if "description" in operation else []
     if "security" in operation:
         ways = [roles for way in operation["security"] for roles in way.values()]
@@ -143,7 +143,7 @@ def _describe_response(answer: Json, document: Json) -> str:
 
 
 def _records(document: Json) -> str:
-    """The schemas, for those who write a body by hand."""
+    """Return the section that lists the schemas, as a reference for writing request bodies."""
     shown = "".join(
         f"<details><summary><code>{escape(name)}</code></summary>"
         f"<pre>{escape(json.dumps(schema, indent=2, ensure_ascii=False))}</pre></details>"
@@ -153,7 +153,7 @@ def _records(document: Json) -> str:
 
 
 def sample(schema: Json, document: Json, depth: int = 0) -> Any:
-    """A value of a schema, to begin with."""
+    """Return an example value for a schema."""
     if "default" in schema:
         return schema["default"]
     if depth > _DEEPEST:

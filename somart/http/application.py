@@ -1,4 +1,4 @@
-"""The application behind the servers: a request in, a response out, whatever happens between."""
+"""The application behind the servers, which turns every request into a response."""
 
 from __future__ import annotations
 
@@ -62,10 +62,10 @@ if TYPE_CHECKING:
 
 
 _PLAIN = frozenset({"health", "ready", "cluster", "metrics", DOCUMENT, DOCS})
-"""Pages of the runtime that need no console."""
+"""The runtime's endpoints that are served without the dashboard."""
 
 JOIN_SECONDS = 5.0
-"""Requests, timers and `on init` wait so long for a node that joins its cluster."""
+"""How long requests, timers and `on init` wait for the node to join its cluster."""
 
 _NOT_ONE = (
     "an Idempotency-Key holds for one transaction, and this handler has an `each`, which is many:"
@@ -78,46 +78,49 @@ _TOKEN = TOKEN_HEADER.lower().encode()
 
 
 class NodeStatusSource(Protocol):
-    """What a site asks the node that it belongs to (`cluster.boot.ClusterNode`)."""
+    """The interface through which a site queries its cluster node."""
 
     @property
     def causal(self) -> bool:
-        """Whether clients carry a token from node to node, to read there what they wrote."""
+        """Whether clients carry a token between nodes in order to read their own writes."""
 
     def unready(self) -> str:
-        """Why the node should get no requests now; empty if it is ready."""
+        """Return why the node should receive no requests now, or "" if it is ready."""
 
     def outside(self) -> str:
-        """Why no handler may run here, since the node has yet to join its cluster; empty if one
-        may."""
+        """Return why the node has not joined its cluster and cannot run handlers, or ""
+        if it has."""
 
     def status(self) -> dict[str, object]:
-        """What `/__soma/cluster` shows."""
+        """Return the data for `/__soma/cluster`."""
 
     def token(self) -> str:
-        """What this node has seen, for a client."""
+        """Return a causal token for the writes that this node has seen."""
 
     async def seen(self, token: str) -> None:
-        """Returns when this node has seen as much. Raises SomaError when that takes too long."""
+        """Wait until this node has seen the writes in `token`. Raises SomaError on timeout."""
 
 
 @dataclass(frozen=True, slots=True)
 class SiteOptions:
-    """What a site allows. `cors` lists origins, `*` for all; the status page is for this machine
-    only unless `page_everywhere`."""
+    """A site's configuration.
+
+    `cors` lists the allowed origins, or `*` for all. The dashboard is only served to this machine
+    unless `page_everywhere` is set.
+    """
 
     static_root: Path | None = None
     cors: tuple[str, ...] = ()
     page_everywhere: bool = False
     limits: ServeLimits = DEFAULT_LIMITS
     credentials: Credentials | None = None
-    """Without any nobody is known but by sessions, which end with the process."""
+    """If None, callers are identified only by sessions, which end with the process."""
 
 
 class Site:
     """Routes requests to the handlers of the served cell.
 
-    Requests that arrive before `open` wait; after `stop` the site says that it is not ready.
+    Requests that arrive before `open` wait. After `stop`, the site reports that it is not ready.
     """
 
     def __init__(
@@ -181,20 +184,22 @@ class Site:
         return Router(self.cell, own, records, loose, others, guarded, signed)
 
     def open(self) -> None:
-        """Lets requests through: `on init` has run."""
+        """Start serving requests. Called after `on init` has run."""
         self.dashboard.prepare()
         self.ready = True
         self._opened.set()
 
     def stop(self) -> None:
-        """Says that no new work is welcome. Requests that wait for `open` go on."""
+        """Report the site as not ready, and release the requests that are waiting for `open`."""
         self.ready = False
         self.dashboard.stopping = True
         self._opened.set()
 
     async def respond(self, request: Request, local: bool, sender: str = "") -> Response:
-        """The response; never raises for what the client or the program did. `sender` is the
-        address that the connection comes from, `local` whether it is on this machine."""
+        """Return the response to a request. Client and program errors never raise.
+
+        `sender` is the peer's address, and `local` is whether it is on this machine.
+        """
         self._trace(request)
         try:
             reentrant_calls.accept_call_chain(request.headers.get(_CALL_HEADER))
@@ -222,13 +227,13 @@ class Site:
             response = validation_reply(invalid)
         except reentrant_calls.CallDepthExceeded:
             response = rejection_reply(508, "too many calls of this server wait for this one")
-        except Exception as error:  # of the program or of the runtime: the client gets its text
+        except Exception as error:  # from the program or the runtime; sent to the client
             response = self._error_response(error)
         self.allow_origin(request, response)
         return response
 
     def _trace(self, request: Request) -> None:
-        """Follows the trace that a request names. Only who looks at traces wants one of its own."""
+        """Continue the request's trace. Start one only if spans are recorded or logs are JSON."""
         if request.trace is None:
             header = request.headers.get(_TRACE_HEADER)
             if header is not None:
@@ -241,7 +246,7 @@ class Site:
         trace_context.CURRENT.set(request.trace)
 
     def handler_of(self, request: Request) -> str | None:
-        """Which handler a request was for, `Cell.handler`; None for pages and files."""
+        """Return the request's handler as `Cell.handler`, or None for pages and files."""
         route = request.route
         if isinstance(route, FastPath) and route.contract is not None:
             return f"{self.cell}.{route.contract.name}"
@@ -250,9 +255,11 @@ class Site:
         return f"{route.cell or self.cell}.{route.handler}"
 
     def _mutating_handler(self, route: HandlerCall | GuardedRoute) -> str:
-        """The name of a handler that may change something whatever the method is; empty for others.
-        `on request` gets the method, and decides itself what a GET does: it is a whole site, and
-        others have links to its pages."""
+        """Return the handler's name if it may write regardless of the HTTP method, otherwise "".
+
+        `on request` is exempt. It receives the method and decides what a GET does, and it serves a
+        whole site whose pages other sites link to.
+        """
         info = self._handlers[route.cell or self.cell, route.handler]
         return info.name if info.changes and info.name != CATCH_ALL else ""
 
@@ -295,7 +302,7 @@ class Site:
         return self.gate.renew_session(response, caller, request, sender)
 
     def _is_authorized(self, info: HandlerInfo, request: Request, sender: str) -> bool:
-        """Whether a caller may still go on: sessions end, and keys are taken back."""
+        """Return whether the caller is still authorized. Sessions expire and keys are revoked."""
         try:
             self.gate.admit(info, request, sender)
         except RequestRejected:
@@ -361,12 +368,12 @@ class Site:
         try:
             return transaction, await self.app.finish(owner, ended)
         finally:
-            del ended  # an error in it would keep this frame, and the frame the error
+            del ended  # an error in it would form a reference cycle with this frame
 
     def _reply(
         self, request: Request, transaction: Transaction, value: Value, sender: str
     ) -> Response:
-        """The response to a durable run, with the session that the handler has begun or ended."""
+        """Return the response to a committed call, with the cookie for any sign-in or sign-out."""
         response = value if type(value) is Response else reply(value)
         session = transaction.session
         if session is not None:
@@ -374,9 +381,10 @@ class Site:
         return response
 
     def attempt(self, request: Request, sender: str = "") -> Ended | None:
-        """Runs the handler of a request up to its commit if nothing has to be waited for.
+        """Run a request's handler up to its commit, if that requires no waiting.
 
-        `answer` makes the response once the commit is durable. None: call `respond`.
+        Once the commit is durable, `answer` builds the response. If the result is None, use
+        `respond` instead.
         """
         if not self._opened.is_set() or self.log.verbose:
             return None
@@ -397,18 +405,18 @@ class Site:
             return self.app.start(ready, args, known.by)
         except (RequestRejected, ValidationError, SomaError):
             return None
-        finally:  # what the event loop does next here is for somebody else
+        finally:  # the next callback in this context serves another request
             if request.trace is not None:
                 trace_context.CURRENT.set(None)
 
     def _is_tracing(self) -> bool:
-        """Whether each request has a trace, or the one before has left its own in this task."""
+        """Return whether all requests are traced, or a previous trace is still set in this task."""
         if self.log.structured or trace_context.recorder is not None:
             return True
         return trace_context.CURRENT.get() is not None
 
     def _allows_fast_path(self, fast_path: FastPath, request: Request, sender: str) -> bool:
-        """Whether the head of a request lets `attempt` go on; notes what else it settles."""
+        """Return whether the request's head allows the fast path, caching what it determines."""
         if fast_path.is_open is None:
             headers = request.headers
             fast_path.is_open = not (
@@ -433,7 +441,7 @@ class Site:
         failure: Exception | None = None,
         sender: str = "",
     ) -> Response:
-        """The response to a handler that has run; `failure` is that of its commit."""
+        """Return the response to a call started by `attempt`. `failure` is its commit error."""
         request.entity = ended[0].entity
         try:
             if failure is not None:
@@ -442,7 +450,7 @@ class Site:
             response = self._reply(request, ended[0], self.app.end(ended), sender)
             if self._causal is not None:
                 _with_token(response, self._causal)
-        except Exception as error:  # of the program or of the runtime: the client gets its text
+        except Exception as error:  # from the program or the runtime; sent to the client
             response = self._error_response(error)
         self.allow_origin(request, response)
         return response
@@ -459,10 +467,10 @@ class Site:
         return self._system_page(route, request, local)
 
     def _documentation(self, name: str, request: Request) -> Response:
-        """What callers can know of the handlers, unless `[serve] docs` is off."""
+        """Serve the OpenAPI document or the docs page, unless `[serve] docs` is off."""
         if not self.app.spec.manifest.serve.docs:
             return self._router.not_found(request)
-        from .api_docs_page import docs_reply  # few processes are asked for it
+        from .api_docs_page import docs_reply  # lazy: rarely requested
         from .openapi import document
 
         if self._document is None:
@@ -474,8 +482,10 @@ class Site:
         return docs_reply(self._document, "./" if top else "../", DOCUMENT)
 
     def admit(self, handler: str, request: Request, sender: str) -> Caller:
-        """Who sends a message to a handler, by the request that the connection began with. Raises
-        Refused."""
+        """Authenticate a WebSocket message by its connection's opening request.
+
+        Raises RequestRejected.
+        """
         info = self._handlers[self.cell, handler]
         asks = info.requests or info.access is not None
         return self.gate.admit(info, request, sender) if asks else NOBODY
@@ -483,7 +493,10 @@ class Site:
     def arguments(
         self, handler: str, message: str, caller: Caller, request: Request, sender: str
     ) -> list[Value]:
-        """What a message gives to a handler, and the request if it asks for that. Raises Unfit."""
+        """Return a message's arguments, with the request if the handler takes one.
+
+        Raises ValidationError.
+        """
         info = self._handlers[self.cell, handler]
         given = self._contracts.of(info).texts([message])
         if not info.requests:
@@ -494,13 +507,15 @@ class Site:
     async def invoke(
         self, handler: str, args: Sequence[Value], cell: str = "", by: str = ""
     ) -> Value:
-        """Runs a handler, of the served cell unless another one is named, for whom `by` names.
-        Raises SomaError."""
+        """Run a handler of `cell` (default: the served cell) for the caller `by`.
+
+        Raises SomaError.
+        """
         await self._wait_and_log(handler, args, cell)
         return await self.app.invoke(cell or self.cell, handler, args, by)
 
     async def _wait_and_log(self, handler: str, args: Sequence[Value], cell: str) -> None:
-        """Waits until the site is open, and logs what is called."""
+        """Wait until the site is open, then log the call if verbose."""
         await self._wait_until_open()
         if self.log.verbose:
             self.log.detail("signal", handler)
@@ -509,8 +524,11 @@ class Site:
             )
 
     async def _wait_until_open(self) -> None:
-        """Waits until the site is open. Raises SomaError when the node does not get into its
-        cluster: what it answered alone would be nobody's."""
+        """Wait until the site is open.
+
+        Raises SomaError if the node cannot join its cluster, since its responses would not reflect
+        the cluster's data.
+        """
         while not self._opened.is_set() and self.app.calls.caller() is None:
             with trio.move_on_after(JOIN_SECONDS):
                 await self._opened.wait()
@@ -525,7 +543,7 @@ class Site:
         return response
 
     def error_location(self, error: SomaError) -> str | None:
-        """Where in a cell file an error came from, for the log."""
+        """Return the location of an error in the `.cell` source, for the log."""
         place = locate(error, self.app.spec.source_map)
         if place is None:
             return None
@@ -547,12 +565,12 @@ class Site:
         )
 
     def metrics(self) -> Iterator[MetricFamily]:
-        """What the node counts, for programs that watch it."""
+        """Return the node's metrics."""
         status = {} if self._node is None else self._node.status()
         return metrics(self.app, self.ready and not self._unready_reason(), status)
 
     def _unready_reason(self) -> str | None:
-        """Why no requests should come here, None if they may."""
+        """Return why the node is not ready for requests, or None if it is."""
         reason = "" if self._node is None else self._node.unready()
         return reason if reason or not self.ready else None
 
@@ -563,7 +581,7 @@ class Site:
 
 
 def _with_rollback(body: Callable[..., Any]) -> Callable[..., Any]:
-    """A handler for HEAD: it gives what GET would get, and takes back what it wrote and emitted."""
+    """Wrap a handler for HEAD: return what GET would, but roll back its writes and signals."""
 
     async def run(*args: Value) -> Value:
         transaction = CURRENT.get()
@@ -578,8 +596,7 @@ def _with_rollback(body: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _loggable_args(info: HandlerInfo, args: Sequence[Value]) -> list[str]:
-    """Arguments for the log: neither requests, which hold cookies and keys, nor what is named like
-    a secret."""
+    """Format arguments for the log, hiding requests (cookies, keys) and secret-like names."""
     return [
         HIDDEN if name in info.requests or SECRET_NAME.search(name) else text(arg)
         for name, arg in zip(info.params, args, strict=True)
@@ -587,14 +604,14 @@ def _loggable_args(info: HandlerInfo, args: Sequence[Value]) -> list[str]:
 
 
 def _with_token(response: Response, node: NodeStatusSource) -> Response:
-    """Lets the client take along what this node has seen."""
+    """Add the node's causal token to the response, unless it is a stream."""
     if response.stream is None and (token := node.token()):
         response.headers = (*response.headers, (TOKEN_HEADER, token))
     return response
 
 
 async def _wait_for_token(node: NodeStatusSource, token: str) -> None:
-    """Waits until the node has seen what the client has. Raises Refused for what is no token."""
+    """Wait until the node has caught up with `token`. Raises RequestRejected if it is invalid."""
     try:
         await node.seen(token)
     except SomaError as error:

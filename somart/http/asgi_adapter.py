@@ -1,8 +1,8 @@
-"""Runs an ASGI application for one request of our own server.
+"""Runs an ASGI application for a single request of our own server.
 
-Calls of handlers never come here. What libraries do better than we would (files with ranges and
-conditions, forms) answers as such an application; this is the little that it asks of a server.
-Source: the ASGI specification, HTTP messages, version 2.4.
+Handler calls never use this. It is the minimal server interface for responses that are better left
+to libraries, such as files with range and conditional requests. See the ASGI HTTP specification,
+version 2.4.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ Application = Callable[[MutableMapping[str, Any], Receive, Send], Awaitable[None
 
 
 def scope_of(request: Request) -> dict[str, Any]:
-    """A request as an application sees it."""
+    """Return the ASGI scope for a request."""
     path = request.path
     return {
         "type": "http",
@@ -41,8 +41,11 @@ def scope_of(request: Request) -> dict[str, Any]:
 
 
 class HostedResponse:
-    """One answer of an application. `write` sends bytes to the client; it may raise, and ends the
-    application by that. `more` are headers that the server adds."""
+    """One response of an ASGI application.
+
+    `write` sends bytes to the client, and an exception from it aborts the application. `more` holds
+    headers that the server adds.
+    """
 
     def __init__(
         self,
@@ -63,12 +66,12 @@ class HostedResponse:
         self.complete = False
 
     async def run(self, application: Application) -> None:
-        """Until the application has ended."""
+        """Run the application to completion."""
         await application(scope_of(self._request), self._receive, self._send)
 
     async def _receive(self) -> Message:
         if self._asked:
-            await trio.sleep_forever()  # a client that leaves is noticed when it is written to
+            await trio.sleep_forever()  # a disconnect is detected on the next write
         self._asked = True
         return {"type": "http.request", "body": self._request.body, "more_body": False}
 
@@ -93,7 +96,7 @@ class HostedResponse:
         empty = self._request.method == "HEAD" or self.status in (204, 304)
         self._chunked = not (measured or empty or self._request.http10)
         if not (measured or empty or self._chunked):
-            self.keep_alive = False  # the end of the body is that of the connection
+            self.keep_alive = False  # closing the connection marks the end of the body
         self._head = encode_hosted_head(
             self.status, headers, self._more, self._request, self.keep_alive, self._chunked
         )

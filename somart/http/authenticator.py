@@ -47,7 +47,7 @@ class Caller(NamedTuple):
     proof: frozenset[bytes] = frozenset()
     token: SessionToken | None = None
     refusal: str = ""
-    """Why a valid session does not count for this request."""
+    """Why a valid session cannot be used for this request."""
 
 
 NOBODY = Caller()
@@ -174,7 +174,7 @@ class Authenticator:
         request: Request,
         sender: str,
     ) -> None:
-        """Set or clear the session cookie, if the handler has signed somebody in or out."""
+        """Set or clear the session cookie, if the handler has signed a user in or out."""
         if SESSION in signed:
             entry = signed[SESSION]
             response.headers += self._cookie(

@@ -1,4 +1,4 @@
-"""Bodies and queries as Soma values (spec 3 §8.2)."""
+"""Parsing of request bodies and query strings into Soma values."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _decode = msgspec.json.Decoder().decode
 
 
 def _utf8(raw: bytes) -> str:
-    """UTF-8, or Refused with 400."""
+    """Decode UTF-8. Raises RequestRejected (400) if it is invalid."""
     try:
         return raw.decode("utf-8")
     except UnicodeDecodeError as error:
@@ -62,7 +62,7 @@ def text_of(request: Request) -> str:
 
 
 def _check_coding(request: Request) -> None:
-    """Raises Refused (RFC 9110 §15.5.16) for a body that is packed, and so is no text as it is."""
+    """Raise RequestRejected (415, RFC 9110 §15.5.16) if the body is compressed and not UTF-8."""
     coding = request.headers.get(b"content-encoding", b"identity").decode("latin-1").strip().lower()
     try:
         request.body.decode("utf-8")
@@ -76,8 +76,8 @@ def _check_coding(request: Request) -> None:
 def content_of(request: Request) -> Value | Form | None:
     """Return the body of a request: JSON, a Form, a String, or None. Raises RequestRejected.
 
-    The content type decides. Only where it says nothing, as with the form type of `curl -d`, does
-    the body's first character tell JSON from a form.
+    The content type decides. Only if it is uninformative, like the form type that `curl -d` sends,
+    does the body's first character distinguish JSON from a form.
     """
     raw = request.body
     if not raw:
@@ -86,7 +86,7 @@ def content_of(request: Request) -> Value | Form | None:
         raw = raw.removeprefix(BOM_UTF8)
         kind = media_type(request)
         if kind == MULTIPART:
-            from .multipart import parse_multipart  # few programs get files
+            from .multipart import parse_multipart  # lazy: few programs receive files
 
             return parse_multipart(request)
         if b"content-encoding" in request.headers:
@@ -105,7 +105,7 @@ def content_of(request: Request) -> Value | Form | None:
 
 
 def media_type(request: Request) -> str:
-    """What the client says that its body is, in lower case and without parameters."""
+    """Return the request's content type in lowercase, without parameters."""
     named = request.headers.get(b"content-type", b"").decode("latin-1")
     return named.partition(";")[0].strip().lower()
 
@@ -115,25 +115,26 @@ def is_json(kind: str) -> bool:
 
 
 def parse_json_body(raw: bytes) -> Value:
-    """The value of JSON, keys in ascending order. Raises InvalidJSON, and Refused for what is no
-    UTF-8."""
+    """Parse JSON, sorting keys. Raises InvalidJSON, or RequestRejected if it is not UTF-8."""
     if len(raw) <= _QUICK_JSON_BYTES and not _needs_strict_parser(raw):
         try:
             return _sorted(_decode(raw), MAX_DEPTH)
         except (msgspec.DecodeError, UnicodeDecodeError, InvalidJSON, RecursionError):
-            pass  # the other parser says what is wrong, and where
+            pass  # the strict parser reports the error and its position
     return parse_json(_utf8(raw), exact=True, request=True)
 
 
 def _needs_strict_parser(raw: bytes) -> bool:
-    """Whether msgspec and the language might read it differently: then the language's own parser
-    does. A regular expression would take longer to find that out than either takes to read."""
+    """Return whether msgspec might parse `raw` differently from Soma's own parser.
+
+    This avoids regular expressions, which would take longer than either parser.
+    """
     alike = raw.translate(_NUMBERS_ALIKE)
     return b"0e" in alike or _LONG_NUMBER in alike or b"-0" in raw or b"\\u" in raw
 
 
 def _sorted(value: Value, depth: int) -> Value:
-    """Raises InvalidJSON if Lists and Maps are nested deeper."""
+    """Sort Map keys recursively. Raises InvalidJSON if the nesting exceeds `depth`."""
     if depth <= 0:
         raise InvalidJSON(TOO_DEEP)
     if type(value) is dict:

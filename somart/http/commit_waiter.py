@@ -1,9 +1,9 @@
-"""Answers that wait for their commit, given by one task for all connections.
+"""A single task that releases the responses of all connections once their commits are durable.
 
-Commits of this node are durable in their order, so waiting for one after the other costs nothing.
-What other nodes decide on comes in when they have: without them it takes seconds, and nobody else
-shall wait for that. A client that has the node for itself has nobody to share a commit with, and is
-answered without this task.
+Local commits become durable in order, so waiting for them one at a time costs nothing. A commit
+that other nodes must decide is queued only after they have, because that takes seconds if they are
+down and must not delay other responses. A node's only client gains nothing from group commit, so it
+bypasses this task.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ if TYPE_CHECKING:
 
 
 class CommitWaiter:
-    """Waits for tickets in the order of the commits, as they become durable.
+    """Waits for commit tickets to become durable, in commit order.
 
-    A group of commits costs one wait, however many connections it has; they are told one after
-    the other without another turn of the event loop.
+    A group commit costs one wait however many connections it covers. They are then notified in turn
+    without another event loop iteration.
     """
 
     def __init__(self, engine: Engine) -> None:
@@ -34,11 +34,11 @@ class CommitWaiter:
         self._waiting: deque[tuple[int, HttpConnection]] = deque()
         self._task: trio.lowlevel.Task | None = None
         self._last = 0
-        """The id of the connection that has asked last, which may have ended since."""
+        """The id of the connection that sent the last request. It may have closed since."""
         self._in_a_row = 0
 
     def is_alone(self, connection: HttpConnection) -> bool:
-        """A request has come. Whether this client has been the only one for a while."""
+        """Count a request, and return whether its connection has been the only client lately."""
         if id(connection) == self._last:
             self._in_a_row += 1
         else:
@@ -46,7 +46,7 @@ class CommitWaiter:
         return self._in_a_row > limits.LONE_REQUESTS
 
     def at_once(self, ticket: int) -> tuple[bool, Exception | None]:
-        """For such a client: whether its ticket could be settled now, and the failure if any."""
+        """Try to flush a lone client's commit inline. Return (settled, failure or None)."""
         if not self._engine.try_flush_inline(ticket):
             return False, None
         try:
@@ -56,7 +56,7 @@ class CommitWaiter:
         return True, None
 
     def add(self, ticket: int, connection: HttpConnection) -> None:
-        """Tells the connection when the ticket is settled."""
+        """Call `connection.settled` once the ticket is durable or has failed."""
         if not self._engine.when_decided(ticket, partial(self._on_decided, ticket, connection)):
             self._on_decided(ticket, connection)
 
@@ -67,7 +67,7 @@ class CommitWaiter:
             trio.lowlevel.reschedule(task)
 
     async def run(self) -> None:
-        """Until it is cancelled."""
+        """Notify connections until cancelled."""
         while True:
             while self._waiting:
                 ticket, connection = self._waiting.popleft()
@@ -77,7 +77,7 @@ class CommitWaiter:
     async def _outcome(self, ticket: int) -> Exception | None:
         try:
             await self._engine.wait_durable(ticket)
-        except Exception as error:  # it is the answer of this request
+        except Exception as error:  # becomes this request's response
             return error
         return None
 

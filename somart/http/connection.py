@@ -1,4 +1,4 @@
-"""One HTTP connection: what is answered at once, what by its task, deadlines, the order."""
+"""One HTTP connection: the inline fast path, the connection's task, deadlines and ordering."""
 
 from __future__ import annotations
 
@@ -24,19 +24,19 @@ if TYPE_CHECKING:
 _CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 _UNREAD = "-"
 _LATE_LINGER_SECONDS = 1.0
-"""For a client that has had its time already."""
+"""A shorter linger time for a client that has already timed out."""
 
 Answered = tuple[Request, Response, float]
-"""A request, the response, and when the request began to be answered."""
+"""A request, its response and the time when processing started."""
 
 
 class HttpConnection:
-    """One client. Requests are answered one after the other, in the order of their arrival.
+    """One client's connection. Requests are handled one at a time, in order of arrival.
 
-    A request that comes alone, for a handler that does not wait, is answered where it was read,
-    or by the settler when its commit is durable. The task of the connection does all else.
-    `deadline` is looked at by the server's reaper, which cancels `scope`; while a handler runs
-    there is none, so that a transaction is never cut by a clock.
+    A single request for a handler that does not wait is handled inline when it is read, and
+    responded to there or by the `CommitWaiter` once its commit is durable. The connection's task
+    does everything else. The server's reaper cancels `scope` when `deadline` passes. There is no
+    deadline while a handler runs, so a timeout never interrupts a transaction.
     """
 
     __slots__ = (
@@ -60,7 +60,7 @@ class HttpConnection:
         self._parser = RequestParser(server.limits)
         self._ended = False
         self._fault: Exception | None = None
-        self._fresh = True  # nothing has been asked yet
+        self._fresh = True  # no request has been received yet
         self._running: tuple[Request, Ended, float] | None = None
         self._done: Answered | None = None
         self._unsent = b""
@@ -69,7 +69,7 @@ class HttpConnection:
         self.idle = False
 
     async def run(self) -> None:
-        """Serves the client until either side ends. Never raises for what the client does."""
+        """Serve the client until either side closes. Client behavior never raises."""
         try:
             with self.scope:
                 if self._server.stopping:
@@ -79,12 +79,12 @@ class HttpConnection:
             if self.scope.cancelled_caught:
                 await self._end()
         except* Disconnected:
-            pass  # an ordinary end, also out of the tasks of an event stream
+            pass  # a normal close, also from the tasks of an event stream
         finally:
             self._running = None
 
     async def _end(self) -> None:
-        """After a deadline, or when the server stops: what has arrived in full is answered."""
+        """After a deadline or at shutdown, respond to the requests that have fully arrived."""
         if self._parser.receiving:
             await self._reject(408, "the request took too long")
         elif self._fresh and self._server.stopping:
@@ -94,7 +94,7 @@ class HttpConnection:
             await self._respond_all(last=True)
 
     async def _serve_last(self) -> None:
-        """A client that came just before the server stopped: its request is on its way."""
+        """Serve the pending request of a client that connected just before shutdown."""
         limits = self._server.limits
         with trio.move_on_after(limits.newcomer_seconds) as patience:
             while not self._parser.requests and self._parser.refusal is None:
@@ -136,14 +136,14 @@ class HttpConnection:
                 await self._send(_CONTINUE)
 
     def _idle(self) -> None:
-        """Between two requests."""
+        """Mark the connection as idle and start the idle timeout."""
         self.idle = True
         self.deadline = self._server.now + self._server.limits.idle_seconds
 
-    # --- at once, outside the task ---------------------------------------------------------------
+    # --- inline, outside the task -----------------------------------------------------------------
 
     def _on_data(self, data: bytes) -> int:
-        """Takes what has arrived. Faults and a client that is gone are left to the task."""
+        """Handle received data. Errors and disconnects are left to the connection's task."""
         try:
             return self._parse_data(data)
         except Exception as error:
@@ -169,7 +169,7 @@ class HttpConnection:
         return LEAVE if parser.expects_continue else MORE
 
     def _begin(self, request: Request) -> int:
-        """Runs the handler if it can be done without waiting."""
+        """Run the handler inline if that requires no waiting."""
         server = self._server
         if not request.keep_alive or server.stopping:
             return LEAVE
@@ -180,7 +180,7 @@ class HttpConnection:
         self._parser.requests.clear()
         ticket = ended[2]
         settled, failure = ticket == DURABLE, None
-        if alone and ticket > DURABLE:  # those below wait for other nodes
+        if alone and ticket > DURABLE:  # lower tickets wait for other nodes
             settled, failure = server.commit_waiter.at_once(ticket)
         if settled:
             response = server.site.answer(request, ended, failure, self._pipe.address)
@@ -190,11 +190,11 @@ class HttpConnection:
         return HOLD
 
     def settled(self, failure: Exception | None) -> None:
-        """The commit that the answer waits for is durable, or has failed."""
+        """Send the pending response, now that its commit is durable or has failed."""
         if self._running is None:
-            return  # the connection has been given up
+            return  # the connection has closed
         (request, ended, started), self._running = self._running, None
-        if isinstance(failure, Conflict):  # to be run again, which the task can wait for
+        if isinstance(failure, Conflict):  # the task retries it, since a retry may wait
             self._parser.requests.append(request)
             self._pipe.release(LEAVE)
             return
@@ -207,7 +207,7 @@ class HttpConnection:
         self._pipe.release(step)
 
     def _finish(self, answered: Answered) -> int:
-        """Sends what can be sent without waiting; the rest is left to the task."""
+        """Send as much as possible without blocking, and leave the rest to the task."""
         request, response, started = answered
         server = self._server
         if response.stream is not None or response.application or response.close or server.stopping:
@@ -225,7 +225,7 @@ class HttpConnection:
     # --- in the task -----------------------------------------------------------------------------
 
     async def _respond_all(self, last: bool = False) -> bool:
-        """Answers what has arrived; False when the connection is to be closed."""
+        """Respond to all received requests. Return False if the connection must be closed."""
         parser = self._parser
         self.deadline = math.inf
         self.idle = False
@@ -246,7 +246,7 @@ class HttpConnection:
         return await self._deliver((request, response, started), keep_alive)
 
     async def _deliver(self, answered: Answered, keep_alive: bool) -> bool:
-        """Sends a response of any kind; False when the connection is to be closed."""
+        """Send a response of any kind. Return False if the connection must be closed."""
         request, response, started = answered
         server = self._server
         if response.stream is not None and request.method != "HEAD":
@@ -285,7 +285,7 @@ class HttpConnection:
         await stream.run(head)
 
     async def _reject(self, status: int, reason: str, silent: bool = False) -> None:
-        """Says why, and ends. What else the client sends is thrown away for a moment."""
+        """Send an error response, then briefly discard further input before closing."""
         response = rejection_reply(status, reason)
         self._server.site.allow_origin(self._parser.unfinished(), response)
         if not silent:
@@ -314,7 +314,7 @@ class HttpConnection:
 def _encode_response(request: Request, response: Response, keep_alive: bool) -> bytes:
     try:
         return encode(response, request, keep_alive)
-    except ValueError as error:  # a header that `replies` has not made
+    except ValueError as error:  # a header that `response_builder` did not validate
         return encode(error_reply(_bad_header_error(error)), request, keep_alive)
 
 

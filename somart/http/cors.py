@@ -1,9 +1,9 @@
-"""Which pages may call a node from a browser: decisions on headers, without I/O.
+"""The CORS policy and cross-origin request checks, based on headers. No I/O.
 
-Browsers let any page send simple requests anywhere, and only keep the answer from it. So a request
-that may change something is refused when a page of elsewhere has sent it (Fetch Standard; the
-headers `Origin` and `Sec-Fetch-Site` cannot be forged by a page). What a GET may change depends on
-its handler: pictures and links of elsewhere send one without an `Origin`.
+Browsers let any page send simple requests anywhere and only hide the response from it. So a
+cross-origin request that may write is rejected (see the Fetch Standard; a page cannot forge
+`Origin` or `Sec-Fetch-Site`). Whether a GET may write depends on its handler, and cross-site images
+and links send GETs without an `Origin`.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ _NEVER_EXPOSED = re.compile("set-cookie|access-control-", re.IGNORECASE)
 
 
 def is_forwarded(request: Request) -> bool:
-    """Whether a proxy has passed the request on: then its sender may be anywhere."""
+    """Return whether a proxy forwarded the request, in which case the client may be remote."""
     return any(name in request.headers for name in _FORWARDED)
 
 
 class CorsPolicy:
-    """The origins of `[serve] cors`; `*` stands for all."""
+    """The origins allowed by `[serve] cors`. `*` allows all."""
 
     def __init__(self, allowed: Sequence[str]) -> None:
         self._allowed = frozenset(allowed)
@@ -37,8 +37,7 @@ class CorsPolicy:
         return bool(self._allowed)
 
     def allows(self, origin: str | None, host: str) -> bool:
-        """Whether a page of that origin may call: of the same host, or allowed. Clients that are
-        no browsers send no origin."""
+        """Return whether `origin` is allowed, on the same host, or absent (not a browser)."""
         if origin is None or "*" in self._allowed or origin in self._allowed:
             return True
         try:
@@ -47,16 +46,18 @@ class CorsPolicy:
             return False
 
     def trusts(self, request: Request) -> bool:
-        """Whether a page that has sent a request may use the session of whoever looks at it: one of
-        the same host, or one that is listed by name; `*` lists nobody."""
+        """Return whether the requesting page may use the visitor's session.
+
+        It must be on the same host or be listed by name; `*` is not enough.
+        """
         origin = request.headers.get(b"origin")
         if origin is None:
-            return request.headers.get(b"sec-fetch-site") is None  # no browser
+            return request.headers.get(b"sec-fetch-site") is None  # not a browser
         named = CorsPolicy(tuple(self._allowed - {"*"}))
         return named.allows(origin.decode("latin-1"), _host_of(request))
 
     def is_cross_origin(self, request: Request) -> bool:
-        """Whether a page of elsewhere that may not call has made a browser send this."""
+        """Return whether a browser sent this request for a page whose origin is not allowed."""
         headers = request.headers
         site, origin = headers.get(_SITE), headers.get(b"origin")
         if site == b"same-origin":
@@ -66,8 +67,11 @@ class CorsPolicy:
         return not self.allows(origin.decode("latin-1"), _host_of(request))
 
     def check(self, request: Request, changes: str = "") -> None:
-        """Raises Refused for a request of a foreign page that may change something: by its method,
-        or since the handler `changes` does."""
+        """Raise RequestRejected for a disallowed cross-origin request that may write.
+
+        A request may write if its method is unsafe, or if `changes` names the handler as one that
+        does.
+        """
         if (request.method in _SAFE and not changes) or not self.is_cross_origin(request):
             return
         page = request.headers.get(b"origin", b"elsewhere").decode("latin-1")
@@ -109,7 +113,7 @@ def _host_of(request: Request) -> str:
 
 
 def _preflight(request: Request) -> Headers:
-    """What a page asks for is allowed: one that may call may name its headers itself."""
+    """Return the preflight headers. An allowed origin may send any headers it requests."""
     asked = request.headers.get(b"access-control-request-headers", b"").decode("latin-1")
     return (
         ("Access-Control-Allow-Methods", METHODS),

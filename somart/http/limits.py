@@ -1,4 +1,4 @@
-"""Every limit of the servers, each with its reason."""
+"""The limits of the servers, with the reason for each."""
 
 from __future__ import annotations
 
@@ -7,74 +7,76 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class ServeLimits:
-    """Bounds for what one client may cost. Times in seconds, sizes in bytes."""
+    """Limits on the resources that clients may use. Times are in seconds, sizes in bytes."""
 
     target_bytes: int = 8 * 1024
-    """Longest URL (else 414): what browsers and proxies agree to carry."""
+    """The longest URL (else 414), which is about what browsers and proxies support."""
 
     head_bytes: int = 32 * 1024
-    """All header lines and the URL together (else 431): room for large cookies."""
+    """The total size of the headers and URL (else 431), with room for large cookies."""
 
     header_count: int = 100
-    """Header lines (else 431): the parser keeps an object for each."""
+    """The number of header lines (else 431). The parser keeps an object for each."""
 
     body_bytes: int = 8 * 1024 * 1024
-    """Longest request body (else 413): it is held in memory and parsed at once."""
+    """The largest request body (else 413). It is held in memory and parsed in one piece."""
 
     framing_factor: int = 8
-    """Bytes on the wire per byte of a chunked body; one-byte chunks need six (else 400)."""
+    """The wire bytes per byte of a chunked body (else 400). One-byte chunks need six."""
 
     request_seconds: float = 30.0
-    """From the first byte of a request to its last (else 408): ends slow senders."""
+    """The time from a request's first byte to its last (else 408), which stops slow senders."""
 
     idle_seconds: float = 75.0
-    """Between two requests of a connection; a little more than proxies usually keep theirs."""
+    """The idle time between requests, slightly longer than the usual keep-alive of proxies."""
 
     send_seconds: float = 30.0
-    """For a client to take one block of an answer: ends slow readers."""
+    """The time for a client to read one block of a response, which stops slow readers."""
 
     send_block: int = 64 * 1024
-    """Size of such a block."""
+    """The size of the blocks that `send_seconds` applies to."""
 
     receive_bytes: int = 64 * 1024
-    """Read from a socket at a time: bounds what waits in the process per connection."""
+    """The size of one socket read, which bounds the data buffered per connection."""
 
     turn_reads: int = 256
-    """Sockets read before other tasks get a turn: some milliseconds of small requests."""
+    """The socket reads before yielding to other tasks: a few milliseconds of small requests."""
 
     connections: int = 960
-    """Open at a time (else 503): below the usual 1024 files of a process."""
+    """The number of open connections (else 503), below the usual limit of 1024 open files."""
 
     probe_connections: int = 16
     """Reserved beyond `connections` for health, readiness and metrics probes."""
 
     probe_seconds: float = 2.0
-    """For a request on a reserved connection to arrive."""
+    """The time for a request to arrive on a reserved connection."""
 
     body_chunks: int = 100_000
-    """Pieces in which one body may arrive (else 400): each costs more work than its bytes."""
+    """The number of chunks in one body (else 400). Each costs more work than its bytes."""
 
     grace_seconds: float = 30.0
-    """For requests in flight when the server stops: as long as a handler may wait for another
-    server (`http_get`). `[serve] grace` sets it."""
+    """The time for in-flight requests at shutdown, set by `[serve] grace`.
+
+    The default is as long as a handler may wait for another server in `http_get`.
+    """
 
     newcomer_seconds: float = 1.0
-    """For the first byte of a client that has just connected when the server stops."""
+    """The time for the first byte from a client that connected just before shutdown."""
 
     reap_seconds: float = 0.25
-    """Between two looks at the deadlines: one sweep is cheaper than a timer per request."""
+    """The interval between deadline checks. One sweep is cheaper than a timer per request."""
 
     keepalive_seconds: float = 15.0
-    """Between comments on a silent event stream (spec 3 §8.4)."""
+    """The interval between keep-alive comments on an idle event stream."""
 
     message_bytes: int = 1024 * 1024
-    """Longest WebSocket message (else close code 1009)."""
+    """The largest WebSocket message (else close code 1009)."""
 
     ping_seconds: float = 20.0
-    """Between WebSocket pings; a client that misses two of them is gone."""
+    """The interval between WebSocket pings. A client that misses two is disconnected."""
 
     handshake_seconds: float = 10.0
-    """For the opening handshake of a WebSocket."""
+    """The time for the opening handshake of a WebSocket."""
 
 
 DEFAULT_LIMITS = ServeLimits()

@@ -1,10 +1,9 @@
-"""Turns clients away from a listening socket before it is closed.
+"""Blocks new connections to a listening socket before it is closed.
 
-A connection that the system has completed and nobody has accepted is reset when the socket closes,
-and its client cannot know whether the request was carried out. Between the last `accept` and the
-close there is always room for one more. On Linux a filter on the socket drops what asks for a new
-connection, as if it were lost on the way: the client's system asks again a second later, and then
-finds a closed port, or the next process.
+A connection that the kernel has established but the server has not accepted is reset when the
+socket closes, and its client cannot know whether the request ran. One can always arrive between the
+last `accept` and the close. On Linux, a socket filter drops SYN packets as if they were lost. The
+client retransmits a second later and finds either a closed port or the next process.
 """
 
 from __future__ import annotations
@@ -16,9 +15,9 @@ import sys
 from typing import Protocol
 
 _SO_ATTACH_FILTER = 26
-_FLAGS_AT = 13  # the byte of a TCP header with its flags
+_FLAGS_AT = 13  # offset of the flags byte in a TCP header
 _SYN, _ACK = 0x02, 0x10
-_LOAD_BYTE, _AND, _JUMP_IF_EQUAL, _RETURN = 0x30, 0x54, 0x15, 0x06  # of classic BPF
+_LOAD_BYTE, _AND, _JUMP_IF_EQUAL, _RETURN = 0x30, 0x54, 0x15, 0x06  # classic BPF opcodes
 _ALL_BYTES = 0xFFFFFFFF
 _PROGRAM = (
     (_LOAD_BYTE, 0, 0, _FLAGS_AT),
@@ -34,7 +33,7 @@ class _Socket(Protocol):
 
 
 def block_new_connections(listener: _Socket) -> bool:
-    """From now on no connection begins; those that have begun go on. False: not to be had here."""
+    """Block new connections, but not those already begun. Return False if unsupported."""
     if sys.platform != "linux":
         return False
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in _PROGRAM))

@@ -1,4 +1,4 @@
-"""A line of the log as people read it, and as machines do: time, level, node, and what happened."""
+"""The text and JSON log formats. Each line has a time, level, node and message."""
 
 from __future__ import annotations
 
@@ -16,21 +16,21 @@ FORMATS = (TEXT, JSON)
 INFO, WARNING, ERROR = "info", "warning", "error"
 
 UNNAMED = "-"
-"""A node before it has its name."""
+"""The node name that is used until the real one is known."""
 
 _SAID = re.compile(rf"({WARNING}|{ERROR}): ")
 _BAD = re.compile(r"\b((?<!os )error|failed|damaged)\b")
 _ODD = re.compile(r"\b(cannot|refused|closed|does not answer|removed|no heartbeat|waiting until)\b")
 _PLACE = "  at "
-"""Begins the line that says where the error before it arose."""
+"""The prefix of a line that gives the location of the preceding error."""
 
 Fields = Mapping[str, Any]
 
 
 def split_level(text: str) -> tuple[str, str]:
-    """How grave a line is, and the line without the word that says so.
+    """Return the level of a line, and the line without its level prefix.
 
-    The parts of a node write sentences; here alone is decided what somebody is woken for.
+    Components log plain sentences, and only this function decides how severe they are.
     """
     if said := _SAID.match(text):
         return said[1], text[said.end() :]
@@ -40,18 +40,18 @@ def split_level(text: str) -> tuple[str, str]:
 
 
 def format_timestamp(seconds: float) -> str:
-    """A time since the epoch as RFC 3339 has it, in UTC, with milliseconds."""
+    """Format Unix time as RFC 3339 in UTC, with milliseconds."""
     shown = datetime.fromtimestamp(seconds, UTC).isoformat(timespec="milliseconds")
     return shown.replace("+00:00", "Z")
 
 
 def as_text(seconds: float, node: str, level: str, text: str) -> str:
-    """`{time} {node} {level}: {text}`."""
+    """Format a line as `{time} {node} {level}: {text}`."""
     return f"{format_timestamp(seconds)} {node} {level}: {text}\n"
 
 
 def as_json(seconds: float, node: str, level: str, text: str, fields: Fields) -> str:
-    """One object on one line; what is not known is left out."""
+    """Format a line as one JSON object, omitting empty fields."""
     record: dict[str, Any] = {"time": format_timestamp(seconds), "level": level, "node": node}
     record["message"] = text
     record.update((name, value) for name, value in fields.items() if value not in (None, ""))

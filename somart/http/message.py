@@ -1,4 +1,4 @@
-"""Requests and responses as data, and a response as the bytes of HTTP/1.1 (RFC 9112)."""
+"""Request and response types, and the HTTP/1.1 encoding of responses (RFC 9112)."""
 
 from __future__ import annotations
 
@@ -22,17 +22,20 @@ TEXT_TYPE = "text/plain; charset=utf-8"
 HTML_TYPE = "text/html; charset=utf-8"
 
 METHODS = "GET, POST, PUT, PATCH, DELETE, OPTIONS"
-"""Those of handlers."""
+"""The methods that handlers accept."""
 
 Headers = tuple[tuple[str, str], ...]
 
 
 class Request:
-    """One received request. `target` is the URL as sent; header names are in lower case. `route` is
-    kept for whoever goes on with it. `secure`: it is known to have come by HTTPS. `trace` is the
-    one that it belongs to, `span` its part of it, where that is recorded. `entity` is the one that
-    its handler asked or moved a lifecycle for. `fast_path` is shared by the requests of a
-    connection that have the same head.
+    """A received request.
+
+    * `target`: the URL as sent. The names in `headers` are lowercase.
+    * `route`: the cached result of routing.
+    * `secure`: whether it is known to have arrived over HTTPS.
+    * `trace` and `span`: its trace context, and its span if spans are recorded.
+    * `entity`: the entity whose state its handler read or changed.
+    * `fast_path`: shared by the connection's requests that have the same head.
     """
 
     secure = False
@@ -76,7 +79,7 @@ class Request:
         self.fast_path = FastPath()
 
     def again(self, body: bytes) -> Request:
-        """A request with the same head and another body."""
+        """Return a new request with the same head and a different body."""
         new = Request.__new__(Request)
         new.method = self.method
         new.target = self.target
@@ -93,11 +96,13 @@ class Request:
 
 @dataclass(slots=True)
 class Response:
-    """An answer. `stream` names the events of a stream that follows instead of a body;
-    `application` gives the whole answer, to which `headers` are added. A stream ends when `lasts`
-    says that its reader may no longer have it.
+    """A response.
 
-    `error` and `place` are what the log says about a failure; `close` ends the connection.
+    * `stream`: the event names of an event stream that is sent instead of a body.
+    * `lasts`: ends the stream by returning False once the client is no longer authorized.
+    * `application`: an ASGI application that produces the response, plus `headers`.
+    * `error` and `place`: the message and location of a failure, for the log.
+    * `close`: whether to close the connection afterwards.
     """
 
     status: int = 200
@@ -113,10 +118,10 @@ class Response:
 
 
 class RequestRejected(Exception):
-    """A request that the server does not answer in earnest.
+    """The server rejects a request with `status` instead of processing it.
 
-    `silent`: it is no mistake of anybody's, and not worth a line in the log. `closes`: what follows
-    it on the connection cannot be trusted.
+    `silent` means that it is expected and need not be logged. `closes` means that further data on
+    the connection cannot be trusted.
     """
 
     def __init__(
@@ -148,7 +153,7 @@ _FRAMING = frozenset(
 
 
 def check_header(name: str, value: str) -> None:
-    """Raises BadHeader for what could end the header, or contradict the server's own framing."""
+    """Raise BadHeader for a header that allows injection or overrides the server's framing."""
     if _TOKEN.fullmatch(name) is None:
         raise BadHeader(f"invalid response header name {name!r}")
     if name.lower() in _FRAMING:
@@ -172,7 +177,7 @@ def _reason(status: int) -> str:
 
 @lru_cache(maxsize=256)
 def _status_head(status: int, content_type: str) -> bytes:
-    """The status line and the content type."""
+    """Return the encoded status line and Content-Type header."""
     if _UNSAFE.search(content_type) is not None:
         raise BadHeader("invalid content type: control characters")
     line = f"HTTP/1.1 {status} {_reason(status)}\r\n"
@@ -206,9 +211,9 @@ _KEEP_ALIVE_10 = b"Connection: keep-alive\r\n"
 
 
 def encode(response: Response, request: Request | None, keep_alive: bool) -> bytes:
-    """The bytes of a response with a body. Raises BadHeader for headers that are not safe.
+    """Encode a non-streaming response. Raises BadHeader for unsafe headers.
 
-    `request` is None when it could not be read. HEAD and 204 carry no body.
+    `request` is None if it could not be parsed. HEAD, 204 and 304 responses have no body.
     """
     status = response.status
     body = response.body
@@ -227,7 +232,7 @@ def encode(response: Response, request: Request | None, keep_alive: bool) -> byt
 
 
 def encode_stream_head(response: Response, request: Request) -> bytes:
-    """The head of a body of unknown length: chunked, or until the connection closes (HTTP/1.0)."""
+    """Encode the head of a stream, which is chunked or, in HTTP/1.0, ends with the connection."""
     framing = _CLOSE if request.http10 else b"Transfer-Encoding: chunked\r\n"
     extra = b"".join([_header_line(*header) for header in response.headers])
     opening = _status_head(response.status, response.content_type)
@@ -242,8 +247,7 @@ def encode_hosted_head(
     keep_alive: bool,
     chunked: bool,
 ) -> bytes:
-    """The head of an answer that an application gives. Framing is the server's, but for the length,
-    which the application knows."""
+    """Encode the head of an ASGI response. The server sets all framing but Content-Length."""
     lines = [f"HTTP/1.1 {status} {_reason(status)}\r\n".encode(), date_line()]
     for name, value in headers:
         if name == b"content-length":

@@ -1,4 +1,4 @@
-"""Forms with files (multipart/form-data, RFC 7578), read by python-multipart."""
+"""Parsing of forms with files (multipart/form-data, RFC 7578), using python-multipart."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from .message import Request, RequestRejected
 
 MAX_PARTS = 2_000
 MAX_HEADER_BYTES = 256 * 1024
-"""Of all parts of one form together: the library parses their headers byte by byte."""
+"""The limit for all parts of a form together. The library parses headers byte by byte."""
 
 
 def parse_multipart(request: Request) -> Form:
-    """The fields and files of a form, by name. Raises Refused."""
+    """Return the fields and files of a form, by name. Raises RequestRejected."""
     from python_multipart.exceptions import FormParserError
     from python_multipart.multipart import Field, File, FormParser, parse_options_header
 
@@ -66,7 +66,7 @@ def _decode(raw: bytes | None, what: str) -> str:
 
 
 def file_value(name: bytes | None, kind: str | None, content: bytes) -> dict[str, Value]:
-    """A file as a Map: `name`, `type`, `bytes` (how many), and `text` or, for others, `base64`."""
+    """Return a file as a Map: `name`, `type`, `bytes` (size), and `text` or else `base64`."""
     found: dict[str, Value] = {
         "name": (name or b"").decode("utf-8", "replace"),
         "type": kind or "application/octet-stream",

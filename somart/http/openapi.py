@@ -1,9 +1,9 @@
-"""The served program as an OpenAPI 3.1 document: what the door takes, and what is answered, in the
-form in which `replies` makes it. No I/O.
+"""The OpenAPI 3.1 document of a served program. No I/O.
 
-Each public handler is one operation: GET with a query where nothing changes and a URL can carry the
-parameters, else POST with a JSON body. The server takes more (segments of the path, forms), which a
-document for programs need not say twice.
+It describes the input that validation accepts and the responses that `response_builder` produces.
+Each public handler is one operation: a GET with a query if it writes nothing and its parameters fit
+in a URL, otherwise a POST with a JSON body. The server also accepts path segments and forms, which
+the document omits as redundant.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _ELSEWHERE = "All other paths are answered by the program itself (`on request`).
 def document(
     manifest: ManifestSpec, handlers: Mapping[str, HandlerInfo], contracts: ContractRegistry
 ) -> Json:
-    """The whole document; `handlers` are the public ones by their paths."""
+    """Return the OpenAPI document. `handlers` maps paths to the public handlers."""
     about = [manifest.description, _ELSEWHERE if f"/{CATCH_ALL}" in handlers else ""]
     paths = {
         path: _path(path, info, contracts)
@@ -67,7 +67,7 @@ def document(
 
 
 def is_read_only(info: HandlerInfo, contract: HandlerContract) -> bool:
-    """Whether a handler is called by GET: it changes nothing, and a URL can carry what it takes."""
+    """Return whether a handler uses GET: it writes nothing and its parameters fit in a URL."""
     return not info.changes and all(kind.plain for kind in contract.types)
 
 
@@ -90,7 +90,7 @@ def _requires_user(info: HandlerInfo) -> bool:
 
 
 def _access(info: HandlerInfo) -> Json:
-    """Who may call; of several ways, and of several roles, one suffices."""
+    """Describe the access policy. Any one scheme and any one role is sufficient."""
     found: Json = {}
     if info.access is not None and info.access.signed:
         found["description"] = f"Signed by {' or '.join(info.access.signed)}."
@@ -101,14 +101,14 @@ def _access(info: HandlerInfo) -> Json:
 
 
 def signature(info: HandlerInfo) -> str:
-    """A handler as its source declares it."""
+    """Return a handler's signature as declared in the source."""
     types = info.types or ("",) * len(info.params)
     listed = [f"{name}: {kind}".rstrip(": ") for name, kind in zip(info.params, types, strict=True)]
     returns = f" -> {info.returns}" if info.returns else ""
     return f"{info.name}({', '.join(listed)}){returns}"
 
 
-# --- what comes in -------------------------------------------------------------------------------
+# --- requests -------------------------------------------------------------------------------------
 
 
 def _schema(contract: HandlerContract, at: int) -> Json:
@@ -124,7 +124,7 @@ def _is_required(contract: HandlerContract, at: int) -> bool:
 
 
 def _field(contract: HandlerContract, at: int) -> Json:
-    """A parameter of a query, which has no null."""
+    """Describe a query parameter, which cannot be null."""
     kind = contract.types[at]
     schema = kind.inner.schema() if isinstance(kind, OptionalType) else _schema(contract, at)
     needed = not isinstance(kind, OptionalType) and contract.params[at] not in contract.defaults
@@ -163,7 +163,7 @@ def _body(contract: HandlerContract, signed: bool) -> Json:
     return {"required": bool(needed), "content": content}
 
 
-# --- what is answered ----------------------------------------------------------------------------
+# --- responses ------------------------------------------------------------------------------------
 
 
 def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) -> Json:
@@ -173,12 +173,12 @@ def _responses(info: HandlerInfo, contracts: ContractRegistry, reading: bool) ->
     found: Json = {"200": usual}
     for made in info.answers:
         status, _, media = made.partition(" ")
-        if status == "200" and not media:  # `response(200, …)`: it may say anything
+        if status == "200" and not media:  # `response(200, …)` may have any body
             found["200"]["content"][JSON_TYPE] = {"schema": _SOMETHING}
             continue
         answer = _response(status, media or JSON_TYPE, {} if media else _SOMETHING)
         found.setdefault(status, answer).get("content", {}).update(answer.get("content", {}))
-    if info.changes:  # invariants, lifecycles and the log of a cluster may refuse it
+    if info.changes:  # invariants, state machines or the Raft log may reject it
         found.setdefault("409", {"$ref": "#/components/responses/Refused"})
     if info.access is not None:
         for status in ("401", "403"):
@@ -202,8 +202,10 @@ def _response(status: str, media: str, schema: Json) -> Json:
 
 
 def _result(kind: Type) -> Json:
-    """The body that `replies.body_of` makes of a value: Maps and Lists as they are, the rest under
-    `result`, and nothing for `()`."""
+    """Return the schema of the body that `response_builder.body_of` produces for a type.
+
+    Maps and Lists are sent as they are, `()` as an empty object, and others under `result`.
+    """
     inner = kind.inner if isinstance(kind, OptionalType) else kind
     if isinstance(inner, ListType | MapType | RecordType):
         schema = inner.schema()
@@ -213,7 +215,7 @@ def _result(kind: Type) -> Json:
     if type(inner) is Type:
         return _SOMETHING
     value = inner.schema()
-    if isinstance(inner, FloatType):  # what is no number in JSON is null
+    if isinstance(inner, FloatType):  # NaN and infinity become null
         value = {"type": ["number", "null"]}
     whole: Json = {"type": "object", "properties": {"result": value}}
     if inner is kind:
@@ -221,7 +223,7 @@ def _result(kind: Type) -> Json:
     if isinstance(inner, String):
         as_it_is = "A String that is JSON, as it is"
         others = [{"type": kind, "description": as_it_is} for kind in ("object", "array")]
-        return {"anyOf": [whole, *others]}  # some tools know no list of types in here
+        return {"anyOf": [whole, *others]}  # some tools do not support a list of types here
     return whole
 
 
@@ -280,7 +282,7 @@ _SCHEMES: Json = {
     "key": {"type": "http", "scheme": "bearer", "description": "A key of `soma auth new`"},
     "header": {"type": "apiKey", "in": "header", "name": "X-API-Key", "description": "The same"},
 }
-"""Sessions need no entry: browsers send the cookie by themselves."""
+"""The security schemes. Sessions need none, since browsers send the cookie automatically."""
 
 _RESPONSES: Json = {
     "Refused": _error_response("The program has refused it; nothing has changed"),

@@ -1,7 +1,7 @@
-"""What the node counts, for programs that watch it, as Prometheus (0.0.4) or OpenMetrics has it.
+"""A node's metrics in the Prometheus (0.0.4) and OpenMetrics text formats.
 
-Few series, and as many as the program has handlers and states, at most: nothing that comes from a
-caller is a label. The counts themselves are those of `txn/call_metrics.py`.
+The number of series is bounded by the program's handlers and states, because no label comes from a
+caller. The call counts come from `txn/call_metrics.py`.
 """
 
 from __future__ import annotations
@@ -27,8 +27,7 @@ COUNTER, GAUGE, HISTOGRAM = "counter", "gauge", "histogram"
 
 
 class MetricSample(NamedTuple):
-    """A number with the labels that tell it from others of its family; `ending` belongs to the
-    name (`_total`, `_bucket`)."""
+    """A value and its labels. `ending` is the suffix of its name (`_total`, `_bucket`)."""
 
     value: float
     labels: Mapping[str, str] = {}
@@ -36,7 +35,7 @@ class MetricSample(NamedTuple):
 
 
 class MetricFamily(NamedTuple):
-    """Samples of one kind. The name has its unit at its end, and no `_total`."""
+    """The samples of one metric. The name ends with its unit and excludes `_total`."""
 
     name: str
     kind: str
@@ -45,12 +44,12 @@ class MetricFamily(NamedTuple):
 
 
 def metrics(app: App, ready: bool, status: Mapping[str, Any]) -> Iterator[MetricFamily]:
-    """All families of a node; `status` is what `/__soma/cluster` shows."""
+    """Yield all metrics of a node. `status` is the data of `/__soma/cluster`."""
     yield MetricFamily(
         "soma_ready", GAUGE, "Whether requests may come here.", [MetricSample(ready)]
     )
     yield from _calls(app)
-    if ready:  # else tables may have yet to be loaded
+    if ready:  # otherwise the tables may not be loaded yet
         yield from _entities(app)
         yield from _job_metrics(app)
     yield from _cluster(status)
@@ -144,7 +143,7 @@ def _cluster(status: Mapping[str, Any]) -> Iterator[MetricFamily]:
 
 
 def _process() -> Iterator[MetricFamily]:
-    """Under the names that all exporters give them."""
+    """Yield the standard `process_*` metrics."""
     used = resource.getrusage(resource.RUSAGE_SELF)
     seconds = used.ru_utime + used.ru_stime
     yield MetricFamily(
@@ -166,18 +165,18 @@ def _process() -> Iterator[MetricFamily]:
     )
 
 
-# --- text ----------------------------------------------------------------------------------------
+# --- text formats ---------------------------------------------------------------------------------
 
 
 def metrics_response(families: Iterable[MetricFamily], accept: str) -> Response:
-    """The answer to a client: OpenMetrics, if its Accept header names that, as Prometheus does."""
+    """Return the metrics as OpenMetrics if `accept` allows it, otherwise in Prometheus format."""
     open_metrics = "application/openmetrics-text" in accept
     text = exposition(families, open_metrics)
     return Response(200, text.encode(), OPEN_TYPE if open_metrics else TEXT_TYPE)
 
 
 def exposition(families: Iterable[MetricFamily], open_metrics: bool) -> str:
-    """The text of all families. The formats differ in the names of counters, and in the end."""
+    """Format the metrics. The two formats differ only in counter names and the `# EOF` line."""
     lines = []
     for family in families:
         counts = family.kind == COUNTER and not open_metrics

@@ -1,7 +1,6 @@
-"""What the head of a request settles for all requests of a connection that begin with the same one.
+"""Cached decisions for the requests on a connection that have an identical head.
 
-Clients that keep a connection send the same head again and again, and most of what has to be asked
-before a handler may run is asked of the head.
+Keep-alive clients repeat the same head, and most checks before a handler runs depend only on it.
 """
 
 from __future__ import annotations
@@ -14,10 +13,13 @@ if TYPE_CHECKING:
 
 
 class FastPath:
-    """`is_open`: such a request may be answered where it was read; None until somebody has looked.
-    `contract` and `ready` are those of the handler that has exactly this path; None where the
-    router has to look closer. `by` is the address of the caller. `is_traced`: the head names a
-    trace."""
+    """The cached decisions for one request head.
+
+    * `is_open`: whether such requests may be handled inline, or None if not yet determined.
+    * `contract` and `ready`: the handler with exactly this path, or None if it needs full routing.
+    * `by`: the caller's address.
+    * `is_traced`: whether the head has a trace context.
+    """
 
     __slots__ = ("by", "contract", "is_open", "is_traced", "ready")
 

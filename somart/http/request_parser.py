@@ -1,7 +1,7 @@
-"""From bytes to requests: httptools does the syntax, this module the limits and the strictness.
+"""The HTTP request parser. httptools handles the syntax; this module adds limits and strictness.
 
-No I/O and no clock: the driver feeds bytes and takes whole requests. Whatever two servers in a row
-could read differently (RFC 9112 §11.2) is refused, and the connection is over.
+It has no I/O and no clock: the caller feeds bytes and takes complete requests. Anything that two
+chained servers could interpret differently (RFC 9112 §11.2) is rejected and ends the connection.
 """
 
 from __future__ import annotations
@@ -17,19 +17,19 @@ _ONCE = frozenset({b"host", b"content-length", b"transfer-encoding", b"expect", 
 
 _SPECIAL = frozenset({b"transfer-encoding", b"expect", b"upgrade", b"connection"})
 _OFFER = frozenset({b"upgrade", b"connection", b"http2-settings"})
-"""The headers with which a client offers to go on in another protocol."""
+"""The headers with which a client offers a protocol upgrade."""
 _BUS = b"\x94\xa4SOMA"
-"""With this, behind its length, begins the first frame that a bus is sent."""
+"""The bytes that follow the length prefix in the first frame of a bus connection."""
 _BUS_AT = 4
 _KNOWN_HEAD_BYTES = 1024
 _KNOWN_HEADS = 4
 
 
 class RequestParser:
-    """Reads the requests of one connection.
+    """Parses the requests of one connection.
 
-    After `feed`, `requests` holds those that are complete, in order; `refusal` is set when what
-    follows them is not acceptable; then nothing more is read.
+    After `feed`, `requests` holds the complete requests in order. If the data after them is
+    invalid, `refusal` is set and further input is ignored.
     """
 
     __slots__ = (
@@ -75,7 +75,7 @@ class RequestParser:
         self._http10 = False
 
     def feed(self, data: bytes) -> None:
-        """Takes the next bytes from the client, of any length."""
+        """Parse the next bytes from the client, of any length."""
         if self.refusal is not None or self.upgrade:
             return
         fresh = not self.receiving
@@ -100,17 +100,17 @@ class RequestParser:
         return Request("GET", "/", self._headers)
 
     def _ignore_upgrade(self, rest: bytes) -> None:
-        """Goes on in HTTP/1.1 with a request that offers another protocol (RFC 9110 §7.8).
+        """Continue in HTTP/1.1 with a request that offers an upgrade (RFC 9110 §7.8).
 
-        Java's own client and `curl --http2` offer HTTP/2 with every request. The library stops
-        behind the head of such a request and would lose its body, so the head is read once more
-        without the offer.
+        Java's HTTP client and `curl --http2` offer HTTP/2 with every request. httptools stops after
+        the head of such a request and would lose its body, so the head is parsed again without the
+        offer.
         """
         request = self.requests[-1]
         length = request.headers.get(b"content-length", b"0").strip(b" \t")
         chunked = b"transfer-encoding" in request.headers
         if request.method == "CONNECT" or not (chunked or length.strip(b"0")):
-            self.upgrade = True  # answered as an ordinary request; the connection ends with it
+            self.upgrade = True  # handled as an ordinary request, then the connection closes
             return
         self.requests.pop()
         closes = b"close" in request.headers.get(b"connection", b"").lower()
@@ -128,14 +128,14 @@ class RequestParser:
 
     @property
     def between(self) -> bool:
-        """Whether what has arrived ends with a whole request, and another one may follow."""
+        """Whether the input ends on a request boundary and another request may follow."""
         return not (self.receiving or self.upgrade or self.refusal is not None)
 
-    # Clients send the same heads again and again. What was accepted at the beginning of a message
-    # means the same at the beginning of another, and need not be read again.
+    # Clients repeat the same heads. A head that was accepted at the start of one message means the
+    # same at the start of another, so it need not be parsed again.
 
     def _is_known(self, data: bytes) -> bool:
-        """Takes a request that arrives whole behind a head that has come before."""
+        """Queue `data` and return True if it is one complete request with a cached head."""
         end = data.find(b"\r\n\r\n") + 4
         known = self._known.get(data[:end])
         if known is None or len(data) != end + known[1]:
@@ -144,7 +144,7 @@ class RequestParser:
         return True
 
     def _remember(self, data: bytes, request: Request) -> None:
-        """Keeps the head of a plain request that arrived alone and whole."""
+        """Cache the head of a simple request that arrived alone and complete."""
         head = data[: len(data) - len(request.body)]
         headers = request.headers
         if (
@@ -162,7 +162,7 @@ class RequestParser:
             self._known[head] = request.again(b""), len(request.body)
 
     def _bound_unfinished(self, received: int) -> None:
-        """Limits what a message that never completes may send."""
+        """Enforce the limits on the bytes received for an incomplete message."""
         self._wire += received
         limits = self._limits
         if self._in_head:
@@ -173,7 +173,7 @@ class RequestParser:
         elif self._wire > limits.framing_factor * (self._body_bytes + limits.receive_bytes):
             self.refusal = RequestRejected(400, "too much framing for the body")
 
-    # --- what httptools calls --------------------------------------------------------------------
+    # --- httptools callbacks ----------------------------------------------------------------------
 
     def on_message_begin(self) -> None:
         self.receiving = True
@@ -189,7 +189,7 @@ class RequestParser:
         limits = self._limits
         if self._size > limits.head_bytes or self._header_count > limits.header_count:
             raise RequestRejected(431, "request header too large")
-        if not self._in_head:  # a trailer: nobody reads it
+        if not self._in_head:  # trailers are ignored
             return
         name = name.lower()
         known = self._headers
@@ -259,14 +259,18 @@ class RequestParser:
 
 
 def join_header(name: bytes, first: bytes, second: bytes) -> bytes:
-    """The value of a header that came twice. Raises Refused where only one can be meant."""
+    """Combine the values of a repeated header. Raises RequestRejected if it must be unique."""
     if name in _ONCE:
         raise RequestRejected(400, f"repeated header '{name.decode('latin-1')}'")
     return first + (b"; " if name == b"cookie" else b", ") + second
 
 
 def _rejection_of(error: httptools.HttpParserError, data: bytes) -> RequestRejected:
-    """Nodes and commands that were told the HTTP address try it first, and then the bus above."""
+    """Return the rejection for a parse error.
+
+    A bus frame is rejected silently: nodes and commands given the HTTP address try it before the
+    bus port.
+    """
     if data.startswith(_BUS, _BUS_AT):
         return RequestRejected(
             400, "this is the HTTP port: the bus listens on this port + 2", silent=True
@@ -275,7 +279,7 @@ def _rejection_of(error: httptools.HttpParserError, data: bytes) -> RequestRejec
 
 
 def _callback_rejection(error: httptools.HttpParserCallbackError) -> RequestRejected:
-    """The exception that a callback raised. Raises the error itself when it was another kind."""
+    """Return the RequestRejected that a callback raised. Re-raise `error` for any other cause."""
     cause = error.__context__
     if isinstance(cause, RequestRejected):
         return cause

@@ -14,11 +14,11 @@ from .message import Request
 def value_of(
     request: Request, path: str, via: str, hidden: frozenset[bytes] = frozenset()
 ) -> dict[str, Value]:
-    """What a handler sees of a request, but for the caller. `hidden` are the headers that have
-    proved who calls: nothing that can be stored or printed shall hold them.
+    """Return the request as a handler sees it, without the caller's identity.
 
-    A body that is no UTF-8 is `()`, since nothing would be a true text of it; `base64` has it then,
-    unless it is a form, whose files are in `files`.
+    `hidden` names the authentication headers, which are omitted so they cannot be stored or
+    printed. If the body is not UTF-8, `body` is `()` and `base64` holds it, unless it is a form
+    with files, which are in `files`.
     """
     body, files = body_text(request.body), _files(request)
     headers = {
@@ -53,7 +53,7 @@ def cookies_of(request: Request) -> dict[str, str]:
 
 
 def _query(request: Request) -> dict[str, Value]:
-    """By name: a String, or for a field that is repeated the List of them."""
+    """Return the query fields by name: a String, or a List for a repeated field."""
     found: dict[str, list[Value]] = {}
     for name, value in parse_query(request.query):
         found.setdefault(name, []).append(value)
@@ -61,7 +61,7 @@ def _query(request: Request) -> dict[str, Value]:
 
 
 def body_text(body: bytes) -> str | None:
-    """A body as text; None for one that is none."""
+    """Decode a body as UTF-8, or return None if it is invalid."""
     try:
         return body.decode("utf-8")
     except UnicodeDecodeError:
@@ -69,7 +69,7 @@ def body_text(body: bytes) -> str | None:
 
 
 def _files(request: Request) -> list[Value]:
-    """Each file of a form: the `name` of its field, its `filename`, and what `file_value` says."""
+    """Return each uploaded file as its `file_value`, with the field's `name` and a `filename`."""
     if media_type(request) != "multipart/form-data":
         return []
     form = content_of(request)

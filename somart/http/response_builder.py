@@ -1,4 +1,4 @@
-"""What a handler returned, as an HTTP response (spec 3 §8.3). No I/O."""
+"""Conversion of handler results and errors to HTTP responses. No I/O."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ _OTHERS = (("Allow", METHODS),)
 
 
 def reply(value: Value) -> Response:
-    """The response to a handler's value. Raises SomaError for an unusable status or header."""
+    """Return the response for a handler's result. Raises SomaError for a bad status or header."""
     if type(value) is dict:
         if STATUS in value and has_marker(value, STATUS):
             return _explicit(value)
@@ -62,7 +62,7 @@ def reply(value: Value) -> Response:
 
 
 def body_of(value: Value) -> bytes:
-    """The JSON body: Maps, Lists and their JSON as they are, everything else under `result`."""
+    """Return the JSON body: Maps, Lists and JSON strings as they are, others under `result`."""
     kind = type(value)
     if kind is dict or kind is list:
         return json_bytes(value)
@@ -74,7 +74,7 @@ def body_of(value: Value) -> bytes:
 
 
 def _is_json(content: str) -> bool:
-    """Whether a text that begins like JSON is JSON: `[x] buy milk` is none."""
+    """Return whether a string that starts like JSON is valid JSON. `[x] buy milk` is not."""
     try:
         msgspec.json.decode(content, type=msgspec.Raw)  # Raw: converting numbers can be slow
     except (msgspec.DecodeError, UnicodeEncodeError, RecursionError):
@@ -83,16 +83,16 @@ def _is_json(content: str) -> bool:
 
 
 def stream_reply(value: dict[str, Value]) -> Response:
-    """The head of an event stream; its names filter the events, none means all."""
+    """Return the head of an event stream, filtered to the given event names, if any."""
     names = value.get("_streams")
     chosen = tuple(text(name) for name in names) if isinstance(names, list) else ()
-    # nginx would collect the events, and pass on none, unless it is told not to.
+    # nginx would buffer the events indefinitely without `X-Accel-Buffering`.
     headers = (("Cache-Control", "no-cache"), ("X-Accel-Buffering", "no"))
     return Response(200, content_type="text/event-stream", headers=headers, stream=chosen)
 
 
 def _explicit(value: dict[str, Value]) -> Response:
-    """A Map with `_status`, as `response`, `html` and `redirect` make it."""
+    """Return the response for a Map with `_status`, as from `response`, `html` or `redirect`."""
     given = [
         (name, text(one))
         for name, values in value.items()
@@ -136,9 +136,11 @@ def _encode(content: str) -> bytes:
 
 
 def error_reply(error: SomaError) -> Response:
-    """A refusal of the program, or 500 with the error's text; of a cluster also whether it is
-    certain that nothing has happened (`definite`): then the request can be sent again. A handler
-    that fails in its `each` says how many items are `stored`."""
+    """Return the response for an error: the status of the program's rejection, or by default 500.
+
+    Cluster errors include `definite`, which is true if the request certainly had no effect and can
+    be retried. A failure in an `each` includes the number of items `stored`.
+    """
     message = str(error)
     if is_markup(error.value):
         return Response(error.status or 500, _encode(text(error.value)), HTML_TYPE, error=message)
@@ -156,7 +158,7 @@ def error_reply(error: SomaError) -> Response:
 
 
 def _error_body(error: SomaError) -> dict[str, Value]:
-    """The value of a `require … else STATUS VALUE` where there is one, else the error's text."""
+    """Return the body with the value of `require … else STATUS VALUE`, or the error message."""
     if type(error.value) is dict:
         return dict(error.value)
     return {"error": str(error) if error.value is None else error.value}
@@ -165,18 +167,18 @@ def _error_body(error: SomaError) -> dict[str, Value]:
 def rejection_reply(
     status: int, reason: str, close: bool = True, headers: Headers = ()
 ) -> Response:
-    """The answer to a request that was refused."""
+    """Return the response to a rejected request."""
     body = _encode(f'{{"error": {to_json(reason)}}}')
     return Response(status, body, headers=headers, error=reason, close=close)
 
 
 def validation_reply(invalid: ValidationError) -> Response:
-    """422 with each field that does not fit: nothing has been called."""
+    """Return a 422 response that lists each invalid field. No handler has been called."""
     return Response(422, _encode(validation_message(invalid)), error=str(invalid))
 
 
 def validation_message(invalid: ValidationError) -> str:
-    """What a client is told of input that does not fit, by HTTP or WebSocket."""
+    """Return the JSON that describes invalid input, for both HTTP and WebSocket clients."""
     found: dict[str, Value] = {"error": str(invalid)}
     if invalid.problems:
         found["fields"] = [problem._asdict() for problem in invalid.problems]
@@ -184,18 +186,18 @@ def validation_message(invalid: ValidationError) -> str:
 
 
 def not_ready(reason: str) -> Response:
-    """503 with what the node is waiting for."""
+    """Return a 503 response with the reason why the node is not ready."""
     why = f', "reason": {to_json(reason)}' if reason else ""
     return Response(503, _encode(f'{{"status": "not ready"{why}}}'), headers=_LATER)
 
 
 def plain(status: int, content: str) -> Response:
-    """A short text."""
+    """Return a plain text response."""
     return Response(status, _encode(content), TEXT_TYPE)
 
 
 def page(content: str) -> Response:
-    """An HTML page of the runtime, which may not load anything from elsewhere."""
+    """Return one of the runtime's HTML pages, with a policy that blocks external resources."""
     policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'"
     headers = (("Content-Security-Policy", policy), ("Cache-Control", "no-store"))
     return Response(200, _encode(content), HTML_TYPE, headers)

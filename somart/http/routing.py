@@ -1,4 +1,4 @@
-"""Which handler answers a request, and with which arguments (spec 3 §8.2). No I/O."""
+"""Routing of requests to handlers, and binding of their arguments. No I/O."""
 
 from __future__ import annotations
 
@@ -43,16 +43,16 @@ _WITH_CONTENT = frozenset({"POST", "PUT", "PATCH", "DELETE"})
 _SMALL_BODY = 4096
 """Bytes. A smaller body cannot use up the work budget, so it is spared the bookkeeping."""
 _HOOKS = ("init", "start")
-"""The runtime calls the first of these that there is, once at the start (spec 3 §8.1)."""
+"""At startup, the runtime calls the first of these handlers that exists, once."""
 DOCUMENT, DOCS = "openapi.json", "docs"
 _ENTITY = "entity/"
 _CONSOLE = ("", "state", "events", "act")
 _SYSTEM_PAGES = (*_CONSOLE, "health", "ready", "cluster", "metrics", DOCUMENT, DOCS)
 
 
-@dataclass(slots=True)  # not frozen: one is made for each request, and that takes twice as long
+@dataclass(slots=True)  # not frozen: that would double the cost of creating one per request
 class HandlerCall:
-    """A handler to be invoked with these arguments; without a `cell` it is the served one's."""
+    """A handler call with its arguments. An empty `cell` means the served cell."""
 
     handler: str
     args: list[Value]
@@ -61,23 +61,28 @@ class HandlerCall:
 
 @dataclass(frozen=True, slots=True)
 class StaticFile:
-    """A file below `static/`; the name is percent-decoded and not yet confined."""
+    """A file under `static/`. The name is percent-decoded but not yet checked for traversal."""
 
     name: str
 
 
 @dataclass(frozen=True, slots=True)
 class SystemPage:
-    """A page of the runtime under `/__soma`: one of `_SYSTEM_PAGES`, or `entity/ID`. `openapi.json`
-    and `docs` are also at the top, unless the program answers there."""
+    """A runtime endpoint under `/__soma`: one of `_SYSTEM_PAGES`, or `entity/ID`.
+
+    `openapi.json` and `docs` are also served at the root, unless the program handles those paths.
+    """
 
     name: str
 
 
 @dataclass(frozen=True, slots=True)
 class GuardedRoute:
-    """A handler that asks who calls, or wants the request itself. Only the path has been read:
-    `call` reads the rest, once the caller may go on. Raises what `Router.route` does."""
+    """A route to a handler that requires authentication or takes the request.
+
+    Only the path has been parsed. `call` parses the rest once the caller is authorized, and raises
+    the same exceptions as `Router.route`.
+    """
 
     handler: str
     call: Callable[[], HandlerCall]
@@ -88,18 +93,20 @@ Route = HandlerCall | GuardedRoute | StaticFile | SystemPage | Response
 
 
 def start_hook(handlers: Mapping[str, HandlerLike]) -> str | None:
-    """The handler that the runtime calls when a node starts, and nobody else."""
+    """Return the name of the startup handler, which only the runtime may call, or None."""
     return next((n for n in _HOOKS if n in handlers and not handlers[n].params), None)
 
 
 class Router:
-    """The routing table of a served cell. Raises Refused, Unfit and SomaError from `route`.
+    """The routing table of a served cell.
 
-    `records` are the record types of the program; `loose`: declared types are not checked. `others`
-    are the handlers of all other cells, each with the name of its cell: they lie below that,
-    `/Cell/handler`, as do those of the served cell once more. Those in `guarded`, by the names of
-    cell and handler, are not called before somebody has looked at the request; those with True get
-    the request itself, too. Those in `signed` take their arguments from the body alone.
+    * `records`: the program's record types.
+    * `loose`: whether to skip validation of declared types.
+    * `others`: the handlers of other cells with their cells' names. They are served at
+      `/Cell/handler`, as the served cell's handlers also are.
+    * `guarded`: the (cell, handler) pairs that need authentication before the call, mapped to
+      whether the handler also takes the request.
+    * `signed`: the pairs that take their arguments only from the body.
     """
 
     def __init__(
@@ -137,8 +144,11 @@ class Router:
 
     @property
     def paths(self) -> dict[str, tuple[str, str]]:
-        """Where each public handler is, with its cell and its name. Those of other cells are out of
-        reach where `on request` answers, or a handler has the name of their cell."""
+        """The (cell, name) of each public handler, by path.
+
+        Another cell's handlers are unreachable if `on request` exists or a handler has that cell's
+        name.
+        """
         own = {f"/{name}": (self._cell, name) for name in self.public}
         if self._request is not None:
             return own
@@ -148,9 +158,10 @@ class Router:
         return own | {path: at for path, at in below.items() if f"/{at[0]}" not in own}
 
     def route(self, request: Request) -> Route:
-        """The first rule that matches; HEAD is routed like GET.
+        """Return the first route that matches. HEAD is routed like GET.
 
-        Raises Refused (400, 405) for what is no request for us, SomaError for wrong arguments.
+        Raises RequestRejected for an unacceptable request (such as 400 or 405), and ValidationError
+        or SomaError for wrong arguments.
         """
         method = request.method
         if method == "OPTIONS":
@@ -164,7 +175,7 @@ class Router:
         return self._route_path(path, request)
 
     def direct(self, request: Request) -> HandlerContract | None:
-        """The handler of exactly this path, whatever the body is. Raises Refused."""
+        """Return the unguarded handler at exactly this path, or None. Raises RequestRejected."""
         return None if request.method == "OPTIONS" else self._direct.get(path_of(request))
 
     def _route_path(self, path: str, request: Request) -> Route:
@@ -194,7 +205,7 @@ class Router:
         return found or self.not_found(request)
 
     def not_found(self, request: Request) -> Response:
-        """404 with the names of the public handlers."""
+        """Return a 404 response that lists the public handlers."""
         message = to_json(f"no handler for '{request.target}'")
         others = [f"{cell}/{name}" for cell, name in self._below if cell != self._cell]
         available = to_json([", ".join([*self.public, *others])])
@@ -224,8 +235,10 @@ class Router:
     def arguments(
         self, handler: HandlerContract, words: Sequence[str], request: Request
     ) -> list[Value]:
-        """What a request gives to a handler behind the `words` of the path. Raises Refused and
-        Unfit."""
+        """Bind a handler's arguments from the path segments `words`, the query and the body.
+
+        Raises RequestRejected or ValidationError.
+        """
         query = parse_query(request.query) if request.query else ()
         content: Value | Form | None = None
         if request.method in _WITH_CONTENT:
@@ -236,7 +249,7 @@ class Router:
     def _call_qualified(
         self, segments: list[str], request: Request
     ) -> HandlerCall | GuardedRoute | None:
-        """The handler of any cell by both names, when no path of the served cell has matched."""
+        """Route `/Cell/handler`, after no path of the served cell has matched."""
         if len(segments) < 2:
             return None
         cell, name, *words = [decode_percent(part) for part in segments]
@@ -264,8 +277,10 @@ class Router:
     def _call_with_request(
         self, handler: HandlerContract, words: list[str], request: Request
     ) -> HandlerCall:
-        """For a handler that gets the request itself a body that no parameter waits for is no
-        mistake, nor the rest of the query: it can read them there."""
+        """Bind the arguments of a handler that takes the request.
+
+        An unused body or extra query fields are allowed, since the handler can read them itself.
+        """
         query = _own_query(handler, request)
         named = {name for name, _ in query}
         left = [name for name in handler.params[len(words) :] if name not in named]
@@ -274,7 +289,7 @@ class Router:
 
     def _call_request(self, path: str, request: Request, handler: HandlerLike) -> HandlerCall:
         if self._watched.get(CATCH_ALL) and not handler.params:
-            return HandlerCall(handler.name, [])  # all that there is to say is in the request
+            return HandlerCall(handler.name, [])  # its only input is the request
         method = "GET" if request.method == "HEAD" else request.method
         if (self._cell, CATCH_ALL) in self._signed:
             _reject_unsigned(request.query if len(handler.params) == 4 else "")
@@ -361,16 +376,18 @@ def _raw_argument(handler: HandlerContract, left: Sequence[str], request: Reques
 
 
 def _own_query(handler: HandlerContract, request: Request) -> list[tuple[str, str]]:
-    """The fields of the query that are named like parameters."""
+    """Return the query fields that match the handler's parameter names."""
     return [pair for pair in parse_query(request.query) if pair[0] in handler.params]
 
 
 def _content_for(
     handler: HandlerContract, left: list[str], request: Request
 ) -> Value | Form | None:
-    """What of a body is for the parameters that are `left`. Where they may all be missing, it has
-    to name one of them, or be the Map that the only one takes: any other body is the handler's to
-    read. Raises Refused."""
+    """Return the body as input for the unbound parameters `left`. Raises RequestRejected.
+
+    If all of them are optional, the body is used only if it names one of them, or is a Map that the
+    only one accepts. Any other body is left for the handler to read from the request.
+    """
     if not left:
         return None
     if (raw := _raw_argument(handler, left, request)) is not None:
@@ -389,7 +406,7 @@ def _content_for(
 
 
 def _without_files(handler: HandlerContract, form: Form) -> Form:
-    """A form without the files that no parameter is named for: the request has them."""
+    """Drop the files that match no parameter. They remain available in the request."""
     return Form(
         (name, values)
         for name, values in form.items()
@@ -398,7 +415,7 @@ def _without_files(handler: HandlerContract, form: Form) -> Form:
 
 
 def path_of(request: Request) -> str:
-    """The path of any form of request target (RFC 9112 §3.2)."""
+    """Return the path from any form of request target (RFC 9112 §3.2)."""
     path = request.path
     if not path.startswith("/"):
         scheme, separator, rest = path.partition("://")
@@ -417,7 +434,7 @@ def _static(path: str, method: str) -> Route:
 
 
 def _system_name(path: str) -> str | None:
-    """The page of the runtime that a path asks for; None when it asks for none."""
+    """Return the name of the runtime endpoint at `path`, or None."""
     if path != "/__soma" and not path.startswith("/__soma/"):
         return None
     name = path.removeprefix("/__soma/")
@@ -435,5 +452,5 @@ def _system(name: str, request: Request) -> Route:
 
 
 def method_not_allowed(allowed: str) -> Response:
-    """405, with what would be allowed."""
+    """Return a 405 response with an Allow header."""
     return Response(405, b"method not allowed", TEXT_TYPE, (("Allow", allowed),))

@@ -1,7 +1,7 @@
-"""A process that calls functions of Python, one after the other, for a node (decision 026).
+"""A worker process that calls Python functions for a node, one at a time (decision 026).
 
-Questions and answers are lines on the process's standard input and output, in the form in which
-memory stores values.
+Requests and responses are lines on the process's standard input and output, in the encoding that
+slots use for values.
 """
 
 from __future__ import annotations
@@ -25,22 +25,24 @@ _BEGIN = (
 
 
 class WorkerExited(Exception):
-    """The process has ended before it had an answer."""
+    """The worker process exited before it responded."""
 
 
 class PythonWorker:
-    """The node's side. `ask` blocks: it is called in a thread."""
+    """The node's handle to a worker process. `ask` blocks, so call it from a thread."""
 
     def __init__(self) -> None:
         command = [sys.executable, "-c", _BEGIN, json.dumps(sys.path), __name__]
         self.loaded: set[str] = set()
-        import subprocess  # few programs have handlers in Python that need a process
+        import subprocess  # lazy: few programs need a worker process
 
         self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def ask(self, folder: str, target: str, args: Sequence[Any] | None) -> Any:
-        """What `call_function` gives there. Raises Ended, and SomaError for arguments that are
-        nested too deeply."""
+        """Run `call_function` in the worker and return its result.
+
+        Raises WorkerExited, or SomaError if the arguments are nested too deeply.
+        """
         question = _line([folder, target, args])
         process = self._process
         assert process.stdin is not None
@@ -49,7 +51,7 @@ class PythonWorker:
             process.stdin.write(question)
             process.stdin.flush()
             answer = process.stdout.readline()
-        except (OSError, ValueError) as error:  # it has ended, or been closed in the meantime
+        except (OSError, ValueError) as error:  # it exited, or its pipes were closed
             raise WorkerExited from error
         if not answer.endswith(b"\n"):
             raise WorkerExited
@@ -57,20 +59,20 @@ class PythonWorker:
         return found if kind == _VALUE else _KINDS[kind](*found)
 
     def end(self) -> None:
-        """Ends the process, whatever it does."""
+        """Kill the process and close its pipes."""
         self._process.kill()
         self._process.wait()
         for stream in (self._process.stdin, self._process.stdout):
             try:
                 if stream is not None:
                     stream.close()
-            except OSError:  # it had not taken all that was sent
+            except OSError:  # it had not read everything that was sent
                 continue
 
 
 def main() -> None:
-    """The other side, until the node closes the way in. What functions print goes to the log."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # whoever stops the node sends it to both
+    """Serve requests until the node closes stdin. Output from functions goes to the node's log."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C reaches the worker as well as the node
     answers = os.fdopen(os.dup(1), "wb")
     os.dup2(2, 1)
     _serve_requests(sys.stdin.buffer, answers)
@@ -96,7 +98,7 @@ _KINDS: dict[str, type[PythonFailure] | type[InvalidResult]] = {
 
 
 def _line(values: list[Value]) -> bytes:
-    """JSON has no line breaks but those that are escaped."""
+    """Encode values as one line, which is safe because JSON escapes line breaks."""
     return f"{encode(values)[1]}\n".encode()
 
 

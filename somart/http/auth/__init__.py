@@ -1,1 +1,1 @@
-"""Who calls: passwords, keys, sessions, signatures. Decisions on data; nothing here knows HTTP."""
+"""Authentication primitives, independent of HTTP: passwords, API keys, sessions and signatures."""

@@ -1,7 +1,7 @@
-"""API keys: whoever shows one is the user that it was made for. Only their hashes are stored.
+"""API keys, each of which identifies a user. Only their hashes are stored.
 
-A line for each: `NAME ROLE,ROLE HASH`, with `-` for no role. Keys are random and long, so a plain
-hash protects them; only what people choose themselves needs a slow one.
+Each entry is a line `NAME ROLE,ROLE HASH`, with `-` for no roles. Keys are long and random, so a
+fast hash is enough; only user-chosen passwords need a slow one.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from ...base.atomic_files import write_atomic
 from ...base.text_decoding import TextDecodingError, decode_text
 
 PREFIX = "soma_"
-"""Lets scanners of repositories recognise a key that got there by mistake."""
+"""Lets secret scanners recognize a key that was committed by mistake."""
 
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._@-]{0,63}")
 _LINE = re.compile(r"(\S+)\s+(\S+)\s+([0-9a-f]{64})")
@@ -26,26 +26,28 @@ _KEY_BYTES = 32
 
 
 class ApiKey(NamedTuple):
-    """What is known of a key."""
+    """The stored record of an API key."""
 
     user: str
     roles: tuple[str, ...]
     digest: str
 
     def line(self) -> str:
-        """The key in a file or the environment."""
+        """Return the entry as it is written in a file or environment variable."""
         return f"{self.user} {','.join(self.roles) or '-'} {self.digest}"
 
 
 def new_key(user: str, roles: Iterable[str]) -> tuple[str, ApiKey]:
-    """A fresh key, to be shown once, and what to store of it."""
+    """Return a new key, to be shown once, and the record to store for it."""
     shown = PREFIX + secrets.token_urlsafe(_KEY_BYTES)
     return shown, ApiKey(user, tuple(roles), _digest(shown))
 
 
 def parse_keys(text: str, place: str) -> tuple[ApiKey, ...]:
-    """The keys of a text, which may hold comments. Raises ValueError with the line's number: the
-    line itself may hold a secret."""
+    """Parse key entries, ignoring comments.
+
+    Raises ValueError with the line number but not the line, which may contain a secret.
+    """
     found = []
     for number, line in enumerate(text.split("\n"), 1):
         for entry in filter(None, map(str.strip, line.partition("#")[0].split(";"))):
@@ -58,16 +60,16 @@ def parse_keys(text: str, place: str) -> tuple[ApiKey, ...]:
 
 
 class ApiKeyStore:
-    """The keys that count now."""
+    """The currently valid API keys."""
 
     def __init__(self, read: Callable[[], tuple[ApiKey, ...]]) -> None:
         self._read = read
 
     def find(self, shown: str) -> ApiKey | None:
-        """Whose key this is."""
+        """Return the record for the key `shown`, or None if it is unknown."""
         digest = _digest(shown)
         found = None
-        for key in self._read():  # all of them, so that the time does not tell how far it came
+        for key in self._read():  # no early exit, so that timing reveals nothing
             if hmac.compare_digest(key.digest, digest):
                 found = key
         return found
@@ -76,10 +78,10 @@ class ApiKeyStore:
 def keys_in_file(
     path: Path, log: Callable[[str], None] | None = None
 ) -> Callable[[], tuple[ApiKey, ...]]:
-    """Return a function that gives the file's current keys, so that a deleted key is void at once.
+    """Return a function that gives the file's current keys, so that revocation is immediate.
 
-    Raises OSError or ValueError now. If the file becomes unreadable later, it holds no keys, and
-    `log` is told once.
+    Raises OSError or ValueError if the file is unreadable now. If it becomes unreadable later, all
+    keys are rejected and the error is logged once.
     """
     known = _parse_file(path)
     problem = ""
@@ -101,8 +103,10 @@ def keys_in_file(
 
 
 def add_to_file(path: Path, key: ApiKey) -> None:
-    """Adds a key to a file, which is made for its owner only. Raises OSError, and ValueError for a
-    file that holds something else."""
+    """Append a key to a file, which is created readable only by its owner.
+
+    Raises OSError, or ValueError if the file contains anything but key entries.
+    """
     before = _read_file(path) if path.exists() else ""
     parse_keys(before, str(path))
     separator = "\n" if before and not before.endswith("\n") else ""

@@ -1,5 +1,7 @@
-"""What a program checks its callers with: `[auth]` and `[webhooks.NAME]` of soma.toml, with the
-secrets that these name. Whatever is missing is told when the node starts."""
+"""The credentials that verify callers, loaded from `[auth]` and `[webhooks.NAME]` of soma.toml.
+
+A missing secret is reported when the node starts.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ from .sessions import SessionSigner
 from .webhook_signatures import WINDOW, WebhookVerifier
 
 SESSION_KEY = "session.key"
-"""In the data directory: the secret of a program that names none."""
+"""The file in the data directory that holds the session secret if none is configured."""
 
 _SECRET_BYTES = 32
 _SHORTEST = 16
@@ -26,8 +28,11 @@ _SHORTEST = 16
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """What callers can show. `sessions` are always there, for `sign_in`. `secret` is
-    `[auth] secret`, the only secret that is the same on all nodes and outside the data."""
+    """The verifiers for sessions, API keys and webhooks.
+
+    `sessions` always exists, for `sign_in`. `secret` is `[auth] secret`, the only secret that is
+    the same on all nodes and not stored with the data.
+    """
 
     sessions: SessionSigner
     keys: ApiKeyStore | None = None
@@ -42,8 +47,10 @@ def credentials_of(
     environment: Mapping[str, str] | None = None,
     log: Callable[[str], None] | None = None,
 ) -> Credentials:
-    """The credentials of a program whose data lie in `data`; `shared` is the secret that its nodes
-    have in common. Raises MissingSecret, which says what to do."""
+    """Load the credentials of a program whose data directory is `data`.
+
+    `shared` is the secret that its nodes share. Raises MissingSecret with a suggested fix.
+    """
     manifest = spec.manifest
     secret = _session_secret(spec, data, shared, environment)
     idle_hours, max_hours = lifetimes_of(spec)
@@ -81,13 +88,13 @@ def _session_secret(
 
 
 def _needs_sessions(spec: ProgramSpec) -> bool:
-    """Whether a session would ever be read."""
+    """Return whether any handler could read a session."""
     handlers = (info for cell in spec.live for info in cell.soma_handlers.values())
     return any(info.access is not None or info.requests for info in handlers)
 
 
 def _persistent_secret(path: Path) -> bytes:
-    """A secret that is made once, and kept with the data for their owner only."""
+    """Return the secret stored at `path`, first creating it, readable only by its owner."""
     try:
         if path.exists():
             found = path.read_bytes()
@@ -122,7 +129,7 @@ def _keys(
 
 
 def _used_webhooks(spec: ProgramSpec, manifest: ManifestSpec) -> dict[str, Mapping[str, Any]]:
-    """The sections that handlers ask for. Raises MissingSecret for one that is not there."""
+    """Return the webhook sections that handlers use. Raises MissingSecret if one is missing."""
     handlers = (info for cell in spec.live for info in cell.soma_handlers.values())
     wanted = {name: info.name for info in handlers if info.access for name in info.access.signed}
     for name, handler in wanted.items():

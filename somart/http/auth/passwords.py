@@ -1,7 +1,7 @@
-"""Passwords as they may be stored: scrypt (RFC 7914), its parameters beside each hash.
+"""Password hashing with scrypt (RFC 7914).
 
-A hash is `scrypt$n$r$p$salt$hash`, so that the parameters can rise later while old hashes go on
-to count.
+A hash is `scrypt$n$r$p$salt$hash`. It includes the parameters so that they can be raised later
+without invalidating existing hashes.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from base64 import b64decode, b64encode
 from contextvars import ContextVar
 
 COST, BLOCK, PARALLEL = 2**14, 8, 5
-"""One of the settings that OWASP recommends; it takes 16 MiB for a moment."""
+"""One of the settings that OWASP recommends. It briefly uses 16 MiB."""
 
 QUICK: ContextVar[bool] = ContextVar("somart_quick_hashes", default=False)
-"""Set by simulations, whose time is not real: there a hash costs next to nothing, and no thread."""
+"""Set by simulations, which use virtual time: hashing is then nearly free and uses no thread."""
 
 SALT_BYTES = 16
 HASH_BYTES = 32
@@ -33,7 +33,7 @@ _HASH = re.compile(
 
 
 def make_password_hash(password: str, salt: bytes) -> str:
-    """The text to store for a password. Takes a while, on purpose."""
+    """Return the string to store for a password. This is deliberately slow."""
     cost = 2 if QUICK.get() else COST
     key = _key(_spellings(password)[0], salt, cost, BLOCK, PARALLEL, HASH_BYTES)
     texts = (b64encode(part).decode("ascii") for part in (salt, key))
@@ -41,8 +41,10 @@ def make_password_hash(password: str, salt: bytes) -> str:
 
 
 def verify_password(password: str, stored: str) -> bool:
-    """Whether a stored text belongs to a password. What is no hash belongs to none, but takes as
-    long: the time must not tell which users there are."""
+    """Return whether `password` matches the hash `stored`.
+
+    A malformed hash matches nothing but takes as long, so timing does not reveal which users exist.
+    """
     found = _HASH.fullmatch(stored)
     if found is None:
         for spelling in _spellings(password):
@@ -53,7 +55,7 @@ def verify_password(password: str, stored: str) -> bool:
         salt, key = (b64decode(part, validate=True) for part in found.group(4, 5))
         tried = [_key(one, salt, cost, block, parallel, len(key)) for one in _spellings(password)]
         return any(hmac.compare_digest(one, key) for one in tried)
-    except ValueError:  # parameters that scrypt refuses, or too much memory
+    except ValueError:  # invalid scrypt parameters, or too much memory
         return False
 
 

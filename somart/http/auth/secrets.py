@@ -1,4 +1,4 @@
-"""Where secrets come from: `env:NAME` or `file:PATH`, never the manifest itself."""
+"""Secret references, `env:NAME` or `file:PATH`. The manifest never holds a secret itself."""
 
 from __future__ import annotations
 
@@ -13,21 +13,21 @@ FILE = "file:"
 
 
 class MissingSecret(Exception):
-    """A secret that cannot be had; the text names its place and a way out, never its content."""
+    """A secret is unavailable. The message gives its location and a fix, never its content."""
 
 
 def is_reference(text: str) -> bool:
-    """Whether a text says where a secret is."""
+    """Return whether `text` is a secret reference."""
     return any(text.startswith(kind) and text != kind for kind in (ENVIRONMENT, FILE))
 
 
 def file_of(reference: str) -> Path | None:
-    """The file that a reference names; relative ones lie below the working directory."""
+    """Return a `file:` reference's path, relative to the working directory, or None."""
     return Path(reference.removeprefix(FILE)) if reference.startswith(FILE) else None
 
 
 def secret_of(reference: str, place: str, environment: Mapping[str, str] | None = None) -> str:
-    """The text behind a reference that stands at `place` of soma.toml. Raises MissingSecret."""
+    """Resolve a reference. `place` names its key in soma.toml. Raises MissingSecret."""
     path = file_of(reference)
     if path is not None:
         try:

@@ -1,7 +1,7 @@
-"""Signatures of webhooks: an HMAC with SHA-256 over the body as it was sent.
+"""Webhook signature verification, using HMAC-SHA256 over the raw body.
 
-Where a scheme signs the time as well, a message that is older than the window is refused: whoever
-has overheard one cannot send it again later.
+If a scheme also signs a timestamp, messages outside the time window are rejected, so that an
+intercepted message cannot be replayed later.
 """
 
 from __future__ import annotations
@@ -14,20 +14,20 @@ from binascii import Error as NotBase64
 from collections.abc import Callable, Mapping
 
 WINDOW = 300.0
-"""Seconds that the clocks of both sides, and the way between them, may differ."""
+"""The tolerance in seconds for clock skew and transit time."""
 
 PLAIN = "plain"
 SCHEMES = ("github", "stripe", "standard", "svix", "slack", PLAIN)
 _BASE64 = ("standard", "svix")
-"""The schemes whose secret is `whsec_` and Base64."""
+"""The schemes whose secret is `whsec_` followed by Base64."""
 
 Headers = Mapping[str, str]
 
 
 class WebhookVerifier:
-    """One sender: its scheme, its secret and, for `plain`, the header with the signature.
+    """Verifies one sender's signatures. `header` names the signature header for `plain`.
 
-    Raises ValueError for a secret or a scheme that cannot be used.
+    Raises ValueError for an invalid secret or scheme.
     """
 
     def __init__(
@@ -52,7 +52,7 @@ class WebhookVerifier:
         self._check: Callable[[Headers, bytes], bool] = getattr(self, f"_{scheme}")
 
     def signed(self, headers: Headers, body: bytes) -> bool:
-        """Whether the owner of the secret has sent this, just now. Names are in lower case."""
+        """Return whether the signature is valid and recent. Header names must be lowercase."""
         return self._check(headers, body)
 
     def _github(self, headers: Headers, body: bytes) -> bool:
@@ -67,7 +67,7 @@ class WebhookVerifier:
         return self._is_recent(sent) & _any_same(expected, marks)
 
     def _standard(self, headers: Headers, body: bytes) -> bool:
-        """Standard Webhooks, under its own header names or those of Svix."""
+        """Verify a Standard Webhooks signature, under the standard or the Svix header names."""
         prefix = "webhook" if "webhook-signature" in headers else "svix"
         number, sent = headers.get(f"{prefix}-id", ""), headers.get(f"{prefix}-timestamp", "")
         mac = self._mac(f"{number}.{sent}.".encode() + body)
@@ -83,7 +83,7 @@ class WebhookVerifier:
         return self._is_recent(sent) & _same(expected, headers.get("x-slack-signature", ""))
 
     def _plain(self, headers: Headers, body: bytes) -> bool:
-        """In hexadecimal or Base64, with or without `sha256=` before it."""
+        """Verify a hexadecimal or Base64 signature with an optional `sha256=` prefix."""
         mac = self._mac(body)
         given = headers.get(self._header, "").strip().removeprefix("sha256=")
         return _same(mac.hex(), given.lower()) | _same(b64encode(mac).decode("ascii"), given)
@@ -106,7 +106,7 @@ def _same(expected: str, given: str) -> bool:
 
 
 def _any_same(expected: str, given: list[str]) -> bool:
-    """During a change of secrets a sender signs with both."""
+    """Return whether any signature matches. During secret rotation, senders use both secrets."""
     return True in [_same(expected, one) for one in given]
 
 
