@@ -1,4 +1,4 @@
-"""The HTTP/1.1 server: listeners, limits, deadlines, shutdown. Decisions lie elsewhere."""
+"""The HTTP/1.1 server: listeners, connection limits, deadlines and shutdown."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _LAST_SECONDS = 0.1
 
 
 class _UnclosedListener(trio.abc.Listener[trio.abc.Stream]):
-    """A listener that `serve_listeners` does not close: there may be clients waiting on it."""
+    """A listener that `serve_listeners` cannot close, so that its backlog can be drained first."""
 
     def __init__(self, listener: trio.abc.Listener[trio.abc.Stream]) -> None:
         self._listener = listener
@@ -41,7 +41,7 @@ class _UnclosedListener(trio.abc.Listener[trio.abc.Stream]):
 
 
 class HttpServer:
-    """Serves a site on listeners until it is told to stop."""
+    """Serves a site on a set of listeners until `stop` is called."""
 
     def __init__(self, site: Site, limits: ServeLimits) -> None:
         self.site = site
@@ -56,7 +56,7 @@ class HttpServer:
         self._all_gone = trio.Event()
 
     def log_request(self, request: Request, response: Response, started: float) -> None:
-        """The request's line, and with `--verbose` the body of the response."""
+        """End the request's span and log the request. `--verbose` adds the response body."""
         log = self.site.log
         if request.span is not None:
             self._end(request.span, request, response)
@@ -71,7 +71,7 @@ class HttpServer:
             log.detail("response body", response.body.decode("utf-8", "replace"))
 
     def _end(self, span: TraceSpan, request: Request, response: Response) -> None:
-        """The names are those of OpenTelemetry's conventions for HTTP."""
+        """End a request's span, with attributes named per OpenTelemetry's HTTP conventions."""
         handler = self.site.handler_of(request)
         attributes = {
             "http.request.method": request.method,
@@ -84,7 +84,7 @@ class HttpServer:
         span.end(f"{request.method} {handler}" if handler else request.method, attributes, error)
 
     def _fields(self, request: Request, response: Response) -> dict[str, object]:
-        """What machines are told beside the line."""
+        """Return the extra fields for a request's JSON log record."""
         return {
             "handler": self.site.handler_of(request),
             "entity": request.entity,
@@ -93,7 +93,7 @@ class HttpServer:
         }
 
     async def serve(self, listeners: Sequence[trio.abc.Listener[trio.abc.Stream]]) -> None:
-        """Accepts connections until `stop`; returns when they have ended or the grace is over."""
+        """Accept connections until `stop`, then wait until they close or the grace period ends."""
         self.now = trio.current_time()
         self._poller = make_poller(self.limits.turn_reads)
         try:
@@ -125,9 +125,12 @@ class HttpServer:
     async def _drain_backlog(
         self, listener: trio.abc.Listener[trio.abc.Stream], nursery: trio.Nursery
     ) -> None:
-        """Who has connected already is answered still: the system would reset the connection, and
-        the client could not know whether its request was carried out. Nobody else comes meanwhile,
-        where that can be had: then this ends when nobody is left, however many have waited."""
+        """Serve the connections that are waiting in the listener's backlog.
+
+        Otherwise the kernel would reset them, and their clients could not know whether the requests
+        ran. If new connections can be blocked, this drains the whole backlog; if not, it stops
+        after a short time.
+        """
         nobody_new = isinstance(listener, trio.SocketListener) and block_new_connections(
             listener.socket
         )
@@ -139,7 +142,7 @@ class HttpServer:
                 return
 
     def stop(self) -> None:
-        """No new connections, idle ones end now, the others after the answer they wait for."""
+        """Stop accepting connections. Close idle ones now, and the others after their response."""
         self.stopping = True
         self._accepting.cancel()
         for connection in self._connections:
@@ -147,7 +150,7 @@ class HttpServer:
                 connection.scope.cancel()
 
     async def handle(self, stream: trio.abc.Stream) -> None:
-        """One connection from its beginning to its end."""
+        """Serve one connection until it closes."""
         pipe = pipe_for(stream, self._poller)
         connection = HttpConnection(self, pipe)
         try:
@@ -156,7 +159,7 @@ class HttpServer:
                 return
             self._connections.add(connection)
             await connection.run()
-        except Exception as error:  # a fault of the server: it costs this client, nobody else
+        except Exception as error:  # a server bug must affect only this client
             self.site.log.fault(error)
         finally:
             self._connections.discard(connection)
@@ -197,14 +200,14 @@ class HttpServer:
         return parser.requests[0] if parser.requests else None
 
     async def _reap(self) -> None:
-        """Cancels connections whose deadline is over."""
+        """Periodically cancel the connections whose deadline has passed."""
         while True:
             await trio.sleep(self.limits.reap_seconds)
             now = trio.current_time()
             late = now - self.now - self.limits.reap_seconds
             self.now = now
             for connection in self._connections:
-                if late > _LATE_SECONDS:  # a handler kept the loop busy: not the clients' fault
+                if late > _LATE_SECONDS:  # a handler blocked the loop; do not penalize clients
                     connection.deadline += late
                 if connection.deadline < now:
                     connection.scope.cancel()

@@ -1,9 +1,9 @@
-"""All plain sockets of a server, watched together and read in one turn of the event loop.
+"""An epoll-based poller that reads all of a server's plain sockets in one event loop iteration.
 
-A socket is registered once and edge-triggered, so that a request costs a read and a write and no
-call to say that one waits again (epoll(7), "Edge-triggered"). What is ready is passed on at once,
-without waking the task of the connection: that one sleeps until there is something to wait for.
-Requests that have arrived together are so handled together, and their commits form one group.
+Each socket is registered once, edge-triggered (see epoll(7)), so a request costs one read and one
+write and no system call to re-arm it. Data is passed to a callback without waking the connection's
+task, which sleeps until something requires waiting. Requests that arrive together are thus handled
+together and share a group commit.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from .socket_streams import HOLD, LEAVE, Disconnected, Pipe, SocketPipe, StreamP
 
 
 class Poller:
-    """Reads ready sockets, see above. `run` it as a task; `close` it after that."""
+    """Reads from ready sockets. Start `run` as a task, and call `close` after it ends."""
 
     def __init__(self, turn_reads: int) -> None:
         self._turn_reads = turn_reads
@@ -28,13 +28,13 @@ class Poller:
         self._pipes: dict[int, PolledPipe] = {}
 
     async def run(self) -> None:
-        """Watches until it is cancelled."""
+        """Poll until cancelled."""
         while True:
             await trio.lowlevel.wait_readable(self._epoll.fileno())
             self._poll_ready()
 
     def _poll_ready(self) -> None:
-        """Reads until nothing is ready, or others want their turn."""
+        """Read until no socket is ready, or until it is time to yield to other tasks."""
         left = self._turn_reads
         while left > 0:
             events = self._epoll.poll(0, left)
@@ -47,27 +47,27 @@ class Poller:
                     pipe.arrived(mask & self._last != 0)
 
     def add(self, pipe: PolledPipe, descriptor: int) -> None:
-        """Watches a socket; what has arrived already is reported too. Raises OSError."""
+        """Register a socket. Data that has already arrived is reported too. Raises OSError."""
         self._epoll.register(descriptor, self._mask)
         self._pipes[descriptor] = pipe
 
     def forget(self, descriptor: int) -> None:
-        """Call it before the socket is closed: its number may come back at once."""
+        """Unregister a socket. Call this before closing it, as its number may be reused at once."""
         if self._pipes.pop(descriptor, None) is not None and not self._epoll.closed:
             self._epoll.unregister(descriptor)
 
     def close(self) -> None:
-        """Gives the descriptor up."""
+        """Close the epoll descriptor."""
         self._epoll.close()
 
 
 def make_poller(turn_reads: int) -> Poller | None:
-    """A poller where the system has epoll; elsewhere each socket is waited for by itself."""
+    """Return a poller, or None without epoll, in which case each socket is awaited separately."""
     return Poller(turn_reads) if sys.platform == "linux" else None
 
 
 class PolledPipe(SocketPipe):
-    """A socket that a poller watches. One task at a time receives from it. May raise OSError."""
+    """A socket driven by a poller. Only one task may receive at a time. May raise OSError."""
 
     in_place = True
 
@@ -77,8 +77,8 @@ class PolledPipe(SocketPipe):
         self._task: trio.lowlevel.Task | None = None
         self._take: Take = _leave
         self._limit = 0
-        self._ready = False  # there may be something to read
-        self._ending = False  # and the end after it, which is not reported again
+        self._ready = False  # data may be available
+        self._ending = False  # EOF follows, and epoll will not report it again
         self._held = False
         self._leaving = False
         self._broken: OSError | None = None
@@ -101,7 +101,7 @@ class PolledPipe(SocketPipe):
         try:
             while True:
                 if self._ready and not self._held:
-                    await trio.lowlevel.checkpoint()  # who sends without end is not alone
+                    await trio.lowlevel.checkpoint()  # a nonstop sender must not starve others
                     self._read()
                 else:
                     await self._park()
@@ -127,7 +127,7 @@ class PolledPipe(SocketPipe):
             trio.lowlevel.reschedule(task)
 
     def arrived(self, ending: bool) -> None:
-        """There is something to read, or the end."""
+        """Handle readiness from the poller. `ending` is true if the peer has closed."""
         self._ready = True
         if ending:
             self._ending = True
@@ -137,7 +137,7 @@ class PolledPipe(SocketPipe):
                 self._wake()
 
     def release(self, step: int) -> None:
-        """Goes on after HOLD."""
+        """Resume after HOLD."""
         self._held = False
         if step is LEAVE:
             self._leaving = True
@@ -145,7 +145,7 @@ class PolledPipe(SocketPipe):
             self._wake()
 
     def _read(self) -> None:
-        """Reads once, passes it on, and notes how to go on."""
+        """Read once, pass the data to the callback and record its result."""
         try:
             data = os.read(self._fd, self._limit)
         except BlockingIOError:
@@ -163,7 +163,7 @@ class PolledPipe(SocketPipe):
 
     async def close(self) -> None:
         self._poller.forget(self._fd)
-        self._take = _leave  # its owner refers to this pipe
+        self._take = _leave  # break the reference cycle with the connection
         await super().close()
 
 
@@ -172,12 +172,12 @@ def _leave(_: bytes) -> int:
 
 
 def pipe_for(stream: trio.abc.Stream, poller: Poller | None = None) -> Pipe:
-    """The quickest pipe for a stream."""
+    """Return the fastest pipe implementation for a stream."""
     if not isinstance(stream, trio.SocketStream) or os.name != "posix":
         return StreamPipe(stream)
     if poller is not None:
         try:
             return PolledPipe(stream, poller)
-        except OSError:  # of the system's limit on watches: the slower way works still
+        except OSError:  # the system's epoll watch limit; fall back to the slower pipe
             return SocketPipe(stream)
     return SocketPipe(stream)

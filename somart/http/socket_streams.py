@@ -1,7 +1,7 @@
-"""Byte streams as the servers use them: a socket's own descriptor when there is one.
+"""The byte streams that the servers use, which access a socket's descriptor where possible.
 
-Two system calls and one wait per request are most of what a small answer costs, so plain sockets
-are read and written without the bookkeeping of a general stream.
+Two system calls and one wait make up most of the cost of a small request, so plain sockets bypass
+the overhead of a generic stream.
 """
 
 from __future__ import annotations
@@ -16,43 +16,46 @@ import trio
 _BROKEN = (trio.BrokenResourceError, trio.ClosedResourceError, OSError)
 LINGER_SECONDS = 30.0
 _LINGER_SILENCE = 2.0
-"""A client that is still sending does not read its answer before the end: what it sends is thrown
-away until then, or the system would reset the connection and the answer be lost (RFC 9112 §9.6)."""
+"""The seconds of silence that end a lingering close.
+
+A client that is still sending reads its response only afterwards. Its data is discarded until then,
+because closing would reset the connection and lose the response (RFC 9112 §9.6).
+"""
 
 
 MORE = 0
-"""What has come is dealt with; pass on what comes next."""
+"""The data has been handled. Keep delivering data."""
 
 HOLD = 1
-"""The same, but pass on nothing until `release`: an answer comes first."""
+"""A response is pending. Deliver no more data until `release`."""
 
 LEAVE = 2
-"""The task that receives has to go on."""
+"""Return control to the receiving task."""
 
 Take = Callable[[bytes], int]
-"""Takes what has arrived, empty at the end; gives MORE, HOLD or LEAVE."""
+"""A callback for received data (empty at EOF), which returns MORE, HOLD or LEAVE."""
 
 
 class Disconnected(Exception):
-    """The client is gone; nobody reads an answer any more."""
+    """The client has disconnected."""
 
 
 class Duplex(Protocol):
-    """The two directions of a connection, for those who only talk."""
+    """A minimal interface for sending and receiving on a connection."""
 
     async def receive(self, limit: int) -> bytes:
-        """The next bytes, empty at the end. Raises Disconnected."""
+        """Return the next bytes, or b"" at EOF. Raises Disconnected."""
 
     async def send(self, data: bytes | memoryview) -> None:
-        """Sends everything. Raises Disconnected."""
+        """Send all of `data`. Raises Disconnected."""
 
 
 class Pipe(Duplex, Protocol):
-    """A connection. `address` is that of the other end, "" when it has none; `local` says whether
-    it is on this machine.
+    """A client connection.
 
-    `in_place` says that `serve` passes on what arrives without a task of its own, so that waiting
-    has to be done elsewhere (HOLD).
+    `address` is the peer's address, or "" if it has none, and `local` is whether the peer is on
+    this machine. If `in_place` is true, `serve` runs its callback outside the connection's task, so
+    any waiting must happen elsewhere (see HOLD).
     """
 
     address: str
@@ -60,26 +63,26 @@ class Pipe(Duplex, Protocol):
     in_place: bool
 
     async def serve(self, limit: int, take: Take) -> None:
-        """Passes on what arrives until `take` gives LEAVE. Raises Disconnected."""
+        """Pass received data to `take` until it returns LEAVE. Raises Disconnected."""
 
     def release(self, step: int) -> None:
-        """Ends a HOLD with MORE or LEAVE."""
+        """End a HOLD with MORE or LEAVE."""
 
     def try_receive(self, limit: int) -> bytes:
-        """What has arrived already, perhaps nothing. Raises Disconnected."""
+        """Return the available bytes, if any, without blocking. Raises Disconnected."""
 
     def try_send(self, data: bytes) -> int:
-        """Sends what fits without waiting; how many bytes that was. Raises Disconnected."""
+        """Send what fits without blocking and return the byte count. Raises Disconnected."""
 
     async def linger(self, seconds: float = LINGER_SECONDS) -> None:
-        """Ends sending, and reads on, so that the last answer is not reset away."""
+        """Half-close and discard input, so that a reset does not destroy the last response."""
 
     async def close(self) -> None:
-        """Closes the connection."""
+        """Close the connection."""
 
 
 class StreamPipe:
-    """Any trio stream."""
+    """A pipe over any trio stream."""
 
     in_place = False
 
@@ -125,7 +128,7 @@ class StreamPipe:
                     if silence.cancelled_caught:
                         break
         except (*_BROKEN, Disconnected):
-            return  # it ended even sooner
+            return  # already closed
 
     async def close(self) -> None:
         await trio.aclose_forcefully(self._stream)

@@ -1,4 +1,4 @@
-"""Event streams: emitted and published events as `text/event-stream` (spec 3 §8.4)."""
+"""Server-sent events: streams emitted and published events as `text/event-stream`."""
 
 from __future__ import annotations
 
@@ -12,14 +12,16 @@ from .socket_streams import Disconnected, Duplex
 
 _CONNECTED = b'event: connected\ndata: {"status":"connected"}\n\n'
 LAST_ID = b"last-event-id"
-"""With this a browser that comes back says what it has seen (HTML Standard, 9.2.4)."""
+"""The header with the last event that a reconnecting client saw (HTML Standard, 9.2.4)."""
 _KEEPALIVE = b": keepalive\n\n"
 _TOO_SLOW = b": dropped, the client reads too slowly\n\n"
 
 
 def frame(event: Event, event_id: str) -> bytes:
-    """An event as a frame: a String as it is, everything else as JSON. Line breaks in the data
-    become further data lines, in names blanks."""
+    """Encode an event. A String payload is sent as it is, and any other as JSON.
+
+    Line breaks in the payload start new data lines. In the name, they become spaces.
+    """
     name = " ".join(event.name.splitlines())
     lines = json_or_text(event.payload).replace("\r\n", "\n").replace("\r", "\n").split("\n")
     data = "".join([f"data: {line}\n" for line in lines])
@@ -27,7 +29,7 @@ def frame(event: Event, event_id: str) -> bytes:
 
 
 def chunk(data: bytes) -> bytes:
-    """One chunk of a chunked body."""
+    """Encode one chunk of a chunked body."""
     return b"%x\r\n%b\r\n" % (len(data), data)
 
 
@@ -48,10 +50,10 @@ class EventStream:
         self._lasts = response.lasts
         self._chunked = chunked
         self._seen = seen
-        """The id of the last event that the client has had, before it came back."""
+        """The id of the last event that the client received before reconnecting."""
 
     async def run(self, head: bytes) -> None:
-        """Streams. A feed that ends (the server stops) completes the body properly."""
+        """Send `head`, then the events. If the feed ends, as at shutdown, end the body cleanly."""
         events, names = self._site.app.events, self._names or None
         with events.subscribe(names, resumes=True) as subscription:
             missed = events.since(self._seen, names) if self._seen else []
@@ -87,7 +89,7 @@ class EventStream:
                 await self._send(frame(event, self._site.app.events.id_of(event.number)))
 
     async def _watch(self, scope: trio.CancelScope) -> None:
-        """Notices a client that leaves; what it sends meanwhile is not read as requests."""
+        """Cancel `scope` when the client disconnects. Anything it sends is discarded."""
         try:
             while await self._pipe.receive(4096):
                 continue

@@ -1,6 +1,6 @@
-"""Files of the folder `static/`, and nothing outside of it (spec 3 §8.2).
+"""Serves the files in the `static/` folder, and nothing outside it.
 
-Ranges, conditions and sending piece by piece are Starlette's (RFC 9110 §13 and §14).
+Starlette handles conditional and range requests (RFC 9110 §13 and §14) and streaming.
 """
 
 from __future__ import annotations
@@ -45,22 +45,22 @@ _TYPES = {
     "ogg": "audio/ogg",
     "wav": "audio/wav",
 }
-"""By this table and no other: those of operating systems differ."""
+"""Content types by extension. The operating system's table is not used, because it varies."""
 
 
 def content_type(name: str) -> str:
-    """By the extension."""
+    """Return the content type for a file name's extension."""
     return _TYPES.get(name.rpartition(".")[2].lower(), "application/octet-stream")
 
 
 class StaticFolder:
-    """The files below `root`; without a root there are none."""
+    """The static files under `root`. If `root` is None, there are none."""
 
     def __init__(self, root: Path | None) -> None:
         self._root = None if root is None else os.path.realpath(root)
 
     def respond(self, name: str, request: Request) -> Response:
-        """The file, 403 when the name escapes, else 404."""
+        """Return the file's response, 403 if `name` escapes the folder, or 404 if it is missing."""
         if self._root is None:
             return plain(404, "not found")
         path = confine(self._root, name)
@@ -76,8 +76,8 @@ class StaticFolder:
 
 
 def _file(path: str, found: os.stat_result) -> Application:
-    """Sends a file, or what a client lacks of it."""
-    from starlette.staticfiles import StaticFiles  # many programs have no files to serve
+    """Return an ASGI application that sends the file, honoring conditional and range requests."""
+    from starlette.staticfiles import StaticFiles  # lazy: many programs serve no files
 
     files = StaticFiles(check_dir=False)
 
@@ -93,7 +93,7 @@ def _file(path: str, found: os.stat_result) -> Application:
 
 
 def confine(root: str, name: str) -> str | None:
-    """The real path of a file below `root`; None when the name, or a link, leads elsewhere."""
+    """Return the real path of `name` under `root`, or None if it or a symlink leads outside."""
     if "\0" in name or "\\" in name:
         return None
     real = os.path.realpath(os.path.join(root, name))

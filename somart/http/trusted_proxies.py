@@ -1,7 +1,7 @@
-"""Where a request comes from, when a proxy stands between. No I/O.
+"""Determines the client's address and scheme behind a reverse proxy. No I/O.
 
-Anybody can write `X-Forwarded-For` into a request. It counts only when a proxy of `[serve] proxies`
-has sent it, and then from the right: each proxy appends whom it has heard.
+Any client can forge `X-Forwarded-For`, so it is used only if the peer is in `[serve]
+trusted_proxies`. It is read from the right, because each proxy appends the address of its peer.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ Address = IPv4Address | IPv6Address
 
 
 class TrustedProxies:
-    """The proxies whose word counts: addresses and networks. Raises ValueError for others."""
+    """The addresses and networks of trusted proxies. Raises ValueError for invalid entries."""
 
     def __init__(self, trusted: Iterable[str] = ()) -> None:
         self._networks = [ip_network(text, strict=False) for text in trusted]
@@ -24,7 +24,7 @@ class TrustedProxies:
         return bool(self._networks)
 
     def caller(self, request: Request, sender: str) -> str:
-        """The address of whoever made the request; `sender` is that of the connection."""
+        """Return the client's address. `sender` is the address of the connection's peer."""
         found = _parse_address(sender)
         if found is None or not self._trusts(found):
             return sender if found is None else str(found)
@@ -39,8 +39,10 @@ class TrustedProxies:
         return str(found)
 
     def secure(self, request: Request, sender: str) -> bool:
-        """Whether the caller uses HTTPS, as a trusted proxy or another server around the program
-        says: the node itself speaks none."""
+        """Return whether the client uses HTTPS, according to a trusted proxy or a hosting server.
+
+        The node itself does not serve HTTPS.
+        """
         if request.secure:
             return True
         found = _parse_address(sender)
@@ -54,7 +56,7 @@ class TrustedProxies:
 
 
 def _parse_address(word: str) -> Address | None:
-    """An address with or without a port; an IPv4 one also in the dress of IPv6."""
+    """Parse an address with an optional port, unwrapping IPv4-mapped IPv6 addresses."""
     word = word.strip()
     if word.startswith("["):
         word = word[1:].partition("]")[0]

@@ -1,4 +1,4 @@
-"""WebSocket: messages to `on ws(message)`, events to every client (spec 3 §8.4, RFC 6455)."""
+"""The WebSocket server (RFC 6455): passes messages to `on ws(message)` and broadcasts events."""
 
 from __future__ import annotations
 
@@ -40,12 +40,12 @@ HANDLER = "ws"
 
 
 def broadcast(event: Event) -> str:
-    """An event as its message, always valid JSON (mend 15)."""
+    """Encode an event as a message, which is always valid JSON."""
     return f'{{"event":{to_json(event.name)},"data":{to_json(event.payload)}}}'
 
 
 class SocketAccess:
-    """What the client of a WebSocket may say and hear, by the request that it began with."""
+    """Authorizes a WebSocket client by its opening request, and dispatches its messages."""
 
     def __init__(self, site: Site, request: Request, sender: str) -> None:
         self._site = site
@@ -54,12 +54,11 @@ class SocketAccess:
         self._trace = request.headers.get(trace_context.HEADER.encode(), b"").decode("latin-1")
 
     def admit(self) -> Caller:
-        """Who is at the other end. Raises Refused, also once the session is over, or the key
-        void."""
+        """Return the caller. Raises RequestRejected, also once its session or key is invalid."""
         return self._site.admit(HANDLER, self._request, self._sender)
 
     def goes_on(self) -> bool:
-        """Whether the client may still hear what happens."""
+        """Return whether the client is still authorized to receive events."""
         try:
             self.admit()
         except RequestRejected:
@@ -67,7 +66,7 @@ class SocketAccess:
         return True
 
     async def answer(self, message: str) -> str | None:
-        """What a message is answered with, if anything. Raises Refused."""
+        """Handle a message and return the response, if any. Raises RequestRejected."""
         site, caller = self._site, self.admit()
         try:
             args = site.arguments(HANDLER, message, caller, self._request, self._sender)
@@ -78,7 +77,7 @@ class SocketAccess:
             return None if result is None else json_or_text(result)
         except ValidationError as invalid:
             return validation_message(invalid)
-        except Exception as error:  # of the program or of the runtime: the client gets its text
+        except Exception as error:  # from the program or the runtime; sent to the client
             failure = as_soma_error(error)
             place = site.error_location(failure)
             site.log.line(f"websocket: error: {printable(str(failure))}")
@@ -88,11 +87,11 @@ class SocketAccess:
 
 
 class _SocketClosed(Exception):
-    """The connection is over."""
+    """The connection has closed."""
 
 
 class SocketSession:
-    """One WebSocket client; its messages are handled one after the other."""
+    """One WebSocket connection. Its messages are handled one at a time."""
 
     def __init__(self, site: Site, pipe: Pipe) -> None:
         self._site = site
@@ -106,7 +105,7 @@ class SocketSession:
         self._talk = SocketAccess(site, Request("GET", "/"), pipe.address)
 
     async def run(self) -> None:
-        """From the handshake to the end. Never raises for what the client does."""
+        """Run the connection from handshake to close. Client behavior never raises."""
         try:
             accepted = False
             with trio.move_on_after(self._limits.handshake_seconds):
@@ -114,7 +113,7 @@ class SocketSession:
             if accepted:
                 await self._run_session()
         except* (Disconnected, _SocketClosed):
-            pass  # the ordinary end
+            pass  # a normal close
 
     # --- handshake -------------------------------------------------------------------------------
 
@@ -141,7 +140,7 @@ class SocketSession:
         except RequestRejected as refusal:
             await self._reject(refusal)
             return False
-        # A browser that names protocols gives up when the answer picks none (RFC 6455, 4.2.2).
+        # A browser that offers subprotocols fails if the response picks none (RFC 6455, 4.2.2).
         chosen = next(iter(handshake.subprotocols), None)
         await self._send_event(AcceptConnection(subprotocol=chosen))
         return True
@@ -151,7 +150,7 @@ class SocketSession:
         await self._send_event(RejectConnection(status_code=refusal.status, headers=told))
 
     async def _handshake(self) -> Handshake | None:
-        """The client's request, or None for what is none."""
+        """Return the client's opening handshake, or None if it is invalid."""
         while True:
             data = await self._pipe.receive(self._limits.receive_bytes)
             if not data:
@@ -163,7 +162,7 @@ class SocketSession:
             except ProtocolError:
                 return None
 
-    # --- conversation ----------------------------------------------------------------------------
+    # --- messages ---------------------------------------------------------------------------------
 
     async def _run_session(self) -> None:
         with self._site.app.events.subscribe(None) as feed:
@@ -178,7 +177,7 @@ class SocketSession:
                 nursery.cancel_scope.cancel()
 
     async def _leave(self, too_slow: bool) -> None:
-        """The server stops, or this client could not keep up, or may no longer listen."""
+        """Send a close frame: the server is stopping, or the client is too slow or unauthorized."""
         code = CloseReason.TRY_AGAIN_LATER if too_slow else CloseReason.GOING_AWAY
         if not self._talk.goes_on():
             code = CloseReason.POLICY_VIOLATION
@@ -215,7 +214,7 @@ class SocketSession:
         elif isinstance(event, CloseConnection):
             if self._protocol.state is ConnectionState.REMOTE_CLOSING:
                 await self._send_event(event.response())
-            elif self._protocol.state is ConnectionState.OPEN:  # what came was no WebSocket
+            elif self._protocol.state is ConnectionState.OPEN:  # the peer sent an invalid frame
                 await self._close(CloseReason(event.code))
             raise _SocketClosed
 
@@ -233,7 +232,7 @@ class SocketSession:
     async def _handle(self, message: str) -> None:
         try:
             answer = await self._talk.answer(message)
-        except RequestRejected:  # the session is over, or the key void
+        except RequestRejected:  # the session has expired or the key was revoked
             return await self._close(CloseReason.POLICY_VIOLATION)
         if answer is not None:
             await self._send_event(TextMessage(answer))
@@ -253,11 +252,12 @@ class SocketSession:
         raise _SocketClosed
 
     async def _send_event(self, event: SocketEvent) -> None:
-        """Sends in one piece. Raises Disconnected when the client does not read."""
+        """Send an event without interleaving. Raises Disconnected if the client does not
+        read it."""
         async with self._sending:
             try:
                 data = self._protocol.send(event)
-            except ProtocolError as error:  # it is closed already
+            except ProtocolError as error:  # already closed
                 raise Disconnected from error
             with trio.move_on_after(self._limits.send_seconds) as scope:
                 await self._pipe.send(data)
@@ -266,7 +266,7 @@ class SocketSession:
 
 
 class SocketServer:
-    """Accepts WebSocket clients until it is told to stop."""
+    """Accepts WebSocket clients until `stop` is called."""
 
     def __init__(self, site: Site, limits: ServeLimits) -> None:
         self._site = site
@@ -276,7 +276,7 @@ class SocketServer:
         self._all_gone = trio.Event()
 
     async def serve(self, listeners: Sequence[trio.abc.Listener[trio.abc.Stream]]) -> None:
-        """Returns after `stop`, when the clients have been told or the grace is over."""
+        """Accept clients until `stop`, then wait until they close or the grace period ends."""
         async with trio.open_nursery() as nursery:
             with self._accepting:
                 await trio.serve_listeners(self.handle, list(listeners), handler_nursery=nursery)
@@ -288,17 +288,17 @@ class SocketServer:
             nursery.cancel_scope.cancel()
 
     def stop(self) -> None:
-        """No new clients; those connected leave when the event feed ends."""
+        """Stop accepting clients. Connected ones are closed when the event feed ends."""
         self._accepting.cancel()
 
     async def handle(self, stream: trio.abc.Stream) -> None:
-        """One client."""
+        """Serve one client until it disconnects."""
         pipe = pipe_for(stream)
         self._sessions += 1
         try:
             if self._sessions <= self._limits.connections:
                 await SocketSession(self._site, pipe).run()
-        except Exception as error:  # a fault of the server: it costs this client, nobody else
+        except Exception as error:  # a server bug must affect only this client
             self._site.log.fault(error)
         finally:
             self._sessions -= 1

@@ -1,8 +1,8 @@
-"""Slots that other nodes may hold: the operations of `Slot` as coroutines.
+"""Slots whose data may be on other nodes, with the operations of `Slot` as coroutines.
 
-Only a slot that is sharded over several nodes ever waits. What other nodes answer becomes part of
-what the transaction sees (`Transaction.far`), and then the operation runs as on a slot of this
-node: with its properties, invariants and the transaction's own writes.
+Only a slot that is sharded across several nodes ever waits. Data fetched from other nodes is added
+to the transaction's view (`Transaction.far`). The operation then runs as on a local slot, with its
+properties, invariants and the transaction's own writes.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ class SharedSlot:
         self.sharded = self._engine.sharded(self.local.table)
 
     async def _fetch_remote(self, key: Value) -> None:
-        """Makes the transaction see a key that lies elsewhere."""
+        """Fetch a remote key into the transaction's view."""
         transaction = CURRENT.get()
         if not transaction.near:
             await self._engine.fetch(transaction, self.local.table, text(key))
 
     async def _fetch_all_remote(self, values: bool) -> None:
-        """Makes the transaction see all keys, or all entries."""
+        """Fetch all keys, with their values if `values` is true, into the transaction's view."""
         transaction = CURRENT.get()
         if not transaction.near:
             for table in (self.local.table, self.local.log):
@@ -91,7 +91,7 @@ class SharedSlot:
         return self.local.first(most, test, *conditions, by=by, descending=descending)
 
     def index(self, machine: Machine | None) -> None:
-        """As `Slot.index`."""
+        """Create the slot's indexes; see `Slot.index`."""
         self.local.index(machine)
 
     async def list(self, most: Value = None, last: bool = False) -> Values:

@@ -1,7 +1,7 @@
-"""Why a transaction runs: which handler was called from outside, and by whom.
+"""The context of a transaction: which handler was called externally, and by whom.
 
-Whoever lets a call in says so once; what the call does is counted under it (`call_metrics.py`), and
-the history of an entity names it (`storage/history/entity_history.py`).
+Each entry point sets it once. It labels the call's metrics (`call_metrics.py`) and the history
+entries that it writes (`storage/history/entity_history.py`).
 """
 
 from __future__ import annotations
@@ -15,15 +15,16 @@ from ..errors import SomaError
 from . import trace_context
 
 TIMER, LATER, PYTHON, BUS, OPERATOR = "timer", "later", "Python", "bus", "operator"
-"""Who calls, where it is no client: an `every` or `after`, a stored call, the program around,
-another program, a person who steers."""
+"""Callers other than clients: an `every` or `after`, a job, the embedding Python program, another
+program on the bus, and an operator.
+"""
 BY_HAND = "by hand"
-"""In the place of the handler: what that person does."""
+"""The handler name that is recorded for an operator's action."""
 
 
 class CallContext:
-    """A call from outside. `by` is the user, where one is known, else the address of the client, or
-    one of the words above."""
+    """An external call. `by` is the user if known, else the client's address or a
+    constant above."""
 
     __slots__ = ("began", "by", "cell", "goes_on", "handler")
 
@@ -33,19 +34,20 @@ class CallContext:
         self.by = by
         self.began = perf_counter()
         self.goes_on = False
-        """What runs now is a step of it (`values/each_steps.py`): it is counted when all are
-        done."""
+        """True while the call's `each` steps run (`values/each_steps.py`). It is counted at the
+        end.
+        """
 
 
 CAUSE: ContextVar[CallContext | None] = ContextVar("somart_cause", default=None)
-"""That of what runs now; None for what the runtime does of its own accord."""
+"""The context of the current call, or None for the runtime's own work."""
 ENTITY: ContextVar[str | None] = ContextVar("somart_entity", default=None)
-"""The one that an `after … in STATE` runs for."""
+"""The entity for which the current `after … in STATE` block runs."""
 
 
 @contextmanager
 def call_scope(cell: str, handler: str, by: str = "") -> Iterator[CallContext]:
-    """Whatever runs in this block is counted and told of as this call."""
+    """Attribute everything in the block to this call, for metrics, history and logs."""
     cause = CallContext(cell, handler, by)
     token = CAUSE.set(cause)
     try:
@@ -58,8 +60,10 @@ def call_scope(cell: str, handler: str, by: str = "") -> Iterator[CallContext]:
 def timer_scope(
     cell: str, block: str, tell: Callable[[SomaError], None], entity: str | None = None
 ) -> Iterator[None]:
-    """The same for an `every` or `after`, which may run for an `entity`. Nobody asks for it, so it
-    begins a trace. `tell` gets a SomaError before it is raised, while a log can see whose it is."""
+    """Enter a `call_scope` and a new trace for an `every` or `after`, optionally for an `entity`.
+
+    `tell` is called with a SomaError before it propagates, while the log can still see its context.
+    """
     token = ENTITY.set(entity)
     try:
         with (

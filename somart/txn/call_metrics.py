@@ -1,7 +1,7 @@
-"""How often handlers are called, how long that takes, and how it fails: the one place that counts.
+"""Call counts, latencies and errors for each handler. Calls are counted only here.
 
-The page, the metrics and `soma top` read what is here. All of it is bounded: a program has so many
-handlers, a latency falls into one of a few buckets, and errors are grouped by where they arise.
+The dashboard, the metrics endpoint and `soma top` read this data. Its size is bounded: the set of
+handlers is fixed, latencies go into a few buckets, and errors are grouped by source location.
 """
 
 from __future__ import annotations
@@ -26,63 +26,65 @@ BOUNDS = (
     *(0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05),
     *(0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0),
 )
-"""The upper ends of the buckets for latencies, in seconds; what takes longer is in one more."""
+"""The upper bounds of the latency buckets, in seconds. A final bucket holds the rest."""
 
 _SORTED_AT_ONCE = 512
 _REFUSALS = frozenset({REQUIRE_FAILED, FINAL, TOO_LARGE})
 
 
 def is_rejection(error: SomaError) -> bool:
-    """Whether the program has said no to its caller, as it was written to: no fault of its own."""
+    """Return whether the program deliberately rejected the call, as opposed to failing."""
     if error.status is not None:
         return error.status < 500
     return error.kind in _REFUSALS
 
 
 class HandlerName(NamedTuple):
-    """A handler by the path of its cell, or a timer by its title (`every 5000ms`)."""
+    """A cell's path and the name of a handler or the title of a timer (`every 5000ms`)."""
 
     cell: str
     handler: str
 
 
 class HandlerMetrics:
-    """The calls of one handler since `since` (ms since the epoch). `refused` were answered with a
-    refusal, `failed` with a fault; both are among `calls`."""
+    """The metrics of one handler's calls since `since` (Unix milliseconds).
+
+    `refused` counts rejections and `failed` counts failures. `calls` includes both.
+    """
 
     __slots__ = ("_buckets", "_seconds", "failed", "ill", "last", "latencies", "refused", "since")
 
     def __init__(self, since: int) -> None:
         self.since = since
         self.last = 0.0
-        """When the last one ended, by the monotonic clock (`time.perf_counter`)."""
+        """The time when the last call ended, by `time.perf_counter`."""
         self.ill = False
-        """Whether the last one has failed, or was refused."""
+        """Whether the last call failed or was rejected."""
         self.refused = self.failed = 0
         self.latencies: list[float] = []
-        """Those that have not been sorted into buckets yet: many at once take less time."""
+        """Latencies that are not yet in buckets. Sorting them in batches is faster."""
         self._seconds = 0.0
         self._buckets = [0] * (len(BOUNDS) + 1)
 
     @property
     def calls(self) -> int:
-        """How many there were."""
+        """The number of calls."""
         return sum(self.buckets)
 
     @property
     def seconds(self) -> float:
-        """The sum of their latencies."""
+        """The sum of all latencies."""
         self.sort()
         return self._seconds
 
     @property
     def buckets(self) -> list[int]:
-        """How many latencies fell below each of `BOUNDS`, and not below the one before."""
+        """The number of latencies in each bucket of `BOUNDS`, not cumulative."""
         self.sort()
         return self._buckets
 
     def sort(self) -> None:
-        """Puts all latencies into their buckets."""
+        """Move the pending latencies into their buckets."""
         latencies = self.latencies
         if not latencies:
             return
@@ -97,8 +99,10 @@ class HandlerMetrics:
 
 
 class ErrorGroup:
-    """Errors of one handler that arise at the same place: how many, when the first and the last one
-    came (ms since the epoch), and what the last one said."""
+    """The errors of one handler at one source location.
+
+    `first` and `last` are in Unix milliseconds, and `message` is that of the latest error.
+    """
 
     __slots__ = ("count", "first", "last", "message", "refusal")
 
@@ -110,15 +114,14 @@ class ErrorGroup:
 
 
 class ErrorSite(NamedTuple):
-    """Where errors arise: `at` is `app.cell:81`, empty for those of the runtime."""
+    """A handler and a location such as `app.cell:81`, which is empty for runtime errors."""
 
     name: HandlerName
     at: str
 
 
 class RecentMetrics(NamedTuple):
-    """A handler in the last minutes: calls per second, the latencies (seconds) below which half and
-    99 % of them stayed, and how many were refused or failed."""
+    """A handler's metrics over the last minutes. `rate` is per second, latencies are in seconds."""
 
     calls: int
     rate: float
@@ -129,14 +132,14 @@ class RecentMetrics(NamedTuple):
 
 
 class _MetricsSnapshot(NamedTuple):
-    """What had been counted at a time."""
+    """The cumulative counts at one point in time."""
 
     at: float
     call_metrics: dict[HandlerName, tuple[int, int, int, list[int]]]
 
 
 class CallMetrics:
-    """Counts the calls of one app. `clock` gives ms since the epoch."""
+    """Counts the calls of one app. `clock` returns Unix milliseconds."""
 
     def __init__(self, clock: Callable[[], int], source_map: SourceMap) -> None:
         self._clock = clock
@@ -148,10 +151,10 @@ class CallMetrics:
         self._next_mark = self._marks[0].at + limits.MARK_SECONDS
 
     def count(self, cause: CallContext | None, error: SomaError | None = None) -> None:
-        """A call has ended. What nobody has called is not counted."""
+        """Count a finished call. The runtime's own work, which has no `cause`, is not counted."""
         if cause is None or cause.goes_on or (error is not None and error.kind == DEPOSED):
             return
-        name: Any = (cause.cell, cause.handler)  # equal to a `Name`, and made sooner
+        name: Any = (cause.cell, cause.handler)  # equal to a `HandlerName`, but cheaper
         tally = self.handlers.get(name)
         if tally is None:
             tally = self.handlers[HandlerName(*name)] = HandlerMetrics(self._clock())
@@ -167,7 +170,7 @@ class CallMetrics:
 
     @contextmanager
     def steps(self, cause: CallContext) -> Iterator[None]:
-        """The rest of a call that is several transactions: it counts once, with all of them."""
+        """Count a call that spans several transactions once, when the block ends."""
         failure: SomaError | None = None
         cause.goes_on = True
         try:
@@ -190,14 +193,14 @@ class CallMetrics:
         now = self._clock()
         found = self.errors.pop(place, None) or ErrorGroup(now, refusal)
         if len(self.errors) >= limits.ERRORS_KEPT:
-            del self.errors[next(iter(self.errors))]  # the one that has been quiet for longest
+            del self.errors[next(iter(self.errors))]  # the least recently seen
         self.errors[place] = found
         found.count += 1
         found.last = now
         found.message = printable(str(error))[: limits.ERROR_SHOWN]
 
     def mark(self) -> None:
-        """Remembers the numbers of now, for `recent`. To be called now and then, in silence too."""
+        """Take a snapshot for `recent`, if one is due. Call this periodically, even when idle."""
         now = perf_counter()
         if now < self._next_mark:
             return
@@ -210,7 +213,7 @@ class CallMetrics:
             self._marks.popleft()
 
     def recent(self) -> dict[HandlerName, RecentMetrics]:
-        """Every handler in the last minutes, as far as marks reach."""
+        """Return each handler's metrics since the oldest snapshot, a few minutes ago."""
         self.mark()
         before = self._marks[0]
         seconds = max(perf_counter() - before.at, 1.0)
@@ -231,8 +234,7 @@ class CallMetrics:
 
 
 def quantile(buckets: list[int], share: float) -> float:
-    """The latency (seconds) below which that share of the calls stayed, as exactly as buckets tell;
-    0 without any call."""
+    """Estimate the latency quantile `share` in seconds from buckets. Return 0 if they are empty."""
     wanted = share * sum(buckets)
     if not wanted:
         return 0.0
@@ -246,5 +248,5 @@ def quantile(buckets: list[int], share: float) -> float:
 
 
 def to_wall(at: float) -> int:
-    """A time of the monotonic clock as ms since the epoch."""
+    """Convert a `perf_counter` time to Unix milliseconds."""
     return round((time.time() - (perf_counter() - at)) * 1000)

@@ -1,6 +1,6 @@
-"""The feed of emitted and published events: bounded, and never slowed down by a reader.
+"""The feed of emitted and published events. It is bounded and never blocks on a subscriber.
 
-Events reach subscribers after the transaction that emitted them is durable (spec 3 §8.4).
+Events reach subscribers only after the transaction that emitted them is durable.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """An emitted signal, or one that `publish` pushed under a computed name (`published`).
+    """An emitted signal or, if `published`, an event that `publish` sent under a computed name.
 
-    `number` counts the events that subscribers of this node were shown, from 1 on.
+    `number` is its sequence number, from 1, among the events delivered to this node's subscribers.
     """
 
     name: str
@@ -39,7 +39,8 @@ class Event:
 
 
 class Subscription:
-    """An async iterator of events; ends when closed or, `dropped`, when it was too slow."""
+    """An async iterator of events. It ends when closed, or with `dropped` set if it falls
+    behind."""
 
     def __init__(self, names: frozenset[str] | None, queue: int) -> None:
         import trio
@@ -83,7 +84,7 @@ class Subscription:
         return backlog >= self._queue
 
     def close(self) -> None:
-        """Ends the feed after the events that already wait."""
+        """End the feed after the events that are already queued."""
         self._send.close()
 
     async def __aiter__(self) -> AsyncIterator[Event]:
@@ -91,22 +92,22 @@ class Subscription:
             yield event
 
     async def receive(self) -> Event:
-        """The next event. Raises `trio.EndOfChannel` when the feed has ended."""
+        """Return the next event. Raises `trio.EndOfChannel` when the feed has ended."""
         return await self._receive.receive()
 
 
 class EventListener(Protocol):
-    """Takes events where they are delivered, without waiting; keeps its own bounds."""
+    """A synchronous receiver of events. It must not block, and must bound its own buffers."""
 
     def offer(self, event: Event) -> bool:
-        """One event; the answer does not matter."""
+        """Receive one event. The result is ignored."""
 
     def close(self) -> None:
-        """There are no more events."""
+        """Signal that there will be no more events."""
 
 
 class EventHub:
-    """Hands every event to every subscriber; one that cannot keep up is dropped with a notice."""
+    """Delivers events to all subscribers. One that cannot keep up is notified and dropped."""
 
     def __init__(self, queue: int = limits.EVENT_QUEUE) -> None:
         self._queue = queue
@@ -117,19 +118,19 @@ class EventHub:
         self._life = secrets.token_hex(4)
         self._count = 0
         self._recent: deque[Event] | None = None
-        """What was shown last, for those who come back; kept once somebody may."""
+        """Recent events for reconnecting clients, kept once a resumable subscription is made."""
 
     @property
     def last_id(self) -> str:
-        """That of the newest event. Ids of another process mean nothing here, and are ignored."""
+        """The id of the newest event. Ids are only meaningful within this process."""
         return self.id_of(self._count)
 
     def id_of(self, number: int) -> str:
-        """What a client gives back to hear of what came after an event."""
+        """Return the id with which a client can resume after event `number`."""
         return f"{self._life}-{number}"
 
     def since(self, last_id: str, names: Iterable[str] | None) -> list[Event]:
-        """The events after one that a client has seen, as far as they are kept."""
+        """Return the retained events after `last_id`, or none if another process issued it."""
         life, _, number = last_id.rpartition("-")
         if life != self._life or not number.isdecimal() or len(number) > 20:
             return []
@@ -144,8 +145,10 @@ class EventHub:
     def subscribe(
         self, names: Iterable[str] | None = None, resumes: bool = False
     ) -> Iterator[Subscription]:
-        """A feed of the events with these names, or of all of them. `resumes`: who has it may
-        come back and ask for what it has missed."""
+        """Subscribe to the events with these names, or to all events.
+
+        Set `resumes` if the client may reconnect and request the events that it missed.
+        """
         chosen = None if names is None else frozenset(names)
         if resumes and self._recent is None:
             self._recent = deque(maxlen=limits.EVENT_HISTORY)
@@ -157,12 +160,14 @@ class EventHub:
             self._remove(subscription)
 
     def attach(self, listener: EventListener, *, carries: bool = False) -> None:
-        """Events go to the listener, too, from now on. `carries`: it takes them to other nodes."""
+        """Add a listener. Set `carries` if it forwards events to other nodes."""
         (self._carriers if carries else self._listeners).append(listener)
 
     def deliver(self, events: Iterable[Event], *, agreed: bool = False) -> None:
-        """Called with the events of a committed transaction, in their order. `agreed`: the other
-        nodes have them, too, from the log."""
+        """Deliver the events of a committed transaction, in order.
+
+        If `agreed`, other nodes get them from the Raft log, so they are not forwarded.
+        """
         listeners = self._listeners if agreed else self._listeners + self._carriers
         if listeners:
             events = list(events)
@@ -172,7 +177,7 @@ class EventHub:
         self.show(events)
 
     def show(self, events: Iterable[Event]) -> None:
-        """Events for subscribers only, such as those of other nodes."""
+        """Deliver events to subscribers but not to listeners, as for events from other nodes."""
         if not self._subscribers and self._recent is None:
             return
         numbered = [replace(e, number=n) for n, e in enumerate(events, self._count + 1)]
@@ -185,7 +190,7 @@ class EventHub:
                 self._remove(subscription)
 
     def close(self) -> None:
-        """Ends all feeds."""
+        """Close all listeners and subscriptions."""
         for listener in self._listeners + self._carriers:
             listener.close()
         self._listeners.clear()

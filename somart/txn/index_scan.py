@@ -1,8 +1,8 @@
-"""Questions to a slot that read a part of it, by index; None where reading all of it is the way.
+"""Index scans of a slot. A query returns None when the caller should scan the whole slot.
 
-What an index gives are candidates, in the order of the plain pipeline: the program's own condition
-decides on each. The rows that it leaves out would have been refused without an error, see
-`storage/index_keys.py`. Own writes of the transaction are always candidates.
+An index yields candidate rows in the order of the unoptimized pipeline, and the program's own
+condition still tests each one. The rows that it omits would have failed that test without an error
+(see `storage/index_keys.py`). The transaction's own writes are always candidates.
 """
 
 from __future__ import annotations
@@ -30,20 +30,23 @@ if TYPE_CHECKING:
     from .transaction import Transaction
 
 Test = Callable[[Value], Value]
-"""The function of a lambda; its results are conditions."""
+"""A lambda's function, whose result is used as a condition."""
 
 Own = dict[Key, "TableEntry | None"]
-"""What a transaction has written, by key; None for what it has deleted."""
+"""A transaction's writes by key. None stands for a deletion."""
 
 _FIRST_PAGE = 2
-"""Keys that are asked for beyond those that will do if all of their rows pass."""
+"""The number of extra keys in the first page, beyond those needed if every row matches."""
 _NEXT_PAGES = 8
-"""How many times more keys are asked for, when the first ones were not enough."""
+"""The factor by which the page size grows when a page has too few matches."""
 
 
 class IndexRead:
-    """What a transaction has read of an index: as long as the same question finds the same rows,
-    nothing that it has seen has changed, and nothing came that it should have seen."""
+    """A transaction's read of an index range.
+
+    It stays valid while the same query finds the same rows: none has changed, and no phantom has
+    appeared.
+    """
 
     __slots__ = ("_conditions", "_found", "_indexes", "_sorts", "_versions", "keys", "most")
 
@@ -56,39 +59,39 @@ class IndexRead:
         self._versions = indexes.versions()
         self._sorts = self._column_types()
         self.keys: list[tuple[Key, int]] = []
-        """Those that were looked at, with their revisions."""
+        """The keys that were read, with their revisions."""
         self.most = 0
-        """How many were asked for: there may have been no more."""
+        """The number of keys requested. Fewer in `keys` means that the range was exhausted."""
 
     def _column_types(self) -> list[int]:
         columns = (self._found.order[0], *(condition.column for condition in self._conditions))
         return [self._indexes.sorts(column) for column in columns]
 
     def see(self, keys: Iterable[Key]) -> None:
-        """These are looked at."""
+        """Record these keys as read."""
         revision = self._indexes.table.revision
         self.keys += [(key, revision(key)) for key in keys]
 
     def valid(self) -> bool:
-        """Whether it would be read again."""
+        """Return whether repeating the read would give the same result."""
         indexes = self._indexes
         if indexes.versions() == self._versions:
             return True
         if not indexes.ready() or not indexes.is_well_typed(self._conditions):
             return False
-        if self._column_types() != self._sorts:  # places may not have the order of values any more
+        if self._column_types() != self._sorts:  # index order may no longer match value order
             return False
         revision, keys = indexes.table.revision, indexes.keys(self._found, self.most)
         return keys is not None and [(key, revision(key)) for key in keys] == self.keys
 
     @property
     def tables(self) -> tuple[Table, ...]:
-        """Where it was read."""
+        """The tables that were read."""
         table, machine = self._indexes.table, self._indexes.machine
         return (table,) if machine is None else (table, machine)
 
     def span(self) -> RangeRead:
-        """The same for other nodes. To be asked while it is valid."""
+        """Describe this read for validation on other nodes. Call this only while it is valid."""
         indexes, seen = self._indexes, tuple(key for key, _ in self.keys)
         last = seen[-1] if 0 < self.most == len(seen) else None
         return RangeRead(
@@ -123,7 +126,7 @@ def _bound(condition: QueryCondition) -> RangeBound:
 
 
 class IndexScanner:
-    """Asks the indexes of one table on behalf of transactions."""
+    """Queries the indexes of one table on behalf of transactions."""
 
     def __init__(self, indexes: TableIndexes) -> None:
         self.indexes = indexes
@@ -132,8 +135,10 @@ class IndexScanner:
     def among(
         self, transaction: Transaction, asked: Sequence[Asked], few: bool = False
     ) -> Iterable[Value] | None:
-        """The rows that may fulfil these conditions. With `few` they are found while somebody goes
-        on reading, who must not write in between."""
+        """Return the rows that may satisfy the conditions `asked`.
+
+        With `few`, rows may be fetched lazily, so the caller must not write while iterating.
+        """
         conditions = self._resolve_conditions(transaction, asked)
         found = self._range(conditions)
         if found is None or conditions is None:
@@ -149,15 +154,13 @@ class IndexScanner:
         return [entry.value for _, entry in self._overlay_writes(keys, own)]
 
     def scan_pages(self, transaction: Transaction, last: Key | None = None) -> Iterator[Value]:
-        """All rows after a key, of which a table on disk holds no more in memory than somebody
-        looks at."""
+        """Yield all rows after key `last`, one page at a time, to bound the memory used."""
         while page := transaction.page(self.table, limits.ROWS_PER_PAGE, False, last):
             yield from (entry.value for _, entry in page)
             last = page[-1][0]
 
     def scan_snapshot(self, transaction: Transaction) -> Iterator[Value]:
-        """All rows as they are now, whatever is written while somebody looks at them: for a table
-        on disk, which has more of them than memory."""
+        """Yield all rows as of now, unaffected by later writes, for a table larger than memory."""
         transaction.track_table(self.table)
         own = {k: e for k, e in transaction.look(self.table).items() if not is_reserved_key(k)}
         waiting = sorted(own, reverse=True)
@@ -181,8 +184,11 @@ class IndexScanner:
         test: Test | None,
         asked: Sequence[Asked],
     ) -> list[Value] | None:
-        """As many rows that pass the test as are asked for, in the order of a field (descending or
-        not), or without one in that of their keys. The conditions say all that the test does."""
+        """Return the first `most` rows that pass `test`.
+
+        `order` is (field, descending); an empty field means key order. The conditions `asked` must
+        be equivalent to `test`.
+        """
         field, descending = order
         if most < 0:
             return None
@@ -198,26 +204,29 @@ class IndexScanner:
         passed = self._matching_rows(transaction, found, conditions, test, own, most)
         if passed is None:
             return None
-        if not own:  # the order of the index is that of the pipeline
+        if not own:  # already in the pipeline's order
             return [row for _, row in passed]
         rows = [row for _, row in sorted(passed, key=itemgetter(0))]
         return (sort_rows(rows, field, descending) if field else rows)[:most]
 
     def tally(self, transaction: Transaction, column: str) -> list[tuple[str, int]] | None:
-        """How many rows there are of each text in a field, in the order of their first keys."""
+        """Count the rows for each string value of a field, ordered by each group's first key."""
         if self._resolve_conditions(transaction, ()) is None or self._own_writes(transaction):
             return None
         transaction.track_table(self.table)
         return self.indexes.tally(column)
 
-    # --- pieces ----------------------------------------------------------------------------------
+    # --- helpers ----------------------------------------------------------------------------------
 
     def _resolve_conditions(
         self, transaction: Transaction, asked: Sequence[Asked]
     ) -> list[QueryCondition] | None:
-        """The conditions with their values, if there is an index to ask. A value that may fail, or
-        comes from outside, is a function: when it fails, the pipeline itself says so, if there is
-        any row to compare with. A recorded call takes its values one by one, as the rows do."""
+        """Return the conditions with their values evaluated, or None if no index can be used.
+
+        A value that may fail or is nondeterministic is passed as a function. If it fails, the full
+        scan raises the error, provided there is a row to compare. A recorded call also uses the
+        full scan, so that it takes such values once per row.
+        """
         if transaction.far is not None or not self.indexes.ready():
             return None
         known = []
@@ -238,23 +247,23 @@ class IndexScanner:
         return None if conditions is None else self.indexes.range(conditions, order, descending)
 
     def _scan_threshold(self) -> int:
-        """So many rows by index take as long as all without."""
+        """Return the number of rows at which an index scan is as slow as a full scan."""
         return self.table.total() // limits.INDEX_SHARE + 1
 
     def _own_writes(self, transaction: Transaction) -> Own:
-        """What the transaction has written, and the rows whose states it has."""
+        """Return the rows that the transaction has written, or whose state it has changed."""
         own, machine = transaction.look(self.table), self.indexes.machine
         moved = () if machine is None else transaction.look(machine)
         if not (own or moved):
             return {}
-        # No index knows these rows by their new states.
+        # The indexes do not reflect the new states of these rows.
         read = {key: transaction.read(self.table, key) for key in moved}
         return {key: entry for key, entry in {**own, **read}.items() if not is_reserved_key(key)}
 
     def _own_rows_well_typed(
         self, own: Own, conditions: Sequence[QueryCondition], field: str
     ) -> bool:
-        """Whether own rows are as regular as those of the index."""
+        """Return whether the transaction's own rows have types that the index can compare."""
         sorts = self.indexes.sorts(field)
         for key, entry in own.items():
             if entry is None:
@@ -275,7 +284,7 @@ class IndexScanner:
         own: Own,
         most: int,
     ) -> list[tuple[Key, Value]] | None:
-        """The first rows of a range that pass a test, and all own ones."""
+        """Return the first `most` committed rows that pass `test`, plus all own rows that do."""
         asked = most + len(own) + _FIRST_PAGE
         while True:
             keys = self.indexes.keys(found, asked)
@@ -284,7 +293,7 @@ class IndexScanner:
             rows = self._filter_committed(
                 [key for key in keys if key not in own] if own else keys, test, most
             )
-            if len(rows) == most:  # nobody has looked at what comes then
+            if len(rows) == most:  # later keys were not read, so are not tracked
                 asked = keys.index(rows[-1][0]) + 1 if rows else 0
                 keys = keys[:asked]
                 break
@@ -302,7 +311,7 @@ class IndexScanner:
     def _filter_committed(
         self, keys: list[Key], test: Test | None, most: int
     ) -> list[tuple[Key, Value]]:
-        """The first committed rows of these that pass a test. No other one is read."""
+        """Return the first `most` committed rows that pass `test`, reading no further."""
         rows: list[tuple[Key, Value]] = []
         start = 0
         while len(rows) < most and start < len(keys):
@@ -315,7 +324,7 @@ class IndexScanner:
     def _stream(
         self, transaction: Transaction, found: IndexRange, conditions: Sequence[QueryCondition]
     ) -> Iterator[Value]:
-        """Rows one by one; keys are looked up in pages that grow."""
+        """Yield rows lazily, looking up keys in pages of growing size."""
         own = self._own_writes(transaction)
         read = self._record_read(transaction, found, conditions) if transaction.tracking else None
         asked, last = _FIRST_PAGE, None
@@ -328,7 +337,7 @@ class IndexScanner:
             fresh = keys if last is None else keys[bisect_right(keys, last) :]
             over = len(keys) < asked
             for key in fresh:
-                if read is not None:  # who stops at an own row relies on the gap before this one
+                if read is not None:  # stopping at an own row relies on the gap before this key
                     read.most += 1
                     read.see((key,))
                 while waiting and waiting[0] <= key:
@@ -339,7 +348,7 @@ class IndexScanner:
             if over:
                 break
             last, asked = keys[-1], asked * _NEXT_PAGES
-            # Rows whose time is over may fill an index from its beginning; pages pass them sooner.
+            # Expired rows may fill the start of an index, and a page scan skips them faster.
             if asked > (limits.ROWS_PER_PAGE if self.table.behind else self._scan_threshold()):
                 yield from self._remaining_rows(transaction, last)
                 return
@@ -350,7 +359,7 @@ class IndexScanner:
                 yield entry.value
 
     def _remaining_rows(self, transaction: Transaction, last: Key | None) -> Iterator[Value]:
-        """All rows after a key, whether they are asked for or not."""
+        """Yield all rows after key `last`, without applying the conditions."""
         if not self.table.resident:
             yield from self.scan_pages(transaction, last)
             return
@@ -366,7 +375,7 @@ class IndexScanner:
         keys: Sequence[Key] = (),
         most: int = 0,
     ) -> IndexRead | None:
-        """What the transaction has seen must still be so at its commit."""
+        """Record the read for validation at commit, if the transaction tracks reads."""
         if not transaction.tracking:
             return None
         read = IndexRead(self.indexes, found, conditions)
@@ -376,7 +385,7 @@ class IndexScanner:
         return read
 
     def _overlay_writes(self, keys: list[Key], own: Own) -> list[tuple[Key, TableEntry]]:
-        """Rows of the index and own ones, in the order of their keys."""
+        """Merge the indexed rows with the transaction's own writes, in key order."""
         if not own:
             return self.table.entries(keys)
         found = self.table.entries([key for key in keys if key not in own])

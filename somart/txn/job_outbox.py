@@ -1,8 +1,8 @@
-"""Stored calls: what a transaction wants to happen after its commit (decision 023). No I/O.
+"""The transactional outbox for jobs, which run after their commit (decision 023). No I/O.
 
-A call is a row in the outbox of the cell that stored it, written with all else that its handler
-writes. Who carries it out (`jobs/dispatcher.py`) takes the row away in the transaction that takes
-the result, or puts it back with what the next try has to know.
+A job is a row in the outbox of the cell that enqueued it, written atomically with the handler's
+other writes. The dispatcher (`jobs/dispatcher.py`) deletes the row in the transaction that handles
+the result, or updates it for the next attempt.
 """
 
 from __future__ import annotations
@@ -28,30 +28,35 @@ if TYPE_CHECKING:
 
 OUTBOX = "#outbox"
 CALL_KEY: ContextVar[str | None] = ContextVar("somart_call_key", default=None)
-"""The key of the stored call that runs."""
+"""The idempotency key of the running job."""
 
 CALL, ANSWER, FAILURE = "call", "answer", "failure"
-"""The stages of a stored call: its handler is to run; what that yielded, or why it failed for good,
-is to be told."""
+"""The stages of a job: run its handler, then report the result or the permanent failure."""
 
 CANCELLED, CANCELLED_LATE = 1, 2
-"""What `cancel` leaves of a call: it had not begun as far as anybody knew, or it was running."""
+"""How a job was cancelled: before it was known to have started, or while it was running."""
 
 _ANSWER = frozenset({"status", "headers", "url", "body"})
 _LATER = (408, 425, 429)
-"""Besides those from 500 on: too slow, too early, too many (RFC 9110, RFC 6585, RFC 8470)."""
+"""Retryable statuses below 500: timeout, too early, too many (RFC 9110, RFC 8470, RFC 6585)."""
 
 _FORMAT = 1
 
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """One row. `made` and `due` are milliseconds since the epoch. `tried` counts the failed tries
-    of the present stage, and `error` says why the last one has; `told` is what the handlers of
-    later stages hear. A call that is `stopped` waits for a person. `by` is what it is counted with
-    for its limits. A call that is `cancelled` is not tried again. `node` has stored it, in a
-    cluster; it is empty for a call that one node has to count with those of all others. `trace` is
-    the header that says which request wanted it (`trace_context.py`)."""
+    """One row of the outbox.
+
+    * `made` and `due`: Unix milliseconds.
+    * `tried` and `error`: the current stage's number of failed attempts and last error.
+    * `told`: the result or error to pass to the `_done` or `_failed` handler.
+    * `stopped`: whether the job is in the dead-letter queue.
+    * `by`: its concurrency key.
+    * `cancelled`: nonzero if it must not be retried.
+    * `node`: the cluster node that enqueued it, or empty if one node must enforce its limits across
+      the cluster.
+    * `trace`: the `traceparent` of the request that enqueued it (`trace_context.py`).
+    """
 
     cell: str
     handler: str
@@ -71,18 +76,20 @@ class Job:
 
     @property
     def runs(self) -> str:
-        """The name of the handler that the present stage runs."""
+        """The name of the handler that the current stage runs."""
         return self.handler + {CALL: "", ANSWER: DONE, FAILURE: FAILED}[self.stage]
 
     def answered(self, answer: Value) -> Job:
-        """The call when its handler has yielded something outside."""
+        """Return the job advanced to the ANSWER stage, with its `[outside]` handler's result."""
         return replace(self, stage=ANSWER, tried=0, error="", told=storable(answer))
 
     def failed(self, why: Mapping[str, Value], now: int, draw: float, heard: bool) -> Job:
-        """The call after a try that failed, `why` being a Map with an `error`. It waits for the
-        next one, unless it is cancelled, or `why` has `retry: false` and it is not tried for ever.
-        After the last one the `_failed` handler is told, if the call is `heard`; else it waits for
-        a person."""
+        """Return the job after a failed attempt. `why` is a Map with an `error`.
+
+        The job is retried after a backoff unless it is cancelled, has no attempts left, or `why`
+        has `retry: false` (which `tries forever` ignores). It then goes to the `_failed` handler if
+        there is one (`heard`), and otherwise to the dead-letter queue.
+        """
         tried, error = self.tried + 1, text(why["error"])[: limits.STORED_ERROR]
         tries = self.policy.tries
         last = tries and (tried >= tries or why.get("retry") is False)
@@ -95,11 +102,11 @@ class Job:
         return replace(self, tried=tried, error=error, stopped=True)
 
     def stuck(self, error: str) -> Job:
-        """The call when what has become of it cannot be stored."""
+        """Return the job moved to the dead-letter queue because its outcome cannot be stored."""
         return replace(self, told=None, error=error[: limits.STORED_ERROR], stopped=True)
 
     def row(self) -> dict[str, Value]:
-        """As it is stored."""
+        """Return the job as a stored row."""
         found: dict[str, Value] = {"format": _FORMAT}
         for name in self.__slots__:
             value = getattr(self, name)
@@ -108,22 +115,22 @@ class Job:
 
 
 class FailedJobs:
-    """The rows of an outbox whose calls have failed, kept up to date by its table (`census`)."""
+    """The failed jobs of an outbox, kept up to date by callbacks from its table."""
 
     def __init__(self) -> None:
         self.rows: dict[Key, Mapping[str, Any]] = {}
 
     def clear(self) -> None:
-        """All rows are about to be read anew."""
+        """Forget all rows, before the table is reloaded."""
         self.rows.clear()
 
     def loaded(self, rows: Mapping[Key, TableEntry]) -> None:
-        """These rows have been read."""
+        """Add rows that the table has loaded."""
         for key, entry in rows.items():
             self.changed(key, None, entry)
 
     def changed(self, key: Key, _old: TableEntry | None, new: TableEntry | None) -> None:
-        """A row has come, gone, or changed."""
+        """Apply the insertion, update or deletion of a row."""
         if new is not None and (new.value.get("stopped") or new.value.get("tried")):
             self.rows[key] = new.value
         else:
@@ -131,8 +138,11 @@ class FailedJobs:
 
 
 def error_of(outcome: Value) -> Mapping[str, Value] | None:
-    """Why a handler outside has to try again, by what it has yielded: a Map with an `error`, as for
-    `?`, or an answer of `http_request` by which the server wants to be asked later."""
+    """Return the failure that an `[outside]` handler's result represents, or None.
+
+    A failure is a Map with an `error`, as for `?`, or an `http_request` response with a retryable
+    status.
+    """
     if type(outcome) is not dict:
         return None
     if outcome.get("error") is not None:
@@ -144,7 +154,7 @@ def error_of(outcome: Value) -> Mapping[str, Value] | None:
 
 
 def decode_job(row: Mapping[str, Any]) -> Job:
-    """The call of a row. Raises SomaError for one that a later version has written."""
+    """Decode a row. Raises SomaError if a later version of Soma wrote it."""
     if row.get("format") != _FORMAT:
         raise SomaError("a later version of Soma has stored this call: only such a one can run it")
     fields = {name: row[name] for name in Job.__slots__ if name in row}
@@ -152,8 +162,10 @@ def decode_job(row: Mapping[str, Any]) -> Job:
 
 
 def enqueue_job(transaction: Transaction, table: Table, mark: str, call: Job) -> None:
-    """Has the call carried out if the transaction commits; `mark` is a text that no other call has.
-    Raises SomaError when too many wait."""
+    """Enqueue a job that runs if the transaction commits. `mark` must be unique to the job.
+
+    Raises SomaError if the outbox is full.
+    """
     if table.visible() >= limits.STORED_CALLS:
         raise SomaError(
             f"{limits.STORED_CALLS} stored calls wait already: look at `soma calls` for what keeps"
@@ -164,12 +176,12 @@ def enqueue_job(transaction: Transaction, table: Table, mark: str, call: Job) ->
 
 
 def job_id_of(key: Key) -> str:
-    """What tells a stored call from all others, and no more: its key would tell its arguments."""
+    """Return a job's unique id, without the key's prefix, which could reveal its arguments."""
     return str(key).rpartition(".")[2]
 
 
 def _key_prefix(cell: str, handler: str, args: Sequence[Value]) -> str:
-    """What keys of calls begin with, so that those of the same handler and arguments are found."""
+    """Return the key prefix shared by all jobs with this handler and these arguments."""
     return blake2b(text([cell, handler, *args]).encode(), digest_size=8).hexdigest()
 
 
@@ -179,8 +191,10 @@ def cancel(
     call: tuple[str, str, list[Value]],
     running: Container[tuple[Table, Key]],
 ) -> None:
-    """Takes back the stored calls of a handler (cell, name) with these arguments. Those that run
-    end with this try, and are told of as ever."""
+    """Cancel the jobs that match `call` (cell, handler, arguments).
+
+    A running job finishes its current attempt, and its outcome is reported as usual.
+    """
     for key in _keys_with_prefix(transaction, table, f"{_key_prefix(*call)}."):
         entry = transaction.read(table, key)
         found = None if entry is None else decode_job(entry.value)
@@ -193,7 +207,7 @@ def cancel(
 
 
 def _keys_with_prefix(transaction: Transaction, table: Table, start: str) -> Iterator[Key]:
-    """The keys that begin so, with those that this transaction has written."""
+    """Yield the keys with the prefix `start`, including those that the transaction wrote."""
     table.ready()
     keys = table.keys()
     found = {}
@@ -209,9 +223,11 @@ def _keys_with_prefix(transaction: Transaction, table: Table, start: str) -> Ite
 
 
 def due_at(now: int, delay: Value, instant: Value) -> int:
-    """When a call is due (ms): after a delay in milliseconds, or at an instant in seconds, as
-    `now()` has it. Without either it is 0, as other nodes have other clocks. Raises SomaError for
-    what is neither."""
+    """Return a job's due time in Unix milliseconds. Raises SomaError for a non-numeric option.
+
+    `delay` is in milliseconds, and `instant` in seconds like `now()`. With neither, the result is 0
+    rather than `now`, because the clocks of other nodes may differ.
+    """
     for value, option in ((delay, "in"), (instant, "at")):
         finite = type(value) is int or (type(value) is float and isfinite(value * 1000))
         if value is not None and not finite:

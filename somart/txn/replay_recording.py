@@ -1,7 +1,7 @@
-"""What a call takes from outside: values of `now`, `now_ms`, `today`, `random` (builtins §9, §10).
+"""Recording and replay of nondeterministic values, such as `now`, `today` and `random`.
 
-A tape that records notes them in order; a tape that replays gives them back, so that the same
-call has the same result again. Without a tape the builtins cost what they always cost.
+A recording captures these values in order. A replay returns them again, so that the same call gives
+the same result. Without a recording, the builtins behave as usual.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ _TAPE: ContextVar[Recording | None] = ContextVar("somart_tape", default=None)
 
 
 class Recording:
-    """Notes values by the builtin's name, or gives those back that were `recorded`.
+    """Records values by builtin name, or replays those in `recorded`.
 
-    `missed` are the names for which a replay had no recorded value.
+    `missed` lists the names for which a replay had no recorded value.
     """
 
     def __init__(self, recorded: Iterable[Taken] | None = None) -> None:
@@ -31,11 +31,11 @@ class Recording:
 
     @property
     def left(self) -> list[str]:
-        """The names of recorded values that nobody has taken."""
+        """The names of the recorded values that have not been consumed."""
         return [name for name, _ in self._recorded]
 
     def take(self, name: str, draw: Callable[[], Any]) -> Any:
-        """The next value: the recorded one if its name fits, else a drawn one."""
+        """Return the next recorded value if its name matches, otherwise the result of `draw`."""
         recorded = self._recorded
         if recorded and recorded[0][0] == name:
             value = recorded.popleft()[1]
@@ -47,14 +47,14 @@ class Recording:
         return value
 
     async def take_async(self, name: str, draw: Callable[[], Awaitable[Any]]) -> Any:
-        """The same for a value that one has to wait for."""
+        """Return the next value like `take`, for an async `draw`."""
         recorded = self._recorded
         drawn = None if recorded and recorded[0][0] == name else await draw()
         return self.take(name, lambda: drawn)
 
     @contextmanager
     def running(self) -> Iterator[Recording]:
-        """The builtins use this tape inside the block, also in tasks that begin there."""
+        """Make this the active recording within the block, including tasks started there."""
         token = _TAPE.set(self)
         try:
             yield self
@@ -63,17 +63,17 @@ class Recording:
 
 
 def is_recording_active() -> bool:
-    """Whether values from outside are being recorded, or come from a recording."""
+    """Return whether nondeterministic values are being recorded or replayed."""
     return _TAPE.get() is not None
 
 
 def observe(name: str, draw: Callable[[], Any]) -> Any:
-    """A value from outside, through the tape when there is one."""
+    """Return the result of `draw`, through the active recording if there is one."""
     tape = _TAPE.get()
     return draw() if tape is None else tape.take(name, draw)
 
 
 async def observe_async(name: str, draw: Callable[[], Awaitable[Any]]) -> Any:
-    """The same for a value that one has to wait for."""
+    """Return the result of an async `draw`, through the active recording if there is one."""
     tape = _TAPE.get()
     return await draw() if tape is None else await tape.take_async(name, draw)

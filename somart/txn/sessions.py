@@ -121,5 +121,5 @@ def _session_key(session: Session) -> str:
 
 
 def _user_key(user: str) -> str:
-    """A digest, so that the name of a deleted user does not stay in the table."""
+    """Return the user's row key, hashed so that a deleted user's name is not retained."""
     return "user " + hashlib.sha256(user.encode("utf-8", "surrogatepass")).hexdigest()

@@ -1,4 +1,4 @@
-"""Slots: what `slot.get(k)` and its relatives do (spec 3 §1.5), with enforced properties."""
+"""Slot operations such as `slot.get(k)`, with enforcement of properties and invariants."""
 
 from __future__ import annotations
 
@@ -41,11 +41,11 @@ Values = list[Any]
 Keys = list[str]
 Invariant = Callable[[int, str, str], Any]
 Make = Callable[[Any, int, int], TableEntry]
-"""From a value and the times of writing and expiry."""
+"""Builds a table entry from a value, its write time and its expiry time."""
 
 
 def drive(result: Any, what: str = "an invariant") -> Any:
-    """The value of a call that may be a coroutine which never waits."""
+    """Return `result`, running it first if it is a coroutine. The coroutine must not suspend."""
     if not isinstance(result, Coroutine):
         return result
     try:
@@ -91,8 +91,7 @@ class Slot:
         )
 
     def index(self, machine: Machine | None) -> None:
-        """Makes the indexes that the program's questions need. Their entities have the states of
-        this machine."""
+        """Create the indexes that the program's queries need. `machine` supplies state columns."""
         if not self._asked or self._engine.sharded(self._table):
             return
         states = any(is_state(column) for columns in self._asked for column in columns)
@@ -104,24 +103,27 @@ class Slot:
 
     @property
     def table(self) -> Table:
-        """Where the values lie."""
+        """The table of keyed values."""
         return self._table
 
     @property
     def log(self) -> Table:
-        """Where the records of `append` lie."""
+        """The table of records added by `append`."""
         return self._log
 
     @property
     def reads_before_set(self) -> bool:
-        """Whether `set` depends on what the key was."""
+        """Whether `set` depends on the key's previous entry."""
         return not self._free
 
     # --- reading ---------------------------------------------------------------------------------
 
     def get(self, key: Value) -> Value:
-        """The value, or unit. A String that reads as a JSON Map or List comes back parsed, unless
-        the slot is declared to hold Strings."""
+        """Return the value, or unit if the key is missing.
+
+        A String that is a JSON Map or List is returned parsed, unless the slot is declared to hold
+        Strings.
+        """
         if key.__class__ is not str:
             key = text(key)
         if self._timed:
@@ -137,19 +139,22 @@ class Slot:
         )
 
     def has(self, key: Value) -> bool:
-        """Whether the key is there, even with unit as its value."""
+        """Return whether the key exists, even if its value is unit."""
         self._expire()
         return CURRENT.get().read(self._table, text(key)) is not None
 
     def len(self) -> int:
-        """Visible keys plus records of the log."""
+        """Return the number of visible keys plus the number of log records."""
         self._expire()
         transaction = CURRENT.get()
         return transaction.count(self._table) + transaction.count(self._log)
 
     def keys(self, after: Value = None, most: Value = None, last: bool = False) -> Keys:
-        """Ascending, without reserved ones. With `most` no more than the first ones after a key, or
-        the last ones; all when it is negative."""
+        """Return the visible keys in ascending order.
+
+        A non-negative `most` limits the result to the first keys after `after`, or to the `last`
+        ones.
+        """
         self._expire()
         number = -1 if most is None else as_int(most)
         if number < 0 or type(after) not in (str, NoneType):
@@ -157,7 +162,7 @@ class Slot:
         return CURRENT.get().page_of_keys(self._table, number, last, after)
 
     def values(self, most: Value = None, last: bool = False) -> Values:
-        """In the order of `keys`, as stored."""
+        """Return the values as stored, in the order of `keys`."""
         self._expire()
         number = -1 if most is None else as_int(most)
         if number < 0:
@@ -165,9 +170,10 @@ class Slot:
         return [entry.value for _, entry in CURRENT.get().page(self._table, number, last)]
 
     def among(self, *conditions: Asked, few: bool = False) -> Iterable[Any]:
-        """Those of `values` that may fulfil all conditions: the others are read by an index, if one
-        knows, and not at all. With `few` somebody reads only some of them, and must not write
-        before the last."""
+        """Return the values that may satisfy all conditions, using an index to skip the others.
+
+        `few` means that the caller may stop early. It must then not write while iterating.
+        """
         if self._reader is not None:
             self._expire()
             found = self._reader.among(CURRENT.get(), conditions, few)
@@ -186,8 +192,10 @@ class Slot:
         by: str = "",
         descending: bool = False,
     ) -> Values:
-        """So many of `values` that pass a test, in the order of a field as `sort_by` has it. The
-        conditions say the same as the test, to an index."""
+        """Return the first `most` values that pass `test`, ordered by field `by` as in `sort_by`.
+
+        `conditions` express the same test in a form that an index can use.
+        """
         number = as_int(most)
         passes = None if test is None else test.fn
         if self._reader is not None:
@@ -209,7 +217,8 @@ class Slot:
         return rows[:number] if number >= 0 else rows
 
     def counted(self, column: str) -> Values | None:
-        """What `agg` gives that only counts by a field, if an index knows."""
+        """Return the result of a count-only `agg` by `column`, or None if no index can
+        provide it."""
         if self._reader is None:
             return None
         self._expire()
@@ -219,7 +228,7 @@ class Slot:
         return [{column: value, "count": n, f"{column}_count": n} for value, n in found]
 
     def list(self, most: Value = None, last: bool = False) -> Values:
-        """The log in order, or the values when it is empty."""
+        """Return the log's records in order, or the values if the log is empty."""
         self._expire()
         number = -1 if most is None else as_int(most)
         transaction = CURRENT.get()
@@ -230,18 +239,18 @@ class Slot:
         return [entry.value for _, entry in log] if log else self.values(most, last)
 
     def as_map(self) -> dict[str, Any]:
-        """The Map that a bare slot name denotes in a guard (§2.3)."""
+        """Return the slot as a Map, which is what a bare slot name means in a guard."""
         self._expire()
         return {key: entry.value for key, entry in CURRENT.get().entries(self._table)}
 
     def backend(self) -> str:
-        """`memory` or `sqlite`."""
+        """Return the name of the storage backend, `memory` or `sqlite`."""
         return "sqlite" if self._table.durable else "memory"
 
     # --- writing ---------------------------------------------------------------------------------
 
     def set(self, key: Value, value: Value) -> Value:
-        """Inserts or replaces; gives unit. Raises SomaError when a rule forbids it."""
+        """Insert or replace a value. Raises SomaError if a property or invariant forbids it."""
         if key.__class__ is not str:
             key = key_for_write(key, value)
         if self._free:
@@ -251,12 +260,15 @@ class Slot:
         return None
 
     def add(self, key: Value, amount: Value, default: Value = None) -> Value:
-        """`set(key, (get(key) ?? default) + amount)`, in a form that keeps the additions that other
-        nodes make at the same time. Gives unit. Raises SomaError when `+` or `set` would."""
+        """Do `set(key, (get(key) ?? default) + amount)`, preserving other nodes' concurrent
+        additions.
+
+        Returns unit. Raises SomaError if `+` or `set` would.
+        """
         return self._increment(key, amount, default, ops.add)
 
     def subtract(self, key: Value, amount: Value, default: Value = None) -> Value:
-        """The same with `-`."""
+        """Subtract `amount` in the same way that `add` adds it."""
         return self._increment(key, amount, default, ops.sub)
 
     def _increment(
@@ -271,7 +283,8 @@ class Slot:
         return None
 
     def _increment_factory(self, key: str, before: Value, after: Value, absent: bool) -> Make:
-        """How to make the entry: with the amount for other nodes to add, if it can be summed."""
+        """Return an entry factory that records the increment for other nodes, if it can
+        be merged."""
         if not self._sums or before.__class__ is not int or after.__class__ is not int:
             return TableEntry
         transaction = CURRENT.get()
@@ -279,7 +292,7 @@ class Slot:
         own = pending is not None and key in pending.data
         entry = transaction.read(self._table, key)
         if own and not isinstance(entry, IncrementEntry):
-            return TableEntry  # written here before: a plain write it stays
+            return TableEntry  # already set in this transaction, so it stays a plain write
         amount, default = after - before, before if absent else 0
         base = None if transaction.far is None else transaction.far.states.get((self._table, key))
         if isinstance(entry, IncrementEntry):
@@ -301,7 +314,10 @@ class Slot:
         transaction.release()
 
     def delete(self, key: Value) -> bool:
-        """Whether the key was there. Raises SomaError when `retain` or an invariant forbids it."""
+        """Delete a key and return whether it existed.
+
+        Raises SomaError if `retain` or an invariant forbids it.
+        """
         self._expire()
         key = text(key)
         transaction = CURRENT.get()
@@ -321,7 +337,7 @@ class Slot:
         return True
 
     def append(self, value: Value) -> Value:
-        """Adds a record to the slot's log; gives unit."""
+        """Append a record to the slot's log and return unit."""
         transaction = CURRENT.get()
         key = self._record_key(self._log)
         mark = transaction.guard()
@@ -406,7 +422,7 @@ class Slot:
 
     @staticmethod
     def _trim_history(transaction: Transaction, history: Table) -> None:
-        """In a cluster records have stamps for keys; they go by the hundred, as that takes time."""
+        """Delete the oldest versions in batches, as listing a cluster's timestamp keys is slow."""
         spare = transaction.count(history) - limits.VERSIONS_PER_SLOT
         if spare >= limits.VERSIONS_TRIMMED:
             for oldest in transaction.keys(history)[:spare]:
@@ -462,7 +478,7 @@ class Slot:
     # --- invariants ------------------------------------------------------------------------------
 
     def _check(self, what: str, key: str) -> None:
-        """Raises SomaError when an invariant of the slot's memory block is false now (§1.9)."""
+        """Raise SomaError if an invariant of the slot's memory block is now false."""
         if self._invariants:
             transaction, near = CURRENT.get(), CURRENT.get().near
             transaction.near = True  # an invariant must not wait for other nodes
@@ -486,7 +502,8 @@ class Slot:
 
 
 class SlotDecl(Generic[S]):
-    """A slot of a cell class. On an instance it is the bound slot."""
+    """A descriptor that declares a slot on a cell class. On an instance, it yields the
+    bound slot."""
 
     @overload
     def __init__(
@@ -537,12 +554,12 @@ class SlotDecl(Generic[S]):
         if cell is None:
             return self
         bound: Any = _replicated_slot(self, cell) if self.shared else Slot(self, cell)
-        cell.__dict__[self.attribute] = bound  # from now on found before the declaration
+        cell.__dict__[self.attribute] = bound  # shadows the descriptor from now on
         return cast("S", bound)
 
 
 def _eviction_cursor(pending: PendingWrites, table: Table, order: EvictionOrder) -> EvictionCursor:
-    """Made anew after a rollback, which may have brought back what was evicted."""
+    """Return the eviction cursor. It is rebuilt after a rollback, which may undo evictions."""
     if pending.room is None:
         own = pending.data.items()
         added = (key for key, entry in own if entry is not None and not table.has(key))
@@ -551,7 +568,7 @@ def _eviction_cursor(pending: PendingWrites, table: Table, order: EvictionOrder)
 
 
 def _holds_strings(type_text: str) -> bool:
-    """Whether a declared type says that the values are Strings."""
+    """Return whether a slot's declared value type is String."""
     return "".join(type_text.split()).rpartition(",")[2].rstrip(">?") == "String"
 
 
@@ -562,7 +579,7 @@ def _replicated_slot(decl: SlotDecl[Any], cell: Cell) -> SharedSlot:
 
 
 def _delete_expired(table: Table, now: int) -> None:
-    """Lets the transaction that looks delete what is over."""
+    """Delete the table's expired entries in the current transaction."""
     transaction = CURRENT.get()
     for key in table.overdue(now):
         entry = transaction.read(table, key)

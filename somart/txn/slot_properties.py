@@ -1,4 +1,4 @@
-"""The memory properties of a slot, as rules that the runtime enforces (spec 3 §1.2-1.4)."""
+"""The properties of a slot, as the rules that the runtime enforces."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ EVICTION = ("lru", "lfu", "fifo", "random")
 
 @dataclass(frozen=True, slots=True)
 class SlotRules:
-    """What is enforced on one slot. Times are in milliseconds, sizes in bytes of UTF-8."""
+    """The rules enforced on one slot. Times are in milliseconds, sizes in UTF-8 bytes."""
 
     persistent: bool = False
     immutable: bool = False
@@ -39,7 +39,7 @@ class SlotRules:
 
     @property
     def has_size_limits(self) -> bool:
-        """Whether sizes are limited."""
+        """Whether any size limit is set."""
         return (
             self.max_key_bytes is not None
             or self.max_value_bytes is not None
@@ -51,7 +51,7 @@ PLAIN = SlotRules()
 
 
 def with_implied(names: Iterable[str]) -> frozenset[str]:
-    """The names with all that they imply."""
+    """Return `names` together with all the properties that they imply."""
     found = set(names)
     queue = list(found)
     while queue:
@@ -63,9 +63,9 @@ def with_implied(names: Iterable[str]) -> frozenset[str]:
 
 
 def rules_of(props: Iterable[Prop]) -> SlotRules:
-    """The rules that the properties of a slot amount to; advisory ones have no part in them.
+    """Return the rules for a slot's properties, ignoring advisory ones.
 
-    `persistent`, written or implied, always means the durable backend (§1.4 [do]).
+    `persistent`, whether declared or implied, always selects the durable backend.
     """
     args = {prop.name: prop.args for prop in props}
     names = with_implied(args)

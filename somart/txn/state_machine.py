@@ -1,4 +1,4 @@
-"""State machines: instances that move along declared arrows (spec 3 §2)."""
+"""State machines, whose entities change state only through declared transitions."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ if TYPE_CHECKING:
 
 
 SINCE = ".#since"
-"""Ends the names of tables that say when entities came into their states."""
+"""The name suffix of the tables that record when entities entered their states."""
 
 
 class Machine:
-    """A machine of a cell, bound to the table of its instances."""
+    """A state machine of a cell, bound to the table of its entities' states."""
 
     def __init__(self, decl: MachineDecl, cell: Cell) -> None:
         self.decl = decl
@@ -38,7 +38,7 @@ class Machine:
         self.table.by_key = True
         self._timed = timed_states(type(cell), decl)
         self.since = engine.table(name + SINCE, rules) if self._timed else None
-        """When entities came into the states that an `after` watches (`jobs/state_timeouts.py`)."""
+        """When entities entered states that have a state timeout (`jobs/state_timeouts.py`)."""
         if self.since is not None:
             self.since.looked_through = True
         self.past = EntityHistory(
@@ -48,7 +48,7 @@ class Machine:
             self.table, engine.clock, decl.initial, decl.states, decl.final, self.past.is_manual
         )
         self.home = home = _entity_table(cell)
-        """Where the entities lie that have not moved yet."""
+        """The slot table in which entities with no transition yet are found."""
         if home is not None and home.state_counts is None:
             home.state_counts = InitialStateTracker(
                 self.state_counts, self.state_counts.excludes_initial, engine.clock
@@ -56,25 +56,27 @@ class Machine:
         self._limit = _max_instances(decl.props)
 
     def status(self, instance: Value) -> str:
-        """The current state; the initial one for an instance never seen."""
+        """Return an entity's current state, which is the initial state if it is unknown."""
         transaction, name = CURRENT.get(), text(instance)
         transaction.entity = name
         entry = transaction.read(self.table, name)
         return self.decl.initial if entry is None else str(entry.value)
 
     def targets(self, instance: Value) -> list[Value]:
-        """The targets of arrows that leave the current state, in declaration order."""
+        """Return the valid targets from the entity's current state, in declaration order."""
         return self._targets(self.status(instance))
 
     def transition(self, instance: Value, to: Value) -> dict[str, Value]:
-        """Moves an instance. Raises SomaError when no arrow or its guard lets it (§2.3)."""
+        """Transition an entity. Raises SomaError if the transition is undeclared or its guard
+        fails.
+        """
         names, arrow = self._begin(instance, to)
         if arrow.guard is not None:
             self._check_guard(names, getattr(self.cell, arrow.guard)(**names))
         return self._end(names, arrow)
 
     async def transition_async(self, instance: Value, to: Value) -> dict[str, Value]:
-        """The same for machines whose guards or effects may wait."""
+        """Transition an entity like `transition`, for guards or effects that may suspend."""
         names, arrow = self._begin(instance, to)
         if arrow.guard is not None:
             allowed = getattr(self.cell, arrow.guard)(**names)
@@ -98,7 +100,7 @@ class Machine:
         )
 
     def _check_guard(self, names: dict[str, str], allowed: Value) -> None:
-        """Raises SomaError unless the guard said yes, and left the instance where it was."""
+        """Raise SomaError unless the guard returned true and did not change the entity's state."""
         if allowed is True:
             current = self.status(names["_id"])
             if current == names["_from"]:
@@ -139,14 +141,16 @@ class Machine:
             transaction.write(self.since, instance, None)
 
     def arrived(self, instance: str, state: str) -> None:
-        """Counts the stay of an entity in a state from now."""
+        """Record that an entity entered `state` now, which starts its state timeouts."""
         assert self.since is not None
         stay = {"state": state, "since": self.cell.app.engine.clock(), "runs": {}}
         CURRENT.get().write(self.since, instance, TableEntry(stay))
 
     def sample_state_durations(self, state: str) -> None:
-        """Looks up in some histories how long entities stay in their states, once, where nobody has
-        left a state since the start of the process."""
+        """Estimate the usual time in each state from a sample of histories.
+
+        This runs at most once, and only if no entity has left `state` since the process started.
+        """
         state_counts = self.state_counts
         if state_counts.usual(state) is not None or state_counts.learnt:
             return
@@ -160,8 +164,10 @@ class Machine:
 
 
 def _entity_table(cell: Cell) -> Table | None:
-    """The slot that holds the entities of a cell's lifecycle: what the cell is sharded by, else the
-    first Map of records, else the first Map."""
+    """Return the table of the slot that most likely holds the cell's entities.
+
+    That is the cell's shard, else its first Map of records, else its first Map.
+    """
     scale = type(cell).soma_scale
     found = [slot for slot in cell.soma_slots.values() if slot.type_text.startswith("Map")]
     plain = ("Int>", "Float>", "String>", "Bool>")
@@ -176,13 +182,15 @@ def _entity_table(cell: Cell) -> Table | None:
 
 
 def timed_states(cell: type[Cell], decl: MachineDecl) -> frozenset[str]:
-    """The states of a machine that an `after` of its cell watches."""
+    """Return the states of a machine for which its cell has a state timeout."""
     return frozenset(info.state for info in cell.soma_timers if info.state in decl.states)
 
 
 def volatile_machines(app: App) -> tuple[str, ...]:
-    """The machines whose states are gone at a restart: without a persistent slot, all but those
-    that consensus stores (§2.2)."""
+    """Return the state machines whose states are lost on restart.
+
+    If the program has no persistent slot, those are all but the ones in strong memory.
+    """
     if app.persistent:
         return ()
     stored: frozenset[str] = getattr(app.engine, "strong_names", frozenset())
@@ -206,7 +214,7 @@ def _max_instances(props: Sequence[Prop]) -> int | None:
 
 
 class MachineDecl:
-    """A machine of a cell class. On an instance it is the bound machine."""
+    """A descriptor that declares a state machine. On a cell instance, it yields the `Machine`."""
 
     def __init__(
         self,
@@ -226,7 +234,7 @@ class MachineDecl:
         self.states = tuple(dict.fromkeys((initial, *(s for s in named if s != "*"))))
         left = {arrow.source for arrow in self.arrows}
         self.final = frozenset(s for s in self.states if s not in left)
-        """Those that no arrow of their own leaves."""
+        """The states with no outgoing transition, ignoring `*` transitions."""
 
     def __set_name__(self, owner: type[Cell], attribute: str) -> None:
         self.attribute = attribute

@@ -1,7 +1,7 @@
-"""Which request a piece of work belongs to, over all nodes and programs (W3C Trace Context).
+"""Distributed tracing across nodes and programs (W3C Trace Context).
 
-A request brings the name of its trace in the header `traceparent`, or begins one. Whatever the
-handler asks of others carries it on, and so do the calls that it stores.
+A request continues the trace in its `traceparent` header or starts a new one. The trace propagates
+to the handler's outgoing requests and to the jobs that it enqueues.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _SAMPLED = 1
 
 @dataclass(frozen=True, slots=True)
 class TraceContext:
-    """A place in a trace: `id` names the trace, `span` the piece of work that caused this one."""
+    """A position in a trace: the trace's `id`, and the id of the parent `span`."""
 
     id: str
     span: str
@@ -30,12 +30,12 @@ class TraceContext:
 
     @property
     def header(self) -> str:
-        """The value of `traceparent` for what this piece of work asks of others."""
+        """The `traceparent` value for outgoing requests."""
         return f"00-{self.id}-{self.span}-{_SAMPLED if self.sampled else 0:02x}"
 
 
 def parse_traceparent(header: str) -> TraceContext | None:
-    """What a header says; None when the standard has receivers ignore it."""
+    """Parse a `traceparent` header. Return None if the standard requires ignoring it."""
     found = _PARENT.fullmatch(header.strip())
     if found is None:
         return None
@@ -46,7 +46,7 @@ def parse_traceparent(header: str) -> TraceContext | None:
 
 
 def begin() -> TraceContext:
-    """A trace of its own. Its name need not be secret, only unlike others."""
+    """Start a new trace. Its ids need to be unique but not secret."""
     return TraceContext(
         f"{random.getrandbits(128) or 1:032x}", f"{random.getrandbits(64) or 1:016x}"
     )
@@ -57,7 +57,7 @@ CURRENT: ContextVar[TraceContext | None] = ContextVar("somart_trace", default=No
 
 @contextmanager
 def use_trace(trace: TraceContext | None) -> Iterator[None]:
-    """What is done in this block belongs to that trace."""
+    """Make `trace` the current trace within the block."""
     token = CURRENT.set(trace)
     try:
         yield
@@ -66,40 +66,40 @@ def use_trace(trace: TraceContext | None) -> Iterator[None]:
 
 
 def outgoing_traceparent() -> str | None:
-    """The header for a request that the running handler makes; None outside of a trace."""
+    """Return the `traceparent` for a handler's outgoing request, or None outside a trace."""
     trace = CURRENT.get()
     return None if trace is None else trace.header
 
 
-# --- who wants to know all of it -----------------------------------------------------------------
+# --- span recording -------------------------------------------------------------------------------
 
 SERVER, CONSUMER, INTERNAL = "server", "consumer", "internal"
-"""What makes a piece of work begin: a request, a stored call, or the program's own clock."""
+"""Span kinds, for work started by a request, a job or a timer."""
 
 
 class TraceSpan(Protocol):
-    """A piece of work that is recorded. What it causes belongs to `trace`."""
+    """A span that is being recorded. `trace` is the context for its children."""
 
     trace: TraceContext
 
     def end(self, name: str, attributes: Mapping[str, Any], error: str | None = None) -> None:
-        """It is over; only now its name is known for certain."""
+        """End the span. The name is given here because it is not certain until then."""
 
 
 class SpanRecorder(Protocol):
-    """Takes pieces of work to where people look at them (`node/otel_exporter.py`)."""
+    """Exports spans to a tracing backend (see `node/otel_exporter.py`)."""
 
     def begin(self, kind: str, parent: TraceContext | None) -> TraceSpan:
-        """A piece of work begins, in the trace of `parent`, or in one of its own."""
+        """Start a span in the trace of `parent`, or in a new trace."""
 
 
 recorder: SpanRecorder | None = None
-"""That of this process, if anybody wants to know."""
+"""The process's span recorder, or None if spans are not exported."""
 
 
 @contextmanager
 def start_span(name: str, kind: str, header: str, **attributes: Any) -> Iterator[None]:
-    """What is done in this block is a piece of work, caused by the one that `header` names."""
+    """Run the block in a span whose parent is given by the `traceparent` value `header`."""
     parent = parse_traceparent(header)
     if recorder is None:
         with use_trace(parent):

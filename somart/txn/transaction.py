@@ -1,7 +1,7 @@
-"""A handler's transaction: buffered writes, a journal for savepoints, what it has read.
+"""A handler's transaction: buffered writes, a journal for savepoints, and a read set.
 
-One invocation from outside is one transaction; the handlers that it calls take part in it. Reads
-see the transaction's own writes; the engine applies them together when the handler has returned.
+Each external call is one transaction, which includes the handlers that it calls. Reads see the
+transaction's own writes, and the engine applies the writes atomically after the handler returns.
 """
 
 from __future__ import annotations
@@ -40,20 +40,22 @@ Mark = tuple[int, int]
 
 
 class NeedsTask(Exception):
-    """What runs `InlineTransaction` is about to ask other nodes, or to do what cannot be taken
-    back. It has to begin anew in a task. Never seen by programs."""
+    """An `InlineTransaction` must restart in a task.
+
+    It is about to query other nodes or do something irrevocable. Programs never see this exception.
+    """
 
 
 def current_app() -> App:
-    """The app whose handler is running. Raises LookupError outside a handler."""
+    """Return the app whose handler is running. Raises LookupError outside a handler."""
     return CURRENT.get().app
 
 
 @asynccontextmanager
 async def waiting() -> AsyncIterator[None]:
-    """Around what a builtin waits for outside of the program: see `App.waiting`."""
+    """Wrap a builtin's wait for something external to the program. See `App.waiting`."""
     transaction = CURRENT.get(None)
-    if transaction is None:  # it is called from Python, by no handler
+    if transaction is None:  # called from Python, outside any handler
         yield
         return
     async with transaction.app.waiting():
@@ -61,14 +63,16 @@ async def waiting() -> AsyncIterator[None]:
 
 
 def check_final(name: str) -> None:
-    """For builtins whose effect leaves the program at once. Raises SomaError where the handler runs
-    only to see what it would answer."""
+    """Mark the transaction as irrevocable, before builtin `name` causes an external effect.
+
+    Raises SomaError if the transaction is a dry run, as for a HEAD request.
+    """
     transaction = CURRENT.get(None)
     if transaction is None:
         return
     if (
         type(transaction) is InlineTransaction
-    ):  # it may have to begin anew later, and would do this twice
+    ):  # it may be restarted later, which would repeat the effect
         raise NeedsTask
     transaction.final = True
     if transaction.trial:
@@ -77,10 +81,10 @@ def check_final(name: str) -> None:
 
 
 class PendingWrites:
-    """The writes of a transaction to one table; None stands for a deleted key.
+    """A transaction's writes to one table. None stands for a deleted key.
 
-    `delta` is by how much they change the number of visible keys, as long as the table's keys
-    are those of `shape`. `room` is what can still be evicted, once something was.
+    `delta` is their change to the number of visible keys, valid while the table's key set still has
+    version `shape`. `room` is the eviction cursor, once one is needed.
     """
 
     __slots__ = ("data", "delta", "room", "shape")
@@ -93,8 +97,10 @@ class PendingWrites:
 
 
 class PageRead:
-    """The first or last entries of a table, or only their keys, that a transaction has read: valid
-    as long as they are the same. `asked` is what `Table.items` takes."""
+    """A transaction's read of the first or last entries or keys of a table.
+
+    It stays valid while they are unchanged. `asked` holds the arguments for `Table.items`.
+    """
 
     __slots__ = ("_asked", "_seen", "_table", "_values", "_version")
 
@@ -111,16 +117,16 @@ class PageRead:
         return [(key, entry.revision) for key, entry in self._table.items(*self._asked)]
 
     def valid(self) -> bool:
-        """Whether it would be read again."""
+        """Return whether repeating the read would give the same result."""
         return self._table.version == self._version or self._read() == self._seen
 
     @property
     def tables(self) -> tuple[Table, ...]:
-        """Where it was read."""
+        """The tables that were read."""
         return (self._table,)
 
     def span(self) -> RangeRead:
-        """The same for other nodes."""
+        """Describe this read for validation on other nodes."""
         from ..storage.range_reads import RangeRead
 
         after, most, backwards = self._asked
@@ -130,8 +136,10 @@ class PageRead:
 
 
 class RemoteReads:
-    """What other nodes have answered to a transaction, so that it reads the same again: single
-    keys, with their states (`replica.versions.State`), and whole tables."""
+    """The data that a transaction has fetched from other nodes, cached for repeatable reads.
+
+    It holds single keys with their replication states, whole tables and row counts.
+    """
 
     __slots__ = ("counts", "full", "keys", "states", "tables")
 
@@ -140,34 +148,36 @@ class RemoteReads:
         self.states: dict[tuple[Table, Key], Any] = {}
         self.tables: dict[Table, Table] = {}
         self.full: set[Table] = set()
-        """Those of which the values are known, not only the keys."""
+        """The tables whose values were fetched as well as their keys."""
         self.counts: dict[Table, int] = {}
 
     def knows(self, table: Table, key: Key) -> bool:
-        """Whether `entry` has an answer."""
+        """Return whether the key has been fetched, so that `entry` can return it."""
         return (table, key) in self.keys or (table in self.full and not is_reserved_key(key))
 
     def entry(self, table: Table, key: Key) -> TableEntry | None:
-        """What was answered about a key that is known."""
+        """Return the fetched entry of a key for which `knows` is true."""
         if (table, key) in self.keys:
             return self.keys[table, key]
         return self.tables[table].entry(key)
 
 
 class Transaction:
-    """Buffered changes of one invocation.
+    """The buffered changes of one invocation.
 
-    `tracking` is set for handlers that others may interleave with: what they read is noted, and
-    validated at the commit. `wait_for` is the commit that must be durable before the answer may be
-    given, because something that it wrote has been read. `caller` is the call on whose turn this
-    one runs, see `executor/reentrant_calls.py`. `far` is what other nodes have told it, None if
-    nothing; `near` is set while only what this node holds may be looked at, because nothing may
-    wait. `agreed`: other nodes get its events with the log. `uses` are the places that entries had
-    in the order of eviction before it used them, and those that they got. `session` holds whom the
-    answer signs in (an entry with the user and the roles) or out (None), under `SESSION`. `trial`:
-    all that it does will be taken back. `final`: it has done what nobody can take back.
-    `retryable`: it may run again, for having let others run while it waited. `cause` is the call
-    from outside that it belongs to; `entity` the one whose lifecycle it has asked for.
+    * `tracking`: others may interleave with it, so its reads are recorded and validated at commit.
+    * `wait_for`: the commit whose writes it has read, which must be durable before it responds.
+    * `caller`: the call under whose lock it runs (see `executor/reentrant_calls.py`).
+    * `far`: the data fetched from other nodes, or None.
+    * `near`: set while only local data may be read, because nothing may wait.
+    * `agreed`: other nodes receive its events through the Raft log.
+    * `uses`: the eviction ranks of the entries that it accessed, before and after.
+    * `session`: under `SESSION`, the session that the response starts, or None for a sign-out.
+    * `trial`: it is a dry run, and will be rolled back.
+    * `final`: it has done something irrevocable.
+    * `retryable`: it may be retried, so it can let others run while it waits.
+    * `cause`: the external call that it belongs to.
+    * `entity`: the entity whose state it last accessed.
     """
 
     __slots__ = (
@@ -233,39 +243,39 @@ class Transaction:
 
     @property
     def has_effects(self) -> bool:
-        """Whether its commit has changed or told anything."""
+        """Whether it has any writes or events."""
         return bool(self.events) or any(pending.data for pending in self.writes.values())
 
     def may_retry(self) -> bool:
-        """Whether others may change what it has read, since it could then run again."""
+        """Return whether others may run meanwhile: it can be retried, or has tracked no reads."""
         if self.retryable and not self.final:
             return True
         return not (self.key_reads or self.shape_reads or self.value_reads or self.part_reads)
 
     # --- savepoints ------------------------------------------------------------------------------
 
-    # The journal keeps what a key was at the last mark, once; without a mark there is none, so
-    # that a handler that writes a million times does not remember a million values.
+    # The journal records each key's value once per mark, and nothing without a mark, so a handler
+    # that writes a million times does not keep a million old values.
 
     def savepoint(self) -> Mark:
-        """A mark to roll back to, until the end of the transaction."""
+        """Return a mark that can be rolled back to until the transaction ends."""
         self.marked = True
         return self.guard()
 
     def guard(self) -> Mark:
-        """A mark to roll back to until `release`."""
+        """Return a mark that can be rolled back to until `release`."""
         self.journaling = True
         self.epoch += 1
         return len(self.journal), len(self.events)
 
     def release(self) -> None:
-        """Gives up the mark of `guard`."""
+        """Discard the mark from `guard`."""
         if not self.marked:
             self.journaling = False
             self.journal.clear()
 
     def rollback(self, mark: Mark) -> None:
-        """Undoes writes and emitted events since the mark, in time linear in their number."""
+        """Undo the writes and events since `mark`, in time linear in their number."""
         journal = self.journal
         while len(journal) > mark[0]:
             pending, key, before = journal.pop()
@@ -278,11 +288,13 @@ class Transaction:
         self.epoch += 1
         del self.events[mark[1] :]
 
-    # --- who is signed in ------------------------------------------------------------------------
+    # --- sessions ---------------------------------------------------------------------------------
 
     def sign(self, entry: TableEntry | None) -> None:
-        """Signs somebody in, or with None out, once the handler has succeeded. Like a write it is
-        undone by `rollback`."""
+        """Sign a user in, or out if `entry` is None, once the handler succeeds.
+
+        Like a write, this is undone by `rollback`.
+        """
         pending = self.session
         if pending is None:
             pending = self.session = PendingWrites(_STALE)
@@ -293,7 +305,7 @@ class Transaction:
     # --- single keys -----------------------------------------------------------------------------
 
     def read(self, table: Table, key: Key) -> TableEntry | None:
-        """The entry of a key as this transaction sees it."""
+        """Return the entry of a key as this transaction sees it."""
         pending = self.writes.get(table)
         if pending is not None:
             own: TableEntry | None = pending.data.get(key, _MISSING)
@@ -305,14 +317,14 @@ class Transaction:
             table.ready()
         if table.ticket > self.wait_for:
             self.wait_for = table.ticket
-        find = table.entry  # an attribute, no method: it is called sooner by this way
+        find = table.entry  # an attribute, not a method: calling it through a local is faster
         entry = find(key)
         if self.tracking:
             self.key_reads.setdefault((table, key), 0 if entry is None else entry.revision)
         return entry
 
     def write(self, table: Table, key: Key, entry: TableEntry | None) -> None:
-        """Buffers a value, or with None a deletion."""
+        """Buffer a write, or a deletion if `entry` is None."""
         pending = self.writes.get(table)
         if pending is None:
             if table.loading:
@@ -321,12 +333,12 @@ class Transaction:
         data = pending.data
         before = data.get(key, _MISSING)
         if self.journaling and not (
-            before.__class__ is TableEntry and before.revision == -self.epoch  # noted already
+            before.__class__ is TableEntry and before.revision == -self.epoch  # already journaled
         ):
             self.journal.append((pending, key, before))
         if entry is not None:
             entry.revision = -self.epoch
-        if pending.shape != _STALE:  # somebody has counted
+        if pending.shape != _STALE:  # a count is cached, so keep it up to date
             seen = self._seen(table)
             if pending.shape == seen.shape and not is_reserved_key(key):
                 was = seen.has(key) if before is _MISSING else before is not None
@@ -336,7 +348,7 @@ class Transaction:
             table.on_many(len(data))
 
     def use(self, table: Table, key: Key) -> None:
-        """Counts a use of an entry for the policy by which its table evicts."""
+        """Record an access to an entry for its table's eviction policy."""
         order = table.order
         if order is None:
             return
@@ -347,8 +359,7 @@ class Transaction:
         self.uses[order, key] = first, order.rank(key)
 
     def discard_accesses(self) -> None:
-        """The handler has failed: what it used counts as little as what it wrote, unless others
-        have used it since."""
+        """Undo a failed handler's effect on eviction order, except for entries accessed since."""
         for (order, key), (before, after) in (self.uses or {}).items():
             if order.rank(key) == after:
                 order.restore_rank(key, before)
@@ -357,7 +368,7 @@ class Transaction:
     # --- whole tables ----------------------------------------------------------------------------
 
     def count(self, table: Table) -> int:
-        """The number of visible keys."""
+        """Return the number of visible keys."""
         seen = self._read_shape(table)
         pending = self.writes.get(table)
         if pending is None:
@@ -369,7 +380,7 @@ class Transaction:
         return seen.visible() + pending.delta
 
     def keys(self, table: Table) -> list[Key]:
-        """The visible keys, ascending; a new list."""
+        """Return a new list of the visible keys, in ascending order."""
         seen = self._read_shape(table)
         pending = self.writes.get(table)
         if pending is None or not pending.data:
@@ -386,7 +397,7 @@ class Transaction:
         return found
 
     def entries(self, table: Table) -> list[tuple[Key, TableEntry]]:
-        """Visible keys with their entries, ascending by key."""
+        """Return the visible keys with their entries, in ascending key order."""
         seen = self._read_shape(table)
         if self.tracking:
             self.value_reads.setdefault(table, table.version)
@@ -407,7 +418,7 @@ class Transaction:
     def page(
         self, table: Table, most: int, backwards: bool, after: Key | None = None
     ) -> list[tuple[Key, TableEntry]]:
-        """The first visible entries after a key, or the last ones; ascending by key."""
+        """Return the first `most` entries after a key, or the last ones, in ascending key order."""
         own = self._track_page(table, most, backwards, after, values=True)
         found = self._seen(table).items(after, most + len(own), backwards)
         if own:
@@ -417,7 +428,7 @@ class Transaction:
     def page_of_keys(
         self, table: Table, most: int, backwards: bool, after: Key | None = None
     ) -> list[Key]:
-        """The keys of such a page, whose values are not read."""
+        """Return the keys that `page` would, without reading their values."""
         own = self._track_page(table, most, backwards, after, values=False)
         found = self._seen(table).keys(after, most + len(own), backwards)
         if own:
@@ -429,7 +440,7 @@ class Transaction:
     def _track_page(
         self, table: Table, most: int, backwards: bool, after: Key | None, values: bool
     ) -> dict[Key, TableEntry | None]:
-        """Notes that a page is read; gives what this transaction has written in its table."""
+        """Record a page read, and return the transaction's own writes to the table."""
         own = self.look(table)
         too_many = not self.tracking or len(self.part_reads) >= limits.SPANS
         if self.far is not None or (table.agreed and too_many):
@@ -442,7 +453,7 @@ class Transaction:
         return own
 
     def look(self, table: Table) -> dict[Key, TableEntry | None]:
-        """For who reads a part of a table: what this transaction has written in it."""
+        """Prepare for a partial read of `table`, and return the transaction's own writes to it."""
         table.ready()
         if table.ticket > self.wait_for:
             self.wait_for = table.ticket
@@ -450,16 +461,17 @@ class Transaction:
         return {} if pending is None else pending.data
 
     def track_table(self, table: Table) -> None:
-        """Any change of the table will be one of what this transaction has read."""
+        """Add the whole table to the read set, so that any change to it is a conflict."""
         self._read_shape(table)
         self.value_reads.setdefault(table, table.version)
 
     def track_keys(self, table: Table) -> None:
-        """The same for any change of its set of keys."""
+        """Add the table's key set to the read set, so that an insertion or deletion is a
+        conflict."""
         self._read_shape(table)
 
     def _seen(self, table: Table) -> Table:
-        """The table, or what other nodes have said of all of it."""
+        """Return the copy of the table fetched from other nodes if it applies, else the table."""
         return table if self.far is None or self.near else self.far.tables.get(table, table)
 
     def _read_shape(self, table: Table) -> Table:
@@ -482,7 +494,7 @@ class Transaction:
     # --- validation ------------------------------------------------------------------------------
 
     def valid(self) -> bool:
-        """Whether all that was read is still so."""
+        """Return whether everything in the read set is unchanged."""
         if not self.tracking:
             return True
         for (table, key), revision in self.key_reads.items():
@@ -502,7 +514,7 @@ def _overlay_writes(
     backwards: bool,
     after: Key | None,
 ) -> list[tuple[Key, TableEntry]]:
-    """A page with what a transaction has written."""
+    """Return a page merged with the transaction's own writes."""
     for key, entry in own.items():
         if entry is None:
             found.pop(key, None)
@@ -514,20 +526,21 @@ def _overlay_writes(
 
 
 class InlineTransaction(Transaction):
-    """That of a handler which runs in no task, although some memory lies on other nodes only."""
+    """A transaction that runs outside any task, although some memory is only on other nodes."""
 
     __slots__ = ()
 
 
 class ReadOnlyTransaction(Transaction):
-    """What an `[outside]` handler reads memory through. It is never committed: writing fails."""
+    """The transaction in which an `[outside]` handler reads. It rejects writes and never
+    commits."""
 
     __slots__ = ()
 
     def write(self, table: Table, key: Key, entry: TableEntry | None) -> None:
-        """Raises SomaError."""
+        """Raise SomaError, because `[outside]` handlers cannot write."""
         raise type_error(_NO_WRITES)
 
     def sign(self, entry: TableEntry | None) -> None:
-        """Raises SomaError."""
+        """Raise SomaError, because `[outside]` handlers cannot sign users in or out."""
         raise type_error(_NO_WRITES)
