@@ -133,7 +133,7 @@ def _expected(context: CheckContext, body: Body) -> Iterator[tuple[n.TypeRef, n.
 
 
 def _is_data(context: CheckContext, body: Body, value: n.Node) -> bool:
-    """Return whether `value` is data. A call such as `map(…)` is only if it calls a builtin."""
+    """Return False if `value` calls something other than a builtin, such as a `map` handler."""
     if not isinstance(value, n.Call):
         return True
     target = context.resolution.call(body, value, value.name, value.args)

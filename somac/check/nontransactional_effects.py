@@ -24,9 +24,7 @@ BEGINNINGS = ("handler", "every", "after")
 
 
 def check_idempotency(context: CheckContext) -> Iterator[Diagnostic]:
-    """Advise on transactions that both send and write, and on jobs that send without an idempotency
-    key.
-    """
+    """Advise on transactions that send and write, and on jobs that send no idempotency key."""
     if not any(_may_send(context.resolution.nodes(body)) for body in context.bodies):
         return
     graph = CallGraph(context.program)

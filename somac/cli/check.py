@@ -94,8 +94,7 @@ def foreign_syntax_warnings(program: Program) -> list[Diagnostic]:
 
 
 def _read(program: Program) -> list[str] | None:
-    """Return the program's files, or None if Python handlers make it depend on installed
-    packages."""
+    """Return the program's files, or None if it has Python handlers, which may use any package."""
     if any(True for _ in python_calls(program)):
         return None
     return [source.path for source in program.sources]

@@ -20,8 +20,7 @@ class FileWatcher:
         self._times = {file: _modified(file) for file in _files_of(path, unit)}
 
     def changed(self) -> str:
-        """Sleep one poll interval, then return the names of the files changed since the
-        last call."""
+        """Sleep one interval, then return the names of the files changed since the last call."""
         time.sleep(POLL_SECONDS)
         before, self._times = self._times, {file: _modified(file) for file in self._times}
         return ", ".join(str(file) for file in before if before[file] != self._times[file])

@@ -200,8 +200,7 @@ class _VerifyRun:
         self.said.append(f"{text}\n")
 
     def wrong(self, diagnostics: Sequence[Diagnostic]) -> bool:
-        """Return whether any diagnostic is an error. If so, print them now; otherwise
-        queue them."""
+        """Return whether there is an error. If so, print the diagnostics; else queue them."""
         from ..frontend.diagnostic_renderer import render
         from ..frontend.diagnostics import Severity
 

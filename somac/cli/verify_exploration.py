@@ -55,8 +55,7 @@ class DeepExploration:
 
     @contextmanager
     def interruptible(self) -> Iterator[None]:
-        """Within the block, make Ctrl-C stop the exploration and a second Ctrl-C stop the
-        command."""
+        """Within the block, make Ctrl-C stop the exploration, and a second one the command."""
 
         def end(number: int, frame: FrameType | None) -> None:
             if self._pace is None or self._pace.stopped:

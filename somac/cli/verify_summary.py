@@ -136,8 +136,7 @@ class SummaryRenderer:
     def render_selected(
         self, page: VerifySummary, called: Sequence[str], count: int
     ) -> Iterator[str]:
-        """Yield the page with `count` problems, showing calls for those with a status in
-        `called`."""
+        """Yield the page with `count` problems, and calls for the statuses in `called`."""
         for text in page.mistakes:
             yield from self.marked("fail", text, "")
         yield from self.machines(page.machines)

@@ -81,8 +81,7 @@ class CellLocks:
         return _LockContext(self, alone=True)
 
     async def enter(self, alone: bool) -> None:
-        """Acquire the app-wide lock. Skips the checkpoint if uncontended, which is the
-        usual case."""
+        """Acquire the app-wide lock, without a checkpoint in the usual, uncontended case."""
         if not alone and not self._exclusive:
             self._running += 1
             return

@@ -88,8 +88,7 @@ class NodeStatusSource(Protocol):
         """Return why the node should receive no requests now, or "" if it is ready."""
 
     def outside(self) -> str:
-        """Return why the node has not joined its cluster and cannot run handlers, or ""
-        if it has."""
+        """Return why the node cannot run handlers yet, or "" once it has joined its cluster."""
 
     def status(self) -> dict[str, object]:
         """Return the data for `/__soma/cluster`."""

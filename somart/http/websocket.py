@@ -252,8 +252,7 @@ class SocketSession:
         raise _SocketClosed
 
     async def _send_event(self, event: SocketEvent) -> None:
-        """Send an event without interleaving. Raises Disconnected if the client does not
-        read it."""
+        """Send an event in one piece. Raises Disconnected if the client does not read it."""
         async with self._sending:
             try:
                 data = self._protocol.send(event)

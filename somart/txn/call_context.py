@@ -23,8 +23,7 @@ BY_HAND = "by hand"
 
 
 class CallContext:
-    """An external call. `by` is the user if known, else the client's address or a
-    constant above."""
+    """An external call. `by` is the user, else the client's address or a constant above."""
 
     __slots__ = ("began", "by", "cell", "goes_on", "handler")
 
@@ -34,9 +33,7 @@ class CallContext:
         self.by = by
         self.began = perf_counter()
         self.goes_on = False
-        """True while the call's `each` steps run (`values/each_steps.py`). It is counted at the
-        end.
-        """
+        """True during the call's `each` steps, after all of which it is counted once."""
 
 
 CAUSE: ContextVar[CallContext | None] = ContextVar("somart_cause", default=None)

@@ -39,8 +39,7 @@ class Event:
 
 
 class Subscription:
-    """An async iterator of events. It ends when closed, or with `dropped` set if it falls
-    behind."""
+    """An async iterator of events. It ends when closed, or when `dropped` for being slow."""
 
     def __init__(self, names: frozenset[str] | None, queue: int) -> None:
         import trio

@@ -217,8 +217,7 @@ class Slot:
         return rows[:number] if number >= 0 else rows
 
     def counted(self, column: str) -> Values | None:
-        """Return the result of a count-only `agg` by `column`, or None if no index can
-        provide it."""
+        """Return the result of a count-only `agg` by `column`, or None without a usable index."""
         if self._reader is None:
             return None
         self._expire()
@@ -283,8 +282,7 @@ class Slot:
         return None
 
     def _increment_factory(self, key: str, before: Value, after: Value, absent: bool) -> Make:
-        """Return an entry factory that records the increment for other nodes, if it can
-        be merged."""
+        """Return an entry factory that records the increment for other nodes, if mergeable."""
         if not self._sums or before.__class__ is not int or after.__class__ is not int:
             return TableEntry
         transaction = CURRENT.get()
@@ -502,8 +500,7 @@ class Slot:
 
 
 class SlotDecl(Generic[S]):
-    """A descriptor that declares a slot on a cell class. On an instance, it yields the
-    bound slot."""
+    """A descriptor that declares a slot. On a cell instance, it yields the bound slot."""
 
     @overload
     def __init__(

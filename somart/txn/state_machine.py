@@ -67,9 +67,7 @@ class Machine:
         return self._targets(self.status(instance))
 
     def transition(self, instance: Value, to: Value) -> dict[str, Value]:
-        """Transition an entity. Raises SomaError if the transition is undeclared or its guard
-        fails.
-        """
+        """Transition an entity. Raises SomaError if undeclared or if the guard rejects it."""
         names, arrow = self._begin(instance, to)
         if arrow.guard is not None:
             self._check_guard(names, getattr(self.cell, arrow.guard)(**names))

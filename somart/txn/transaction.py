@@ -466,8 +466,7 @@ class Transaction:
         self.value_reads.setdefault(table, table.version)
 
     def track_keys(self, table: Table) -> None:
-        """Add the table's key set to the read set, so that an insertion or deletion is a
-        conflict."""
+        """Add the table's key set to the read set, so that inserts and deletes conflict."""
         self._read_shape(table)
 
     def _seen(self, table: Table) -> Table:
@@ -532,8 +531,7 @@ class InlineTransaction(Transaction):
 
 
 class ReadOnlyTransaction(Transaction):
-    """The transaction in which an `[outside]` handler reads. It rejects writes and never
-    commits."""
+    """The transaction of an `[outside]` handler. It rejects writes and never commits."""
 
     __slots__ = ()
 

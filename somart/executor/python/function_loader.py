@@ -24,8 +24,7 @@ _LOADING = Lock()
 
 
 class PythonFailure(NamedTuple):
-    """An exception from the function. The program sees `kind`; `text` and `place` are
-    only logged."""
+    """An exception from the function. The program sees only `kind`; the rest is logged."""
 
     kind: str
     text: str
