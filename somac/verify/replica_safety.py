@@ -119,7 +119,7 @@ class _ReplicationChecker:
             return ReplicationReport(self.life.name, title, ((warned(text), ()),))
         found = [self.walk(run) for run in RUNS if run.replicas <= self.plan.replicas]
         title += f": {sum(e.states for e in found):,} states of the protocol model"
-        doubles = list(self.duplicate_transitions())
+        duplicate_ids = list(self.duplicate_transitions())
         checks = list(self.checks())
         stopped = [explored for explored in found if not explored.complete]
         if stopped:  # The counterexamples found are valid, but nothing else is proved.
@@ -128,9 +128,9 @@ class _ReplicationChecker:
         checks += self.liveness_checks()
         if any(check.message.startswith("acknowledged") for check, _ in checks):
             checks.append((advisory(self.remedy(), "remedy"), ()))
-        first = doubles[0][0].message if doubles else ""
+        first = duplicate_ids[0][0].message if duplicate_ids else ""
         return ReplicationReport(
-            self.life.name, title, (*doubles, *checks), tuple(self.stories), headline=first
+            self.life.name, title, (*duplicate_ids, *checks), tuple(self.stories), headline=first
         )
 
     def walk(self, setting: ModelBounds) -> SearchSummary:

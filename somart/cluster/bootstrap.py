@@ -159,10 +159,10 @@ class ClusterNode:
         parts.start()
 
     @property
-    def belonging(self) -> ClusterIdentity:
+    def cluster_identity(self) -> ClusterIdentity:
         """To which cluster it belongs, for the bus."""
         assert self.core is not None
-        return self.core.membership.belonging
+        return self.core.membership.cluster_identity
 
     def _cluster_view(self) -> tuple[int, str] | None:
         """How many live members there are, and who leads; None while this node is not one."""
@@ -479,7 +479,7 @@ class ClusterNode:
         found: dict[str, object] = dict(core.status())
         if self.engine.halted:
             found["ready"], found["halted"] = False, self.engine.halted
-        found["cluster"] = core.membership.belonging.name or None
+        found["cluster"] = core.membership.cluster_identity.name or None
         members = found["members"]
         assert isinstance(members, list)
         found["members"] = [one for one in members if one["status"] != REMOVED]

@@ -80,9 +80,9 @@ class Decommission:
             return bool(problem) or not voting.counts
 
         if not await _wait_until(SILENT_SECONDS, decided):
-            self._log(f"cluster: leaves as soon as it may: {voting.keeping()}")
+            self._log(f"cluster: leaves as soon as it may: {voting.retained_writes()}")
             if not await _wait_until(VOTE_SECONDS - SILENT_SECONDS, decided):
-                problem = voting.keeping()
+                problem = voting.retained_writes()
         if problem:
             voting.resign(stays=True)
             self._pump()
@@ -146,7 +146,9 @@ class Decommission:
         if not await _wait_until(
             DROPPED_SECONDS, lambda: not voting.counts or voting.dropped(since)
         ):
-            self._problem = f"it has stopped, and {voting.keeping()}: start it again with its data"
+            self._problem = (
+                f"it has stopped, and {voting.retained_writes()}: start it again with its data"
+            )
             self._log(f"cluster: {self._problem}")
 
 

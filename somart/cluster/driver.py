@@ -144,7 +144,7 @@ class NodeDriver:
         config = self._service_config
         service = ConsensusService(raft, state, log.tables, engine.shared.boot, config)
         service.on_events = self._feed.applied
-        if self.core.continuity.asking:
+        if self.core.restore_guard.asking:
             raft.owes = UNKNOWN_DEBT
         self.voting = VoterManager(self.core, service, self.replicas, self._outputs.append)
         self.agreement = QuorumState(
@@ -289,7 +289,7 @@ class NodeDriver:
         if self._halt_on_fault() or service is None:
             return self.core.take()
         now, raft = self._clock.monotonic(), service.raft
-        if raft.owes == UNKNOWN_DEBT and not self.core.continuity.asking:
+        if raft.owes == UNKNOWN_DEBT and not self.core.restore_guard.asking:
             raft.owes = self._debt  # others have said what they know: who owes nothing votes
         if self.agreement is not None and now >= self.agreement.look_at:
             self.agreement.look(now)

@@ -113,7 +113,7 @@ class VoterManager:
         silent = raft.now - max(raft.contact, since) > 2 * raft.config.election_ms
         return silent and not self._service.leads and bool(self._core.context.linked)
 
-    def keeping(self) -> str:
+    def retained_writes(self) -> str:
         """A phrase for people that says why the vote of this node still counts."""
         raft = self._service.raft
         voters = {*raft.configuration.voters, *raft.configuration.outgoing} - {raft.node}

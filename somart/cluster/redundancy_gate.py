@@ -32,7 +32,7 @@ class RedundancyGate:
         self._confirmed: dict[str, int] = {}
         """By member, the fingerprint of the ring under which both nodes were compared."""
         self._retry_at: dict[str, int] = {}
-        alone = not self._newcomer and not self._core.continuity.others()
+        alone = not self._newcomer and not self._core.restore_guard.others()
         self.waits_for = "" if alone else "catching up"
         """Why the next node must not be stopped yet; empty once it may be."""
 
@@ -46,7 +46,7 @@ class RedundancyGate:
         """A member whose address this node has taken keeps its segments and its vote until it is
         declared dead."""
         membership, voting = self._core.membership, self._driver.voting
-        for member in self._core.continuity.others() if self._newcomer else ():
+        for member in self._core.restore_guard.others() if self._newcomer else ():
             replaced = membership.members[member].state.address == membership.me.address
             counts = self._core.context.sharded or (voting is not None and voting.has_vote(member))
             if replaced and counts and not membership.is_linked(member):

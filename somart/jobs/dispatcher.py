@@ -73,8 +73,8 @@ class JobRef(NamedTuple):
 
 class JobDispatcher:
     """Runs the stored calls of an app until `stop`. `log` gets a line for each call that has failed
-    for good; what is under way at the end has `grace` seconds to come back. In a cluster `duty`
-    says which ones are this node's."""
+    for good; what is under way at the end has `grace` seconds to come back. In a cluster
+    `job_owner` says which ones are this node's."""
 
     def __init__(
         self,
@@ -82,13 +82,13 @@ class JobDispatcher:
         log: Log,
         grace: float = limits.GRACE_SECONDS,
         rng: random.Random | None = None,
-        duty: JobOwnership | None = None,
+        job_owner: JobOwnership | None = None,
     ) -> None:
         self._app = app
         self._log = log
         self._grace = grace
         self._stopping = False
-        self._duty = duty
+        self._job_owner = job_owner
         self._view: Hashable = None
         self._kept: dict[JobRef, Job] = {}
         """How far calls are whose rows must not be written before they are over."""
@@ -134,7 +134,7 @@ class JobDispatcher:
             self._unread.update(dict.fromkeys(self._owners, True))
             self._agenda.on_clock_rewind()
         self._latest = now
-        if self._duty is not None and (view := self._duty.view()) != self._view:
+        if self._job_owner is not None and (view := self._job_owner.view()) != self._view:
             self._view = view
             self._unread.update(dict.fromkeys(self._owners, True))
             self._cancel_unowned()
@@ -171,9 +171,9 @@ class JobDispatcher:
 
     def _job_schedule(self, place: JobRef, call: Job) -> JobSchedule:
         wanted = _schedule_of(call, self._now())
-        if self._duty is None or wanted.lane is None:
+        if self._job_owner is None or wanted.lane is None:
             return wanted
-        first = self._duty.limits_start_at(self._owners[place.table])
+        first = self._job_owner.limits_start_at(self._owners[place.table])
         return wanted._replace(due=max(wanted.due, first))
 
     def _is_paused(self, place: JobRef, call: Job) -> bool:
@@ -182,7 +182,9 @@ class JobDispatcher:
         return self._app.operator_actions.is_paused(owner, QUEUE, name)
 
     def _is_owned(self, place: JobRef, call: Job) -> bool:
-        return self._duty is None or self._duty.owns_job(self._owners[place.table], call.node)
+        return self._job_owner is None or self._job_owner.owns_job(
+            self._owners[place.table], call.node
+        )
 
     def _job_at(self, place: JobRef) -> Job | None:
         """The call as far as it is; None when it is gone, or this version cannot read it."""
@@ -239,7 +241,7 @@ class JobDispatcher:
         return self._app.engine.clock()
 
     def _seconds_left(self) -> float:
-        longest = limits.CLOCK_SECONDS if self._duty is None else limits.DUTY_SECONDS
+        longest = limits.CLOCK_SECONDS if self._job_owner is None else limits.DUTY_SECONDS
         due = self._agenda.next_due()
         if due is None or len(self._agenda.running) >= limits.CALLS_AT_ONCE:
             return longest
@@ -283,7 +285,7 @@ class JobDispatcher:
             if call.tried:
                 call, outside = self._after_failure(call, {"error": call.error}), False
         if outside and found is not None:
-            if self._duty is not None and not await self._is_pending(place):
+            if self._job_owner is not None and not await self._is_pending(place):
                 return
             outcome = await self._ask(place, call, found)
             if place in self._given_up:
@@ -348,7 +350,11 @@ class JobDispatcher:
     async def _update_job(self, place: JobRef, entry: TableEntry, call: Job | None) -> None:
         """Stores what has become of a call; None: it is over."""
         owner = self._owners[place.table]
-        if call is not None and self._duty is not None and self._duty.is_convergent(owner):
+        if (
+            call is not None
+            and self._job_owner is not None
+            and self._job_owner.is_convergent(owner)
+        ):
             if not call.stopped:
                 self._kept[place] = call
                 return

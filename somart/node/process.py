@@ -369,8 +369,10 @@ class ServerNode:
         """Runs stored calls, if the program stores any, until what it gives is called."""
         if not app.outboxes:
             return _noop_stop
-        duty = None if self._member is None else self._member.job_ownership()
-        calls = JobDispatcher(app, self._log.line, self._options.limits.grace_seconds, duty=duty)
+        job_owner = None if self._member is None else self._member.job_ownership()
+        calls = JobDispatcher(
+            app, self._log.line, self._options.limits.grace_seconds, job_owner=job_owner
+        )
         nursery.start_soon(calls.run)
         return calls.stop
 
@@ -501,7 +503,7 @@ class ServerNode:
             fault=self._log.fault,
             links=app.links,
             core=None if member is None else member.driver,
-            belonging=None if member is None else member.belonging,
+            cluster_identity=None if member is None else member.cluster_identity,
             concealed=_always_false if member is None else member.is_redacted,
             status=lambda: json.dumps(self._node_status().status()),
             command=partial(self._run_admin_command, app),

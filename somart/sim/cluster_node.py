@@ -96,7 +96,7 @@ class SimulatedMember(StandaloneProcess):
         self._parts = parts = NodeComponents(spec, self.engine, self.app.events, setting, self)
         self.membership, self.core, self.driver = parts.membership, parts.core, parts.driver
         self.boot = self.membership.me.boot
-        self.belonging = self.membership.belonging
+        self.cluster_identity = self.membership.cluster_identity
         self._gate = parts.gate()
         parts.start()
 

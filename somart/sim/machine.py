@@ -39,7 +39,7 @@ class SimulatedProcess(Protocol):
     id: str
     boot: str
     """Of this life; another one of the same id has another."""
-    belonging: ClusterIdentity | None
+    cluster_identity: ClusterIdentity | None
     """To which cluster it belongs; None: it does not ask."""
 
     def admit(self, peer: str, boot: str) -> str:
@@ -147,14 +147,16 @@ class Machine:
     def hello(self, address: str) -> Hello:
         """How the process introduces itself, where it dials an address if there is one."""
         me = Hello("node", self.identity or "", self.boot)
-        belonging = None if self.process is None else self.process.belonging
-        return me if belonging is None else belonging.introduce(me, address)
+        cluster_identity = None if self.process is None else self.process.cluster_identity
+        return me if cluster_identity is None else cluster_identity.introduce(me, address)
 
     def admit(self, peer: Hello, dialled: str) -> bool:
         if self.process is None:
             return False
-        belonging = self.process.belonging
-        kept_out = belonging is not None and belonging.judge(self.hello(""), peer, dialled)
+        cluster_identity = self.process.cluster_identity
+        kept_out = cluster_identity is not None and cluster_identity.judge(
+            self.hello(""), peer, dialled
+        )
         refused = kept_out or self.process.admit(peer.id, peer.instance)
         if refused:
             self.world.note(self.name, "refuse", f"{peer.id}: {refused}")

@@ -231,17 +231,17 @@ class SimulatedNetwork:
         self.messages += 1
         data = encode(self.messages, message)
         self.bytes += len(data)
-        weather = self.conditions
-        if weather.drop and self._rng.random() < weather.drop:
+        faults = self.conditions
+        if faults.drop and self._rng.random() < faults.drop:
             return
-        if weather.loss and self._rng.random() < weather.loss:
+        if faults.loss and self._rng.random() < faults.loss:
             for side in (end, end.other):
                 self._world.after(0, partial(self._close, side))
-        elif end.stalled or weather.cut.get(end.pair):
+        elif end.stalled or faults.cut.get(end.pair):
             self._stall(end, data)
         else:
             self._transmit(end, data)
-            if weather.duplicate and self._rng.random() < weather.duplicate:
+            if faults.duplicate and self._rng.random() < faults.duplicate:
                 self._transmit(end, data)
 
     def _stall(self, end: ConnectionEnd, data: bytes) -> None:

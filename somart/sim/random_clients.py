@@ -91,7 +91,7 @@ class ClientWorkload:
         def log(line: str) -> None:
             world.note(machine.name, "log", line)
 
-        dispatcher = JobDispatcher(process.app, log, rng=rng, duty=process.job_ownership)
+        dispatcher = JobDispatcher(process.app, log, rng=rng, job_owner=process.job_ownership)
         operation = ClientOperation(-1, machine.name, "", "stored calls", (), world.now)
         self.carried.append(operation)
 

@@ -70,7 +70,7 @@ class StandaloneProcess:
     # --- the process -----------------------------------------------------------------------------
 
     boot = ""
-    belonging: ClusterIdentity | None = None
+    cluster_identity: ClusterIdentity | None = None
 
     def admit(self, peer: str, boot: str) -> str:
         return ""

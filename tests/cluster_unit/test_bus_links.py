@@ -455,14 +455,14 @@ def test_an_unexpected_message_closes_the_link() -> None:
 
 
 def test_duplicates_are_detected_within_bounds() -> None:
-    doublets = SignalDeduplicator(memory=10, origins=3)
-    assert [doublets.is_new("a", n) for n in (1, 2, 1, 3, 2)] == [True, True, False, True, False]
-    assert all(doublets.is_new("b", n) for n in range(100))
-    assert doublets.is_new("b", 5)  # long ago
+    duplicates = SignalDeduplicator(memory=10, origins=3)
+    assert [duplicates.is_new("a", n) for n in (1, 2, 1, 3, 2)] == [True, True, False, True, False]
+    assert all(duplicates.is_new("b", n) for n in range(100))
+    assert duplicates.is_new("b", 5)  # long ago
     for origin in ("c", "d", "e"):
-        assert doublets.is_new(origin, 1)
-    assert doublets.is_new("a", 1)
-    assert len(doublets._seen) == 3
+        assert duplicates.is_new(origin, 1)
+    assert duplicates.is_new("a", 1)
+    assert len(duplicates._seen) == 3
 
 
 def test_a_broken_signal_is_reported_and_changes_nothing() -> None:

@@ -67,8 +67,8 @@ def test_writes_held_for_other_owners_are_dropped_when_all_have_them() -> None:
     assert net.sent["SyncSummary"] == before  # nobody had to be shown anything
     assert net.sent["Everywhere"] == 3
     for host in net.living:
-        assert host.core.keeping.earliest_timestamp() is None
-        assert not host.core.handover.foreign
+        assert host.core.retained_writes.earliest_timestamp() is None
+        assert not host.core.handoff.foreign
 
 
 def test_held_writes_are_offered_to_owners_when_the_writer_is_silent() -> None:
@@ -79,10 +79,10 @@ def test_held_writes_are_offered_to_owners_when_the_writer_is_silent() -> None:
     three.call("put", "stock", key, 1)
     net.run(20_000)
     assert key in two.held("stock")
-    assert two.core.keeping.earliest_timestamp() is not None
+    assert two.core.retained_writes.earliest_timestamp() is not None
     net.until(lambda: key not in two.held("stock"), 60_000)
-    assert two.core.keeping.earliest_timestamp() is None
-    assert two.core.keeping.released[three.core.store.origin] >= 1
+    assert two.core.retained_writes.earliest_timestamp() is None
+    assert two.core.retained_writes.released[three.core.store.origin] >= 1
 
 
 def test_what_a_node_may_have_dropped_is_known_after_a_restart() -> None:
@@ -92,13 +92,13 @@ def test_what_a_node_may_have_dropped_is_known_after_a_restart() -> None:
     for n in range(3):
         three.call("put", "stock", key, n)
     net.run(5_000)
-    released = dict(two.core.keeping.released)
+    released = dict(two.core.retained_writes.released)
     assert released[three.core.store.origin] == 3
     three.call("put", "stock", key, 3)
     net.run(50)
     two.crash()
     two.start()
-    assert two.core.keeping.released == released
+    assert two.core.retained_writes.released == released
     assert key in two.held("stock")
     net.until(lambda: key not in two.held("stock"), 60_000)
 

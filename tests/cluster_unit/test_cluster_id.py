@@ -32,36 +32,41 @@ def shake(dialler: Membership, acceptor: Membership, address: str = "") -> str |
     """A handshake as the bus does it: why it fails, None if there is a link."""
     address = address or acceptor.me.address
     mine, theirs = Hello("node", dialler.id, "i1"), Hello("node", acceptor.id, "i2")
-    refused = acceptor.belonging.judge(theirs, dialler.belonging.introduce(mine, address))
-    return refused or dialler.belonging.judge(mine, acceptor.belonging.introduce(theirs), address)
+    refused = acceptor.cluster_identity.judge(
+        theirs, dialler.cluster_identity.introduce(mine, address)
+    )
+    return refused or dialler.cluster_identity.judge(
+        mine, acceptor.cluster_identity.introduce(theirs), address
+    )
 
 
 def test_a_new_node_adopts_the_cluster_name_only_from_its_seed() -> None:
     ours, theirs = node("a1"), node("b1")
     new = node("b2", founder=False, seeds=("b1:1", "a1:1"))
-    assert new.belonging.name == ""
+    assert new.cluster_identity.name == ""
     assert shake(ours, new) == "'b2' has yet to join"
     late = node("b3", founder=False)
     assert shake(late, new) == "'b2' has yet to join, too: start one node without --join and seeds"
     assert shake(new, theirs) is None
-    assert new.belonging.name == theirs.belonging.name != ours.belonging.name
-    both = f"'a1' belongs to the cluster {ours.belonging.name}, 'b2' to {theirs.belonging.name}"
+    assert new.cluster_identity.name == theirs.cluster_identity.name != ours.cluster_identity.name
+    first, second = ours.cluster_identity.name, theirs.cluster_identity.name
+    both = f"'a1' belongs to the cluster {first}, 'b2' to {second}"
     assert shake(ours, new) == both
-    assert ours.belonging.name in str(shake(new, ours)), "also where it was told to dial"
-    assert new.belonging.name == theirs.belonging.name
+    assert ours.cluster_identity.name in str(shake(new, ours)), "also where it was told to dial"
+    assert new.cluster_identity.name == theirs.cluster_identity.name
 
 
 def test_clusters_whose_nodes_are_called_alike_are_two() -> None:
     one, two = node("n1"), node("n1")
-    two.belonging.name = "n1-other"
+    two.cluster_identity.name = "n1-other"
     assert "belongs to the cluster" in str(shake(one, two))
 
 
 def test_a_name_survives_a_restart() -> None:
     first = node("n1")
-    name = first.belonging.name
+    name = first.cluster_identity.name
     again = node("n1", record=first.me, cluster=name)
-    assert again.belonging.name == name
+    assert again.cluster_identity.name == name
 
 
 def known(id: str) -> MemberState:
@@ -70,32 +75,32 @@ def known(id: str) -> MemberState:
 
 def test_a_member_without_a_name_takes_that_of_members_it_knows() -> None:
     late = node("n3", record=known("n3"), known=[known("n1")])
-    assert late.belonging.name == ""
+    assert late.cluster_identity.name == ""
     stranger, member = node("x1"), node("n1")
     assert "a cluster that 'n3' never met" in str(shake(stranger, late))
     assert shake(member, late) is None
-    assert late.belonging.name == member.belonging.name
+    assert late.cluster_identity.name == member.cluster_identity.name
 
 
 def test_a_cluster_is_named_when_all_members_say_the_same() -> None:
     one = node("n1", record=known("n1"), known=[known("n2"), known("n3")])
-    proposal, named = one.belonging.greeting()
+    proposal, named = one.cluster_identity.greeting()
     assert not named
     for peer, said in (("n2", proposal), ("n3", "a smaller one"), ("n2", "a smaller one")):
-        assert one.belonging.name == ""
+        assert one.cluster_identity.name == ""
         one.receive(peer, Join(known(peer), 0, 3, said, False))
         one.take()
-    assert one.belonging.name == "a smaller one"
+    assert one.cluster_identity.name == "a smaller one"
     old = node("n1", record=known("n1"), known=[known("n2")])
     old.receive("n2", Join(known("n2"), 0, 2))  # of a version that knows no names
     old.take()
-    assert old.belonging.name == ""
+    assert old.cluster_identity.name == ""
 
 
 def test_a_lone_old_bootstrap_node_names_its_cluster_at_once() -> None:
     alone = node("n1", record=known("n1"))
     alone.take()
-    assert alone.belonging.name.startswith("n1-")
+    assert alone.cluster_identity.name.startswith("n1-")
 
 
 def test_only_a_fresh_bootstrap_node_is_missed_and_only_under_its_id() -> None:

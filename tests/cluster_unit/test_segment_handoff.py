@@ -136,7 +136,7 @@ def test_a_node_with_nothing_left_to_hand_off_sends_no_request() -> None:
     item = next(key for n in range(60) if not context.owns(STOCK, segment_of(key := f"item{n}")))
     segment = segment_of(item)
     assert replica.keys_of(STOCK, segment) == []
-    one.core.handover._show(context.owners(STOCK, segment)[0], STOCK, [segment])
+    one.core.handoff._show(context.owners(STOCK, segment)[0], STOCK, [segment])
     net.run(500)
     assert replica.keys_of(STOCK, segment) == []
 
@@ -147,7 +147,7 @@ def test_a_newly_owned_segment_is_not_dropped() -> None:
     context = stranger.core.context
     key = next(key for key in map(str, range(100)) if not context.owns(STOCK, segment_of(key)))
     stranger.call("put", "stock", key, 1)
-    net.until(lambda: stranger.core.handover._released)
+    net.until(lambda: stranger.core.handoff._released)
     net.hosts["n2"].core.leave(for_good=True)
     net.until(lambda: context.owns(STOCK, segment_of(key)), 1_000)
     for _ in range(100):

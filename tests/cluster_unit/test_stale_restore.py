@@ -86,7 +86,7 @@ def test_a_restart_continues_under_the_same_name_and_says_nothing() -> None:
     origin = two.core.store.origin
     two.crash()
     two.start()
-    net.until(lambda: not two.core.continuity.asking)
+    net.until(lambda: not two.core.restore_guard.asking)
     two.call("add", "stock", "k", 1)
     assert two.core.store.origin == origin
     assert not [note for note in two.notes if "an older copy" in note]

@@ -285,9 +285,9 @@ class TinyNetwork:
             return
         if place.links.get(other.id) is other:
             return
-        if place.node.belonging.newcomer:  # it takes the cluster's name from the handshake
-            peer = other.node.belonging.introduce(Hello("node", other.id))
-            place.node.belonging.judge(Hello("node", place.id), peer, address)
+        if place.node.cluster_identity.newcomer:  # it takes the cluster's name from the handshake
+            peer = other.node.cluster_identity.introduce(Hello("node", other.id))
+            place.node.cluster_identity.judge(Hello("node", place.id), peer, address)
         place.links[other.id], other.links[place.id] = other, place
         self.do(other, other.life, lambda node: node.link_up(place.id))
         self.do(place, life, lambda node: node.link_up(other.id, address))

@@ -147,11 +147,11 @@ class Alone:
 class Shop:
     """An app whose stored calls run, in a time that passes when all wait."""
 
-    def __init__(self, app: App, duty: JobOwnership | None) -> None:
+    def __init__(self, app: App, job_owner: JobOwnership | None) -> None:
         self.app = app
         self.said: list[str] = []
         self.began = trio.current_time()
-        self.dispatcher = JobDispatcher(app, self.said.append, grace=5, duty=duty)
+        self.dispatcher = JobDispatcher(app, self.said.append, grace=5, job_owner=job_owner)
         self.ended = trio.Event()
 
     async def carry_out(self) -> None:
@@ -175,13 +175,13 @@ class Shop:
 def run(
     body: Callable[[Shop], Awaitable[None]],
     app: App | None = None,
-    duty: JobOwnership | None = None,
+    job_owner: JobOwnership | None = None,
 ) -> Shop:
     """Runs the body beside the dispatcher."""
 
     async def main() -> Shop:
         with app or App(program(), StandaloneEngine(None, clock=WallClock())) as opened:
-            shop = Shop(opened, duty)
+            shop = Shop(opened, job_owner)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(shop.carry_out)
                 await body(shop)
@@ -372,15 +372,15 @@ def test_a_hung_job_does_not_block_shutdown(provider: Provider) -> None:
     run(body)
 
 
-@pytest.mark.parametrize("duty", [None, Alone()])
-def test_an_operator_retries_a_job(provider: Provider, duty: JobOwnership | None) -> None:
+@pytest.mark.parametrize("job_owner", [None, Alone()])
+def test_an_operator_retries_a_job(provider: Provider, job_owner: JobOwnership | None) -> None:
     """In merged memory nothing is written of the tries before the last one."""
     provider.answers = [{"error": "busy"}] * 4
 
     async def body(shop: Shop) -> None:
         await shop.call("send_only", "a")
         await shop.until(1.5)
-        assert shop.waiting()[0]["tried"] == (0 if duty else 1)
+        assert shop.waiting()[0]["tried"] == (0 if job_owner else 1)
         await shop.until(30)
         (call,) = list_jobs(shop.app)["calls"]
         assert (call["state"], call["tried"], call["error"]) == ("stopped", 3, "busy")
@@ -388,7 +388,7 @@ def test_an_operator_retries_a_job(provider: Provider, duty: JobOwnership | None
         await shop.until(60)
         assert not shop.waiting()
 
-    run(body, duty=duty)
+    run(body, job_owner=job_owner)
     assert len({asked["key"] for asked in provider.asked}) == 1
     assert len(provider.asked) == 5
 

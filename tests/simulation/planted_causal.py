@@ -57,7 +57,7 @@ def keeps_nothing_for_others(patch: Patch) -> None:
             w for w in batch.writes if not self._context.writes_for_peer(self._context.me, [w])
         ]
         for write in foreign:
-            self._handover.drop(write.table, [write.key])
+            self._handoff.drop(write.table, [write.key])
 
     patch.setattr(RetainedWrites, "keep", keep)
 

@@ -37,7 +37,7 @@ def come(machine: Machine, address: str, *seeds: Machine) -> None:
 
 
 def name_of(stage: Stage, machine: Machine) -> str:
-    name: str = stage.member(machine).belonging.name
+    name: str = stage.member(machine).cluster_identity.name
     return name
 
 

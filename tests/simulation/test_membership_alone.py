@@ -19,7 +19,7 @@ from somart.sim.simulation import Simulation, SimulationResult, SimulationSettin
 class Member:
     """A node that is nothing but a member. Its record is on its disk."""
 
-    belonging = None
+    cluster_identity = None
 
     def __init__(self, birth: ProcessContext) -> None:
         self.id = birth.machine.name

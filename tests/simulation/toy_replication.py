@@ -63,7 +63,7 @@ class Toy:
             self.outputs.append(Send(peer, Batch(self.id, 1, 0, {}, [write])))
 
     boot = ""
-    belonging = None
+    cluster_identity = None
 
     def admit(self, peer: str, boot: str) -> str:
         return ""

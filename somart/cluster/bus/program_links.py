@@ -116,7 +116,7 @@ class Links:
         self._wanted: deque[tuple[str, Channel | None]] = deque()
         self._more = trio.Event()
         self._number = 0
-        self._doublets = SignalDeduplicator()
+        self._duplicates = SignalDeduplicator()
         self._told: set[str] = set()
         self.observe: Observe | None = None
         self.running = False
@@ -250,7 +250,7 @@ class Links:
         """Whether this process has neither sent nor handled the signal."""
         if signal.origin == self._me.instance:
             return False
-        return self._doublets.is_new(signal.origin, signal.number)
+        return self._duplicates.is_new(signal.origin, signal.number)
 
     def failed(self, signal: Signal, reason: str | None) -> None:
         """Logs that a signal was not handled, and why; `reason` None: there is no handler for

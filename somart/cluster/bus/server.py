@@ -92,10 +92,10 @@ class BusDriver(Protocol):
 class Bus:
     """The bus of one node. `me` is how it introduces itself to other nodes.
 
-    Without `core` it serves only links with other programs and watchers. `belonging` says to which
-    cluster the node belongs, and keeps those of others out. `concealed` tells the tables whose
-    values `bus tail` must not show; `status` makes the JSON for `cluster status`, `backup` the
-    pieces of a backup; `fault` logs a failure of the node itself.
+    Without `core` it serves only links with other programs and watchers. `cluster_identity` says to
+    which cluster the node belongs, and keeps those of others out. `concealed` tells the tables
+    whose values `bus tail` must not show; `status` makes the JSON for `cluster status`, `backup`
+    the pieces of a backup; `fault` logs a failure of the node itself.
     """
 
     def __init__(
@@ -108,7 +108,7 @@ class Bus:
         rng: random.Random,
         log: Log,
         core: BusDriver | None = None,
-        belonging: ClusterIdentity | None = None,
+        cluster_identity: ClusterIdentity | None = None,
         links: Links | None = None,
         concealed: Callable[[str], bool] = lambda _table: False,
         status: Callable[[], str] | None = None,
@@ -123,7 +123,7 @@ class Bus:
         self._rng = rng
         self._log = log
         self._core = core
-        self._belonging = belonging
+        self._cluster_identity = cluster_identity
         self._strangers: dict[str, float] = {}
         """By reason for keeping a node out, the time from which the log may tell it again."""
         self.refused_by = ""
@@ -421,17 +421,21 @@ class Bus:
     def _hello_for(self, address: str = "") -> Hello:
         """How this node introduces itself to whoever dials it, or at the `address` that it
         dials."""
-        return self._me if self._belonging is None else self._belonging.introduce(self._me, address)
+        return (
+            self._me
+            if self._cluster_identity is None
+            else self._cluster_identity.introduce(self._me, address)
+        )
 
     def _validate_peer(self, peer: Hello, dialled: str = "") -> str | None:
         if self._core is None:
             return "not a node of a cluster"
         if peer.role != "node":
             return f"'{peer.role}' instead of a node"
-        if self._belonging is None:
+        if self._cluster_identity is None:
             reason = peer_rejection_reason(self._me, peer)
         else:
-            reason = self._belonging.judge(self._me, peer, dialled)
+            reason = self._cluster_identity.judge(self._me, peer, dialled)
         reason = reason or self._core.admit(peer)
         if reason and len(self._strangers) < STRANGERS:
             self._strangers.setdefault(reason, 0)

@@ -32,20 +32,20 @@ class MemberTableSync:
         agenda: TimerQueue,
         table: MemberTable,
         send: Callable[[str, Message], None],
-        belonging: ClusterIdentity,
+        cluster_identity: ClusterIdentity,
     ) -> None:
         self._config = config
         self._clock = clock
         self._agenda = agenda
         self._table = table
         self._send = send
-        self._belonging = belonging
+        self._cluster_identity = cluster_identity
         self._waiting: dict[str, tuple[int, bool]] = {}  # peer: its digest, whether to answer
         self._from = clock.monotonic()
 
     def greet(self, peer: str, me: MemberState) -> None:
         """Says who this node is, and what its table is like."""
-        cluster, named = self._belonging.greeting()
+        cluster, named = self._cluster_identity.greeting()
         self._send(peer, Join(me, self._table.digest, self._table.known, cluster, named))
 
     def on_greeting(self, peer: str, join: Join) -> bool:

@@ -105,9 +105,9 @@ class Membership:
         self._gossiping = False
         self._fresh = record.incarnation == 0
         self.members = MemberTable(config.members_most)
-        self._rumours = GossipQueue(lambda id: self.members[id].state)
+        self._gossip_queue = GossipQueue(lambda id: self.members[id].state)
         self._prober = Prober(self.id, config, clock, rng, self)
-        self._doubles = DuplicateIdDetector(
+        self._duplicate_ids = DuplicateIdDetector(
             config,
             clock,
             self.agenda,
@@ -121,11 +121,11 @@ class Membership:
         others = [state for state in known if state.id != self.id and is_valid_state(state)]
         first = self._fresh and record.ring == READY
         newcomer = record.ring == JOINING and not (others or cluster)
-        self.belonging = ClusterIdentity(
+        self.cluster_identity = ClusterIdentity(
             self.me, cluster, self.members, self._dialling, self.bell, newcomer, first, missed
         )
         self._comparing = MemberTableSync(
-            config, clock, self.agenda, self.members, self.send, self.belonging
+            config, clock, self.agenda, self.members, self.send, self.cluster_identity
         )
         for state in others:
             self._put(state, news=False, at_once=True)
@@ -175,11 +175,11 @@ class Membership:
         if ids is not self._ring_ids and ids != self._ring_ids:
             self._changes.append(RingChanged(self._ring_ids, ids))
             self._ring_ids = ids
-        if not self.belonging.at_rest():
-            self.belonging.settle(ids)
-            if name := self.belonging.take_new_name():
+        if not self.cluster_identity.at_rest():
+            self.cluster_identity.settle(ids)
+            if name := self.cluster_identity.take_new_name():
                 self._changes += [ClusterNamed(name), OwnRecordChanged(self.me)]
-            if self.belonging.greeting_changed():
+            if self.cluster_identity.greeting_changed():
                 for peer in self._links:
                     self._comparing.greet(peer, self.me)
         if not (self._outputs or self._changes):  # after most inputs
@@ -199,9 +199,9 @@ class Membership:
         """Why a process may not have a link; empty if it may. Asked before `link_up`."""
         self._wake()
         if peer != self.id:
-            return self._doubles.admit(peer, boot)
+            return self._duplicate_ids.admit(peer, boot)
         same = boot == self.me.boot
-        return "it is this node itself" if same else self._doubles.refuse(peer, boot)
+        return "it is this node itself" if same else self._duplicate_ids.refuse(peer, boot)
 
     def link_up(self, peer: str, dialled: str = "") -> None:
         """There is a link with a peer; `dialled` is the address that led to it, if we dialled."""
@@ -223,7 +223,7 @@ class Membership:
         if peer not in self._links:
             return
         del self._links[peer]
-        self.belonging.lost(peer)
+        self.cluster_identity.lost(peer)
         self._comparing.lost(peer)
         self._dialling.lost(peer)
         member = self.members.get(peer)
@@ -247,7 +247,7 @@ class Membership:
         self.heard(peer)
         match message:
             case Join():
-                self.belonging.heard(peer, message)
+                self.cluster_identity.heard(peer, message)
                 if peer in self._links and message.member.id == peer:
                     self._links[peer] = message.member.boot
                 self._merge_states([message.member])
@@ -429,7 +429,7 @@ class Membership:
         """Others have told what they know of this node. A new incarnation refutes errors."""
         if state.boot == self.me.boot:
             self.established = True
-        elif self.established and self._doubles.is_own_id_duplicated(self.me, state):
+        elif self.established and self._duplicate_ids.is_own_id_duplicated(self.me, state):
             self._mark_superseded(state)
             return
         merged = merge(self.me, state)
@@ -526,7 +526,7 @@ class Membership:
     def news(self, receiver: str) -> list[MemberState]:
         """Gossip for a message. A receiver that counts as gone is told that first."""
         most = self.config.gossip_entries
-        news = self._rumours.take(receiver, most, self.members.known)
+        news = self._gossip_queue.take(receiver, most, self.members.known)
         member = self.members.get(receiver)
         if member is not None and member.state.status != ALIVE:
             return [member.state, *news[: most - 1]]
@@ -539,7 +539,7 @@ class Membership:
     # --- news ------------------------------------------------------------------------------------
 
     def _enqueue_gossip(self, id: str) -> None:
-        self._rumours.add(id)
+        self._gossip_queue.add(id)
         if not self._gossiping:
             self._gossiping = True
             self.agenda.add(max(self._gossip_from, self._now()), self._gossip)
@@ -552,7 +552,7 @@ class Membership:
             news = self.news(peer)
             if news:
                 self._outputs.append(Send(peer, Gossip(news)))
-        self._gossiping = bool(self._rumours)
+        self._gossiping = bool(self._gossip_queue)
         if self._gossiping:
             self.agenda.add(self._gossip_from, self._gossip)
 

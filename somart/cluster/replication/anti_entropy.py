@@ -93,8 +93,8 @@ class SyncSession:
     `push`: this node sends entries that the peer lacks; `pull`: it fetches those that it lacks
     itself. A comparison with an `aside` is about segments that this node does not serve yet: it
     takes all entries that come, and what lies aside counts as held and is taken back where the peer
-    has the same. With `strays` it only finds out which entries aside exist nowhere else: those that
-    the peer has may be dropped. One of the `compare` methods begins it.
+    has the same. With `orphans` it only finds out which entries aside exist nowhere else: those
+    that the peer has may be dropped. One of the `compare` methods begins it.
     """
 
     def __init__(
@@ -106,7 +106,7 @@ class SyncSession:
         push: bool,
         pull: bool,
         aside: Quarantine | None,
-        strays: bool,
+        orphans: bool,
     ) -> None:
         self._context = context
         self._aside = aside
@@ -117,7 +117,7 @@ class SyncSession:
         self.peer = peer
         self.push = push
         self.pull = pull
-        self._strays = strays
+        self._orphans = orphans
         self.needs_serving = False
         """The comparison ends in vain if the peer does not serve yet, since it may lack entries
         itself."""
@@ -291,7 +291,7 @@ class SyncSession:
             return
         if message.writes and not self._accept_writes(message.writes, message.seen):
             return
-        if self._aside is not None and not self._strays:
+        if self._aside is not None and not self._orphans:
             self._home.inherit_gc_horizon(message.table, message.collected)
         if not self._reinstate(message):
             self.end(False)
@@ -339,7 +339,7 @@ class SyncSession:
         equal = frozenset(self._segments[: message.through]).difference(message.differing)
         found = list(aside.equal(message.table, equal.__contains__))
         found += aside.take_matching(message.table, theirs)
-        if not self._strays and not self._accept_all(found, message.seen):
+        if not self._orphans and not self._accept_all(found, message.seen):
             return False
         survivors: list[Write] = []
         if self._context.replica.copies(message.table) is not None:

@@ -33,7 +33,7 @@ class SyncResponder:
         causality: Causality,
         aside: Quarantine,
         comparisons: SyncSessions,
-        keeping: RetainedWrites,
+        retained_writes: RetainedWrites,
         fetching: SegmentFetcher,
         collecting: TombstoneCollector,
     ) -> None:
@@ -42,7 +42,7 @@ class SyncResponder:
         self._causality = causality
         self._aside = aside
         self._comparisons = comparisons
-        self._keeping = keeping
+        self._retained_writes = retained_writes
         self._fetching = fetching
         self._collecting = collecting
 
@@ -75,7 +75,7 @@ class SyncResponder:
             self._causality.vector(),
             self._causality.has(),
             settled,
-            self._keeping.released,
+            self._retained_writes.released,
             self._context.fingerprint(),
         )
         self._context.send(peer, answer)
@@ -133,7 +133,7 @@ class SyncResponder:
             lacking,
             seen,
             collected,
-            self._keeping.released,
+            self._retained_writes.released,
             undecided,
         )
 
@@ -145,7 +145,10 @@ class SyncResponder:
             if ok:
                 writes, _ = page(self._context, message.table, message.wanted)
                 done = SyncDone(
-                    message.request, writes, self._causality.vector(), self._keeping.released
+                    message.request,
+                    writes,
+                    self._causality.vector(),
+                    self._retained_writes.released,
                 )
                 self._context.send(peer, done)
                 self._context.wake()

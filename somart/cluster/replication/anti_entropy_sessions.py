@@ -55,13 +55,13 @@ class SyncSessions:
         push: bool,
         pull: bool,
         aside: Quarantine | None = None,
-        strays: bool = False,
+        orphans: bool = False,
     ) -> SyncSession | None:
         """A comparison with a peer, unless there is one under way."""
         if peer in self.open or peer not in self._context.linked:
             return None
         comparison = self.open[peer] = SyncSession(
-            self._context, peer, self, push=push, pull=pull, aside=aside, strays=strays
+            self._context, peer, self, push=push, pull=pull, aside=aside, orphans=orphans
         )
         return comparison
 
@@ -72,7 +72,7 @@ class SyncSessions:
 
     def start_orphan_sync(self, peer: str) -> SyncSession | None:
         """Begins a comparison that finds out which of the entries aside the peer lacks."""
-        return self.begin(peer, False, False, self._aside, strays=True)
+        return self.begin(peer, False, False, self._aside, orphans=True)
 
     def closed(self, peer: str) -> None:
         del self.open[peer]

@@ -60,14 +60,14 @@ class BatchOutbox:
         context: ReplicationContext,
         journal: BatchJournal,
         store: SystemRowCache,
-        handover: SegmentHandoff,
+        handoff: SegmentHandoff,
         on_gap: Callable[[str], None],
     ) -> None:
         """`on_gap` is called with a peer that lacks batches which the journal no longer has."""
         self._context = context
         self._journal = journal
         self._store = store
-        self._handover = handover
+        self._handoff = handoff
         self._on_gap = on_gap
         self.streams: dict[str, PeerStream] = {}
         self._waiting: dict[int, set[str]] = {}
@@ -141,7 +141,7 @@ class BatchOutbox:
             return
         self._journal.drop(number)
         if number > self._shifted:
-            self._handover.acknowledged(batch)
+            self._handoff.acknowledged(batch)
 
     def lag(self, peer: str) -> int:
         """How long the oldest batch has been waiting that a peer has not acknowledged, in ms."""

@@ -47,12 +47,12 @@ class RetainedWrites:
         context: ReplicationContext,
         store: SystemRowCache,
         seen: VersionVector,
-        handover: SegmentHandoff,
+        handoff: SegmentHandoff,
     ) -> None:
         self._context = context
         self._store = store
         self._seen = seen
-        self._handover = handover
+        self._handoff = handoff
         self._on = context.causal and context.sharded
         self._kept: dict[str, deque[_RetainedBatch]] = {}
         self._places: Counter[tuple[str, str]] = Counter()
@@ -68,13 +68,13 @@ class RetainedWrites:
         """Takes a batch of another node that has been applied here."""
         context = self._context
         if not self._on:
-            self._handover.wrote(batch.writes)
+            self._handoff.wrote(batch.writes)
             return
         foreign = [w for w in batch.writes if not context.owns(w.table, segment_of(w.key))]
         if not foreign:
             return
         if batch.ring != context.fingerprint():  # its origin knows others, and waits for those
-            self._handover.wrote(foreign)
+            self._handoff.wrote(foreign)
             return
         kept = _RetainedBatch(batch.number, context.clock.monotonic(), foreign)
         self._kept.setdefault(batch.origin, deque()).append(kept)
@@ -135,7 +135,7 @@ class RetainedWrites:
         before = self._context.clock.monotonic() - MOST_MS
         for kept in self._kept.values():
             while kept and kept[0].at < before:
-                self._handover.wrote(kept[0].writes)
+                self._handoff.wrote(kept[0].writes)
                 self._pop_batch(kept)
         self._persist()
         keys: dict[str, list[str]] = {}
@@ -143,11 +143,11 @@ class RetainedWrites:
             table, key = next(iter(self._done))
             del self._done[table, key]
             segment = segment_of(key)
-            kept_again = (table, key) in self._places or (table, segment) in self._handover.foreign
+            kept_again = (table, key) in self._places or (table, segment) in self._handoff.foreign
             if not kept_again and not self._context.owns(table, segment):
                 keys.setdefault(table, []).append(key)
         for table, found in keys.items():
-            self._handover.drop(table, found)
+            self._handoff.drop(table, found)
 
     def places(self) -> Iterator[tuple[str, int]]:
         """The tables and segments in which keys are kept."""

@@ -100,30 +100,30 @@ class ClusterCore:
         """Membership timers run first, so that the other parts act on the current members."""
         self.journal = journal = BatchJournal(context, store)
         self.seen = seen = VersionVector(store, journal)
-        self.continuity = StaleRestoreGuard(
+        self.restore_guard = StaleRestoreGuard(
             context, store, journal, seen, membership, self._on_origin_changed
         )
         self.inbox = BatchInbox(context, store, seen, self)
         self.causality = causality = Causality(context, store, seen, self.inbox)
         self.aside = aside = Quarantine(engine.replica)
         self.comparisons = comparisons = SyncSessions(context, store, causality, aside, self)
-        self.handover = handover = SegmentHandoff(context, store, comparisons.begin, self)
-        self.outbox = BatchOutbox(context, journal, store, handover, self._on_journal_gap)
-        self.keeping = keeping = RetainedWrites(context, store, seen, handover)
+        self.handoff = handoff = SegmentHandoff(context, store, comparisons.begin, self)
+        self.outbox = BatchOutbox(context, journal, store, handoff, self._on_journal_gap)
+        self.retained_writes = retained_writes = RetainedWrites(context, store, seen, handoff)
         self.fetching = SegmentFetcher(
-            context, comparisons.fetch, seen, self.inbox, causality, keeping, self
+            context, comparisons.fetch, seen, self.inbox, causality, retained_writes, self
         )
         self.collecting = TombstoneCollector(
-            context, journal, self.fetching, handover, keeping, store
+            context, journal, self.fetching, handoff, retained_writes, store
         )
-        self.strays = OrphanSegments(
+        self.orphans = OrphanSegments(
             context, aside, comparisons.start_orphan_sync, comparisons.take, self.collecting.latest
         )
         self.answers = SyncResponder(
-            context, causality, aside, comparisons, keeping, self.fetching, self.collecting
+            context, causality, aside, comparisons, retained_writes, self.fetching, self.collecting
         )
-        self.reads = ReadCoordinator(context, causality, self.fetching, handover)
-        self.pasts = HistorySync(context)
+        self.reads = ReadCoordinator(context, causality, self.fetching, handoff)
+        self.history_sync = HistorySync(context)
         self.schedules = TimerOwnership(self.me, membership.lowest_live)
         self._host = host
         self.last_sync: dict[str, int] = {}
@@ -138,7 +138,7 @@ class ClusterCore:
         self.beginning = StartupGate(
             context,
             membership,
-            self.continuity,
+            self.restore_guard,
             engine.ids,
             self.store,
             self._known,
@@ -146,16 +146,16 @@ class ClusterCore:
         )
         self._anew = "was taken out of the ring"
         """Why it joins anew, if it does."""
-        engine.ids.attach(context, self.continuity)
+        engine.ids.attach(context, self.restore_guard)
         engine.attach(self)
 
     def start(self) -> None:
         """The engine is open. Nothing is sent before."""
         if self.beginning.founds:
             self.ids.found()
-        elif self._known and self.continuity.others():
+        elif self._known and self.restore_guard.others():
             self.ids.doubt()
-            self.continuity.begin(self.config.probe_timeout_ms)
+            self.restore_guard.begin(self.config.probe_timeout_ms)
         me = self.membership.me
         interrupted = me.ring != READY and self._joined == me.joined
         if me.ring == READY:
@@ -176,7 +176,7 @@ class ClusterCore:
         self.context.linked[peer] = True
         self.membership.link_up(peer, dialled)
         self._apply_membership()
-        self.continuity.ask(peer)
+        self.restore_guard.ask(peer)
         self.outbox.connected(peer)
         for message in self.schedules.announcements():
             self.context.send(peer, message)
@@ -196,7 +196,7 @@ class ClusterCore:
         self.context.linked.pop(peer, None)
         self.membership.link_down(peer)
         self.outbox.disconnected(peer)
-        self.handover.lost(peer)
+        self.handoff.lost(peer)
         comparison = self.comparisons.open.get(peer)
         if comparison is not None:
             comparison.end(False)
@@ -218,12 +218,12 @@ class ClusterCore:
             case Batch():
                 self.inbox.receive_batch(peer, message)
             case Received():
-                self.judge(self.continuity.told(peer, message))
+                self.judge(self.restore_guard.told(peer, message))
                 self.outbox.received(peer, message)
             case Everywhere():
-                self.keeping.everywhere(message)
+                self.retained_writes.everywhere(message)
             case Stream():
-                self.judge(self.continuity.offered(peer, message))
+                self.judge(self.restore_guard.offered(peer, message))
                 self.inbox.offer(peer, message)
             case SyncRequest():
                 self.collecting.heard(peer, message.settled)
@@ -240,7 +240,7 @@ class ClusterCore:
                 self.reads.asked(peer, message)
             case Values():
                 self.reads.handle_scan_request(peer, message)
-            case GetReply() if self.pasts.answered(message):
+            case GetReply() if self.history_sync.answered(message):
                 pass
             case GetReply() | ValuesReply():
                 self.reads.answered(peer, message)
@@ -345,8 +345,8 @@ class ClusterCore:
             self._check_rejoined()
             self.fetching.ring_changed()
             self.outbox.ring_changed()
-            self.handover.ring_changed(self.fetching.sharded())
-            self.keeping.ring_changed()
+            self.handoff.ring_changed(self.fetching.sharded())
+            self.retained_writes.ring_changed()
             self.collecting.ring_changed()
         self.standing.look(*membership.count_reachable(), context.others(), context.consistency)
         self.fetching.step()
@@ -374,7 +374,7 @@ class ClusterCore:
         is ready to give it anything, what it has is the best there is."""
         if not evidence:
             return
-        self.continuity.abandon_origin()  # whoever waits for more of its batches waits in vain
+        self.restore_guard.abandon_origin()  # whoever waits for more of its batches waits in vain
         older = f"cluster: the data of this node are an older copy: {evidence}"
         if self.membership.me.ring == JOINING:
             return
@@ -396,7 +396,7 @@ class ClusterCore:
     def _put_aside(self) -> None:
         sent = {(w.table, w.key) for batch in self.journal.batches.values() for w in batch.writes}
         self.aside.seen = self.causality.vector()
-        self.keeping.before_drop_any()
+        self.retained_writes.before_drop_any()
         kept = self.aside.fill(lambda w: (w.table, w.key) in sent or self.journal.lacks(w))
         if kept:
             self.causality.shows(self.aside.seen)
@@ -414,7 +414,7 @@ class ClusterCore:
         keep = len(self.context.ring.ids) > 1 or self.membership.me.ring == JOINING
         rows = self.journal.append(writes, self.causality.depends(), keep)
         number = self.journal.last
-        self.handover.wrote(writes)
+        self.handoff.wrote(writes)
 
         def stored(ok: bool) -> None:
             if ok:
@@ -477,13 +477,13 @@ class ClusterCore:
     def _catch_up_step(self) -> None:
         self.journal.purge_dropped()
         for peer in self.context.linked:
-            self.continuity.ask(peer)
+            self.restore_guard.ask(peer)
         if not self.fetching.complete:
             self.fetching.step()
             return
-        self.strays.step()
-        self.pasts.step()
-        self.keeping.step()
+        self.orphans.step()
+        self.history_sync.step()
+        self.retained_writes.step()
         if self.context.causal:
             self.causality.finish()
             self._maybe_mark_ready(0)
@@ -499,8 +499,8 @@ class ClusterCore:
 
     def fetched(self, seen: Vector) -> None:
         """All that was missing has come."""
-        self.strays.begin()
-        self.keeping.mark_unreceived(seen)
+        self.orphans.begin()
+        self.retained_writes.mark_unreceived(seen)
         ticket = self.causality.claim(seen) if self.context.causal else 0
         self._maybe_mark_ready(ticket)
         for origin in self.inbox.current.values():
@@ -526,17 +526,17 @@ class ClusterCore:
 
     def applied(self, batch: Batch) -> None:
         """A batch of another node is here."""
-        self.keeping.keep(batch)
+        self.retained_writes.keep(batch)
         self.causality.on_vector_advanced()
 
     def lacks(self, peer: str, entities: list[tuple[str, str]]) -> None:
-        self.pasts.lacks(peer, entities)
+        self.history_sync.lacks(peer, entities)
 
     def merging(self, writes: list[Write]) -> None:
         self.collecting.took(writes)
 
     def merged(self, writes: list[Write]) -> None:
-        self.handover.wrote(writes)
+        self.handoff.wrote(writes)
 
     def lost(self) -> None:
         self.fetching.refetch_all()
@@ -545,10 +545,10 @@ class ClusterCore:
         self.collecting.inherit_gc_horizon(table, collected)
 
     def before_drop_own(self, number: int) -> None:
-        self.keeping.before_drop_own(number)
+        self.retained_writes.before_drop_own(number)
 
     def before_drop_any(self) -> None:
-        self.keeping.before_drop_any()
+        self.retained_writes.before_drop_any()
 
     # --- what clients have seen ------------------------------------------------------------------
 

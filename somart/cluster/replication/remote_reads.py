@@ -31,12 +31,12 @@ class ReadCoordinator:
         context: ReplicationContext,
         causality: Causality,
         fetching: SegmentFetcher,
-        handover: SegmentHandoff,
+        handoff: SegmentHandoff,
     ) -> None:
         self.context = context
         self.causality = causality
         self._fetching = fetching
-        self.handover = handover
+        self.handoff = handoff
         self.open: dict[int, KeyRead | SegmentScan] = {}
         self._view: tuple[object, ...] = ()
         self._viewed: frozenset[int] = frozenset()

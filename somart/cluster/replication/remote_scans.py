@@ -119,7 +119,7 @@ class TableScan:
         self.seen: VectorWire = {}
         self._answer = answer
         self._copies = self.context.replica.copies(table)
-        own = any(held == table for held, _ in reads.handover.foreign)
+        own = any(held == table for held, _ in reads.handoff.foreign)
         self._counting = what == LEN
         # What lies here for others may be news to them: then numbers alone do not do.
         self.what = KEYS if self._counting and (own or self._copies is None) else what
@@ -304,7 +304,7 @@ class TableScan:
         replica, table = self.context.replica, self.table
         if self.what == LEN:
             return
-        segments = [segment for held, segment in self.reads.handover.foreign if held == table]
+        segments = [segment for held, segment in self.reads.handoff.foreign if held == table]
         if self._copies is None and not self.reads.serves(table, 0):
             segments = replica.segments(table)
         for segment in segments:

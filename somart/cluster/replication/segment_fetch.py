@@ -44,7 +44,7 @@ class SegmentFetcher:
         seen: VersionVector,
         inbox: BatchInbox,
         causality: Causality,
-        keeping: RetainedWrites,
+        retained_writes: RetainedWrites,
         listener: FetchListener,
     ) -> None:
         self._context = context
@@ -52,7 +52,7 @@ class SegmentFetcher:
         self._seen = seen
         self._inbox = inbox
         self._causality = causality
-        self._keeping = keeping
+        self._retained_writes = retained_writes
         self._listener = listener
         self.whole = False
         self.parts: dict[str, dict[int, list[str]]] = {}
@@ -153,7 +153,7 @@ class SegmentFetcher:
             for table, missing in lacking.items()
             if missing
         }
-        mine = PeerCoverage(self._seen.vector(), self._keeping.released)
+        mine = PeerCoverage(self._seen.vector(), self._retained_writes.released)
         self._evidence = CausalCoverage(mine, self._held)
         self._causality.begin(lacking)
 

@@ -26,7 +26,7 @@ class StartupGate:
         self,
         context: ReplicationContext,
         membership: Membership,
-        continuity: StaleRestoreGuard,
+        restore_guard: StaleRestoreGuard,
         ids: IdAllocator,
         store: SystemRowCache,
         known: bool,
@@ -39,7 +39,7 @@ class StartupGate:
         """Whether this life of the node founds a cluster."""
         self._context = context
         self._membership = membership
-        self._continuity = continuity
+        self._restore_guard = restore_guard
         self._ids = ids
         self._alone = False
         self._early: list[tuple[str, IdRequest]] = []
@@ -86,8 +86,8 @@ class StartupGate:
         """Why the node should get no requests yet; empty if it has nothing to wait for."""
         if self.founding:
             return "founding a cluster, unless members of an earlier one dial this node"
-        continuity = self._continuity
-        if continuity.asking or (continuity.retryable and self._ids.is_awaiting_block):
+        restore_guard = self._restore_guard
+        if restore_guard.asking or (restore_guard.retryable and self._ids.is_awaiting_block):
             return "asking the other members what they know of this node"
         return ""
 

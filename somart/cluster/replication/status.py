@@ -126,7 +126,7 @@ def _count_unowned(core: ClusterCore) -> dict[str, int]:
     from some."""
     replica = core.context.replica
     keys = weighed = size = 0
-    places = {*core.handover.foreign, *core.keeping.places()}
+    places = {*core.handoff.foreign, *core.retained_writes.places()}
     for table, segment in places:
         keys += replica.size(table, segment)
         if weighed < WEIGHED:

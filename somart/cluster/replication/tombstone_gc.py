@@ -35,16 +35,16 @@ class TombstoneCollector:
         context: ReplicationContext,
         journal: BatchJournal,
         fetching: SegmentFetcher,
-        handover: SegmentHandoff,
-        keeping: RetainedWrites,
+        handoff: SegmentHandoff,
+        retained_writes: RetainedWrites,
         store: SystemRowCache,
     ) -> None:
         self._context = context
         self._store = store
         self._journal = journal
         self._fetching = fetching
-        self._handover = handover
-        self._keeping = keeping
+        self._handoff = handoff
+        self._retained_writes = retained_writes
         self._settled: dict[str, HlcTimestamp] = {}
         """By member the stamp that it has settled; the member that was heard from longest ago comes
         first."""
@@ -60,11 +60,11 @@ class TombstoneCollector:
     def settled(self) -> HlcTimestamp:
         """All own writes before this stamp are durable on all owners."""
         context = self._context
-        if self._handover.foreign or not self._fetching.complete:
+        if self._handoff.foreign or not self._fetching.complete:
             return BEGINNING
         first = next(iter(self._journal.batches.values()), None)
         own = context.replica.now() if first is None else earliest_timestamp(first)
-        kept = self._keeping.earliest_timestamp()
+        kept = self._retained_writes.earliest_timestamp()
         return own if kept is None else min(own, kept)
 
     def tell(self) -> Settled:

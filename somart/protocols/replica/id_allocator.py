@@ -70,7 +70,7 @@ class IdAllocator:
         self._outputs: list[Output] = []
         self._informed: set[tuple[str, str]] = set()
         """Pairs of a counter and a member that has been told the counter's ceiling in this life."""
-        self._enquiry: IdRecoveryPoll | None = None
+        self._id_recovery: IdRecoveryPoll | None = None
         """The keeper's questions after a start; until they are answered it hands out no ids."""
 
     # --- opening ---------------------------------------------------------------------------------
@@ -117,7 +117,7 @@ class IdAllocator:
             counter.blocks.clear()
             counter.reserve = self._random_region_start()
         if self._founder:
-            self._enquiry = IdRecoveryPoll(self._counters, lost=False)
+            self._id_recovery = IdRecoveryPoll(self._counters, lost=False)
 
     def _random_region_start(self) -> int:
         """A random place in the lower half of the region, in case another life or node has the same
@@ -147,7 +147,7 @@ class IdAllocator:
         self._founder = False
         self._region = None
         self._keeper = ""
-        self._enquiry = None
+        self._id_recovery = None
         rows: dict[tuple[str, str], str | None] = {
             (TABLE, name): None for name in ("founder", "region", "keeper")
         }
@@ -212,7 +212,7 @@ class IdAllocator:
 
     def _is_allocator(self, counter: IdCounter) -> bool:
         """Whether ids of a frontier are handed out here."""
-        return counter.frontier > 0 and self._enquiry is None
+        return counter.frontier > 0 and self._id_recovery is None
 
     def _last_usable_id(self, counter: IdCounter) -> int:
         """The last id of the frontier that this node may use itself: the ceiling, once anybody has
@@ -369,27 +369,27 @@ class IdAllocator:
         counter = self._counters[question.counter]
         own = counter.told if (question.counter, peer) in self._informed else counter.known()
         self._informed.add((question.counter, peer))
-        if self._enquiry is None and passed <= own:
+        if self._id_recovery is None and passed <= own:
             counter.ceiling = max(counter.ceiling, question.ceiling)
             return
-        if self._enquiry is None:  # this node has forgotten how far it was
-            self._enquiry = IdRecoveryPoll(self._counters, lost=False)
-        self._enquiry.heard(question.counter, peer, passed)
+        if self._id_recovery is None:  # this node has forgotten how far it was
+            self._id_recovery = IdRecoveryPoll(self._counters, lost=False)
+        self._id_recovery.heard(question.counter, peer, passed)
         self._poll_members()
 
     def _poll_members(self) -> None:
         """Asks members that have not answered yet, and goes on when enough have."""
-        if self._enquiry is not None:
-            for name in self._enquiry.open:
-                self._announce_ceiling(name, 0, self._enquiry.missing(name, self._peers))
-            self._finish_poll(self._enquiry)
+        if self._id_recovery is not None:
+            for name in self._id_recovery.open:
+                self._announce_ceiling(name, 0, self._id_recovery.missing(name, self._peers))
+            self._finish_poll(self._id_recovery)
 
-    def _finish_poll(self, enquiry: IdRecoveryPoll) -> None:
+    def _finish_poll(self, id_recovery: IdRecoveryPoll) -> None:
         others, retryable = frozenset(self._witnesses.others()), self._witnesses.retryable
         rows: dict[tuple[str, str], str | None] = {}
-        for name in enquiry.open:
-            passed = enquiry.highest_known_id(name, others, retryable)
-            if passed is not None and not (enquiry.lost and passed == UNKNOWING):
+        for name in id_recovery.open:
+            passed = id_recovery.highest_known_id(name, others, retryable)
+            if passed is not None and not (id_recovery.lost and passed == UNKNOWING):
                 counter = self._counters[name]
                 counter.told = max(counter.known(), passed)
                 counter.frontier = counter.told + 1
@@ -397,8 +397,8 @@ class IdAllocator:
         if rows:
             self._founder = True
             self._record({**rows, (TABLE, "founder"): "1"})
-        if not enquiry.open:
-            self._enquiry = None
+        if not id_recovery.open:
+            self._id_recovery = None
             self.tick()
 
     def _store_ceiling(self, name: str, passed: int, then: Callable[[], None]) -> None:
@@ -425,7 +425,7 @@ class IdAllocator:
             counter.frontier = 0
             rows[TABLE, f"frontier/{name}"] = None
             rows[TABLE, f"passed/{name}"] = str(counter.passed)
-        self._founder, self._enquiry = False, None
+        self._founder, self._id_recovery = False, None
         self._record(rows)
 
     def transfer_leadership(self, live: Iterable[str]) -> None:
@@ -523,7 +523,7 @@ class IdAllocator:
         self._ledger.on_durable(self._ledger.record(rows), told)
 
     def _reply(self, peer: str, message: IdRequest, span: Span, passed: int = 0) -> None:
-        here = self._founder and self._enquiry is None
+        here = self._founder and self._id_recovery is None
         keeper = self._node.me if self._founder else self._keeper
         block = IdBlock(message.request, message.counter, *span, keeper, here, passed)
         self._send(peer, block)
@@ -535,7 +535,7 @@ class IdAllocator:
         question = self._questions.pop(message.request, None)
         if question is None or question.counter != message.counter or question.peer != peer:
             return  # a repetition: its ids have been taken
-        if message.keeper_here and (self._enquiry or (self._founder and peer < self._node.me)):
+        if message.keeper_here and (self._id_recovery or (self._founder and peer < self._node.me)):
             self._step_down()  # this one had handed its frontiers over, and has forgotten it
         self._record_allocator(peer if message.keeper_here else message.keeper)
         span = (message.first, message.last)
@@ -554,12 +554,12 @@ class IdAllocator:
         if not keeper or keeper == self._keeper:
             return
         if keeper == self._node.me:
-            if not self._founder and self._enquiry is None:  # it has lost what it kept
-                self._enquiry = IdRecoveryPoll(self._counters, lost=True)
+            if not self._founder and self._id_recovery is None:  # it has lost what it kept
+                self._id_recovery = IdRecoveryPoll(self._counters, lost=True)
                 self._poll_members()
             return
-        if self._enquiry is not None and self._enquiry.lost:
-            self._enquiry = None  # what it kept has gone on to another one
+        if self._id_recovery is not None and self._id_recovery.lost:
+            self._id_recovery = None  # what it kept has gone on to another one
         self._keeper = keeper
         self._ledger.record({(TABLE, "keeper"): keeper})
 
@@ -603,7 +603,7 @@ class IdAllocator:
     @property
     def is_awaiting_block(self) -> bool:
         """Whether ids from the keeper are about to come."""
-        if self._enquiry is not None and not self._enquiry.lost:
+        if self._id_recovery is not None and not self._id_recovery.lost:
             return True
         return any(not c.frontier and not c.blocks for c in self._counters.values())
 
