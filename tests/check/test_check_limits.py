@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-import time
+import cProfile
+import pstats
 from pathlib import Path
 
 from somac.check import check
@@ -11,7 +12,8 @@ from somac.frontend.load import load, load_text
 from somac.manifest import Manifest
 
 ROOT = Path(__file__).resolve().parents[2]
-BUDGET_SECONDS = 0.015
+BUDGET_CALLS = 55_000
+"""About 15 ms. Calls are counted because a time would depend on the machine and its load."""
 
 
 def test_a_file_that_cannot_be_read(tmp_path: Path) -> None:
@@ -27,9 +29,6 @@ def test_checking_the_pricing_example_is_fast() -> None:
     program = load(ROOT / "examples" / "pricing" / "app.cell").program
     assert program is not None
     check(program, Manifest())  # once, for the caches of the process
-    spent = []
-    for _ in range(5):
-        started = time.process_time()
+    with cProfile.Profile() as profile:
         check(program, Manifest())
-        spent.append(time.process_time() - started)
-    assert min(spent) <= BUDGET_SECONDS
+    assert pstats.Stats(profile).total_calls <= BUDGET_CALLS
