@@ -81,6 +81,7 @@ def test_unauthenticated_clients_get_401_and_are_told_how(shop: Served) -> None:
     assert shop.ask("POST", "/order", "no { json").status == 401, "who calls comes first"
 
 
+@pytest.mark.slow
 def test_a_login_makes_a_session_that_scripts_cannot_read(shop: Served) -> None:
     assert login(shop, "coffee").status == 401
     answer = login(shop)
@@ -93,6 +94,7 @@ def test_a_login_makes_a_session_that_scripts_cannot_read(shop: Served) -> None:
     assert shop.ask("GET", "/who", headers=session).json == {"user": "ann", "roles": ["customer"]}
 
 
+@pytest.mark.slow
 def test_others_are_answered_while_a_password_is_checked(shop: Served) -> None:
     answered: list[str] = []
 
@@ -111,6 +113,7 @@ def test_others_are_answered_while_a_password_is_checked(shop: Served) -> None:
     assert answered == ["/promote/eve", "/login"]
 
 
+@pytest.mark.slow
 def test_a_tampered_cookie_is_unauthenticated(shop: Served) -> None:
     name, _, token = cookie_of(login(shop))["Cookie"].partition("=")
     body, _, mark = token.partition(".")
@@ -119,11 +122,13 @@ def test_a_tampered_cookie_is_unauthenticated(shop: Served) -> None:
         assert shop.ask("GET", "/mine", headers={"Cookie": f"{name}={forged}"}).status == 401
 
 
+@pytest.mark.slow
 def test_logging_out_takes_the_cookie_away(shop: Served) -> None:
     answer = shop.ask("POST", "/logout", headers=cookie_of(login(shop)))
     assert answer.headers["set-cookie"].startswith("app_session=; Path=/; Max-Age=0;")
 
 
+@pytest.mark.slow
 def test_behind_https_the_cookie_is_secure(shop: Served) -> None:
     https = {"X-Forwarded-Proto": "https"}
     body = '{"name": "ann", "password": "tea"}'
@@ -137,6 +142,7 @@ def test_behind_https_the_cookie_is_secure(shop: Served) -> None:
     )
 
 
+@pytest.mark.slow
 def test_a_role_is_asked_for_and_403_names_it(shop: Served) -> None:
     customer = cookie_of(login(shop))
     answer = shop.ask("POST", "/refund/pen", headers=customer)
@@ -173,6 +179,7 @@ def test_unguarded_handlers_need_no_authentication(shop: Served) -> None:
     assert shop.app.call("Shop", "refund", ["pen"]) is False
 
 
+@pytest.mark.slow
 def test_cross_origin_pages_cannot_use_a_session(shop: Served) -> None:
     session = cookie_of(login(shop))
 

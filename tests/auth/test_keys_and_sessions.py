@@ -130,6 +130,7 @@ def test_a_key_file_that_breaks_is_logged_once(tmp_path):
     assert f"{file}, line 1" in log[0]
 
 
+@pytest.mark.slow
 def test_a_password_matches_in_either_unicode_form():
     composed, decomposed = "caf\u00e9", "cafe\u0301"
 
@@ -162,6 +163,7 @@ def test_nodes_know_each_others_sessions(tmp_path: Path) -> None:
     assert not (tmp_path / "three").exists()
 
 
+@pytest.mark.slow
 def test_old_hashes_count_when_the_costs_rise() -> None:
     salt = os.urandom(16)
     kept = make_password_hash("tea", salt)

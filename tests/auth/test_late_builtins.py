@@ -59,6 +59,7 @@ def test_every_late_builtin_leaves_its_name_to_programs(name: str) -> None:
     assert result(f'cell A {{ on run() {{ "{page}" }} }}') == page
 
 
+@pytest.mark.slow
 def test_passwords_from_the_inside() -> None:
     text = """
     cell A {

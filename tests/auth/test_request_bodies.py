@@ -132,6 +132,7 @@ def test_an_error_names_a_bounded_number_of_unknown_fields(served):
     assert (len(answer.json["fields"]), len(answer.body) < 10_000) == (20, True)
 
 
+@pytest.mark.slow
 @given(st.lists(st.sampled_from([*"%=a4 _é\r\n\t", "%41", "%3D", "%c3%a9", "%0A"]), max_size=12))
 def test_percent_decoding_agrees_with_the_standard_library(pieces):
     text = "".join(pieces)

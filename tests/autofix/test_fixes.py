@@ -125,6 +125,7 @@ NAMES = st.sampled_from(["persistent", "ephemeral", "consistent", "eventual", "l
 PROPERTIES = st.lists(NAMES | st.sampled_from(["versioned", "capacity(3)"]), min_size=1, max_size=6)
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(PROPERTIES, st.sampled_from([", ", " ", ",\n  // why\n  "]), st.lists(NAMES, max_size=4))
 def test_every_list_of_properties_ends_without_contradiction(
@@ -153,6 +154,7 @@ def wrong(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return path
 
 
+@pytest.mark.slow
 def test_the_command_says_what_it_did_and_checks_again(
     wrong: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

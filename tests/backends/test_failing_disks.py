@@ -201,6 +201,7 @@ def test_tables_that_a_full_disk_had_no_space_for_come_later(
         assert app.call("Book", "all") == {"x": 1}
 
 
+@pytest.mark.slow
 def test_a_deletion_finds_space_in_the_log(tmp_path: Path, disk: FailingDisk) -> None:
     """Files that must not grow any more, while what they have may be written again."""
     for value in ("x", "y"):  # the first time the database grows, the second time only the log

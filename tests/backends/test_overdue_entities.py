@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from engine_hosts import Calls, Host, run
 
 from somart import App, ProgramSpec
@@ -21,6 +22,7 @@ def wait(calls: Calls, milliseconds: int) -> None:
         app.engine.clock = lambda before=app.engine.clock: before() + milliseconds
 
 
+@pytest.mark.slow
 def test_manually_moved_entities_do_not_hide_late_ones(host: Host, spec: ProgramSpec) -> None:
     async def test(calls: Calls) -> None:
         await calls("pay_all", [*QUICK, *HELPED, "z"])

@@ -66,6 +66,7 @@ def test_there_are_enough_invalid_programs() -> None:
     assert len(PROGRAMS) >= 60
 
 
+@pytest.mark.slow
 def test_every_code_is_covered() -> None:
     found = {d.code for program in PROGRAMS for d in diagnose(program)}
     assert CATALOGUE.keys() - found - NOT_IN_A_TEXT == set()

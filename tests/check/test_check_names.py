@@ -121,6 +121,7 @@ def test_builtins_are_known(name: str) -> None:
     assert [c for c in body(f"{name}({args})") if c[0] == "E"] == []
 
 
+@pytest.mark.slow
 @given(st.text("abcdefgh(){}[]\"'.|>=+-*/<!?:, \n0123456789ifletmachornw_", max_size=60))
 @settings(max_examples=60, deadline=None)
 def test_checking_never_raises(text: str) -> None:

@@ -31,6 +31,7 @@ def test_exclusion_is_symmetric_and_not_of_itself() -> None:
         assert not TABLE.excludes(a, a)
 
 
+@pytest.mark.slow
 @given(st.lists(st.sampled_from(NAMES), max_size=4, unique=True))
 @settings(max_examples=60, deadline=None)
 def test_a_set_has_a_contradiction_error_for_each_excluded_pair(names: list[str]) -> None:

@@ -48,6 +48,7 @@ def _told(case: Case) -> str:
     return "".join(lines)
 
 
+@pytest.mark.slow
 def test_several_foreign_constructs_in_one_file() -> None:
     text = """class Shop:
     def price(self, item, count=1):
@@ -62,6 +63,7 @@ def test_several_foreign_constructs_in_one_file() -> None:
     assert load_text(repair_syntax(text).text).program is not None
 
 
+@pytest.mark.slow
 def test_no_text_is_too_broken_for_a_message() -> None:
     rng = random.Random(7)
     words = [word for case in CASES for word in case.written.split()]

@@ -40,6 +40,7 @@ def damaged(rng: random.Random) -> str:
     return "\n".join(lines)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_any_input_terminates_with_diagnostics(seed: int) -> None:
     rng = random.Random(seed)

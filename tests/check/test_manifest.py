@@ -113,6 +113,7 @@ def test_the_location_of_a_wrong_value() -> None:
     assert (found.span.line, found.span.column) == (5, 1)
 
 
+@pytest.mark.slow
 @given(st.text(max_size=60))
 @settings(max_examples=60, deadline=None)
 def test_no_text_makes_it_raise(text: str) -> None:

@@ -36,6 +36,7 @@ def slips(draw):
     return name, slipped
 
 
+@pytest.mark.slow
 @given(slips())
 @settings(max_examples=200, deadline=None)
 def test_one_typo_is_a_misspelling(slip):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -26,6 +27,7 @@ def by_recursion(node: n.Node) -> list[n.Node]:
     return [node, *(below for child in children(node) for below in by_recursion(child))]
 
 
+@pytest.mark.slow
 @given(TREES)
 @settings(max_examples=60, deadline=None)
 def test_a_walk_is_the_recursion_over_children(tree: n.Node) -> None:

@@ -123,6 +123,7 @@ def test_a_program_from_a_pipe_is_not_cached() -> None:
     assert not cached_programs()
 
 
+@pytest.mark.slow
 def test_a_node_alone_starts_again_without_the_compiler_and_the_cluster() -> None:
     served()
     command = [sys.executable, "-c", STARTING]

@@ -204,6 +204,7 @@ def test_the_package_is_built_and_what_cannot_be_built_is_told(tmp_path: Path) -
         built(wrong)
 
 
+@pytest.mark.slow
 def test_a_failure_without_a_trace_emits_no_test_and_reports_it(soma, cell) -> None:
     path = cell(QUEUE)
     cell(f'{PACKAGE}ctl = {{ back = "EF(done & EF new)" }}\n', "soma.toml")

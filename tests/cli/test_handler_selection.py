@@ -103,6 +103,7 @@ def test_a_handler_that_may_write_is_never_guessed(run, words, message) -> None:
     assert run.files() == ["app.cell"]
 
 
+@pytest.mark.slow
 def test_the_named_handler_is_called(run) -> None:
     run.write(SHOP)
     assert run("add", "K1") == (0, "null\n", [])
@@ -170,6 +171,7 @@ def test_all_cells_are_listed(run) -> None:
 # --- programs with an interior -------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_named_handler_of_a_program_with_an_interior_is_called(run) -> None:
     run.write(INTERIOR)
     assert run("visit", "7") == (0, "7\n", [])
@@ -198,6 +200,7 @@ def test_a_typo_in_a_program_with_an_interior(run) -> None:
     assert run.files() == ["app.cell"]
 
 
+@pytest.mark.slow
 def test_calls_inside_are_recorded_and_replayed(run, capsys: pytest.CaptureFixture[str]) -> None:
     run.write(INTERIOR)
     assert run("sell", "tea", "2", "--record")[0] == 0

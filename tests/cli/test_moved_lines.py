@@ -40,6 +40,7 @@ expressions = st.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(st.lists(expressions, min_size=1, max_size=6))
 def test_each_statement_finds_its_line_again(values: list[str]) -> None:

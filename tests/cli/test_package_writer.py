@@ -129,6 +129,7 @@ def test_names_of_projects() -> None:
     assert project_name("…") == "app"
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(st.text(max_size=40), st.text(max_size=40), st.text(max_size=40))
 def test_strings_cannot_escape_their_quoting(description: str, version: str, source: str) -> None:

@@ -64,6 +64,7 @@ def test_a_record_has_all_that_a_replay_needs(
     assert [item["fn"] for item in taken] == ["random", "random", "now", "now_ms", "today"]
 
 
+@pytest.mark.slow
 def test_a_replay_has_the_same_results(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
     record("roll", "ann")
     record("roll", "bob")
@@ -84,6 +85,7 @@ def test_a_call_that_fails_is_not_recorded(project: Path) -> None:
     assert not (project / "app.somalog").exists()
 
 
+@pytest.mark.slow
 def test_another_result_is_a_divergence(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
     record("fast", "1")
     record("roll", "ann")
@@ -113,6 +115,7 @@ def test_a_divergence_names_what_came_from_outside(
     assert out.endswith("replayed 1 entries: 0 ok, 1 diverged\n")
 
 
+@pytest.mark.slow
 def test_at_stops_at_a_time(project: Path, capsys: pytest.CaptureFixture[str]) -> None:
     record("fast", "1")
     record("fast", "2")

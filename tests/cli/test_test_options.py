@@ -75,6 +75,7 @@ def test_results_for_a_ci_system(path: str, tmp_path: Path) -> None:
     assert root[1][0].attrib["name"] == 'assert "\ufffd<&>" == ""'
 
 
+@pytest.mark.slow
 def test_watching_is_retried_after_a_change(path: str, tmp_path: Path) -> None:
     process = subprocess.Popen(
         [sys.executable, "-m", "somac", "test", path, "--watch", "--filter", "Numbers"],

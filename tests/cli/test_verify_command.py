@@ -16,6 +16,7 @@ CLEAN = MACHINE.replace("a -> b", "a -> b { guard { true } }")
 PACKAGE = '[package]\nname = "app"\n'
 
 
+@pytest.mark.slow
 def test_stdout_has_the_report_and_stderr_the_rest(soma, cell) -> None:
     done = soma("verify", cell(MACHINE))
     assert done.out.startswith(
@@ -26,6 +27,7 @@ def test_stdout_has_the_report_and_stderr_the_rest(soma, cell) -> None:
     assert done.code == 0
 
 
+@pytest.mark.slow
 def test_a_failed_property_is_exit_code_1(soma, cell) -> None:
     path = cell(MACHINE)
     cell(f'{PACKAGE}[verify]\nnever = ["b"]\n', "soma.toml")
@@ -53,6 +55,7 @@ def test_strict_rejects_warnings(soma, cell) -> None:
     assert soma("verify", path).code == 0
 
 
+@pytest.mark.slow
 def test_json_is_all_of_stdout(soma, cell) -> None:
     done = soma("verify", cell(MACHINE), "--json")
     assert json.loads(done.out)["passed"] is True
@@ -84,6 +87,7 @@ def test_a_manifest_with_an_error_is_an_error_with_its_location(
     assert (done.out, done.code) == ("", 1)
 
 
+@pytest.mark.slow
 def test_a_formula_is_shown_with_a_caret(soma, cell) -> None:
     path = cell(MACHINE)
     cell(f'{PACKAGE}[verify]\nctl = {{ x = "AG(a $ b)" }}\n', "soma.toml")
@@ -96,6 +100,7 @@ def test_a_formula_is_shown_with_a_caret(soma, cell) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_several_files_are_one_report(soma, cell) -> None:
     first, second = cell(MACHINE), cell(MACHINE.replace("state m", "state n"), "b.cell")
     done = soma("verify", first, second)
@@ -104,6 +109,7 @@ def test_several_files_are_one_report(soma, cell) -> None:
     assert "note: verification is per-cell" in done.err
 
 
+@pytest.mark.slow
 def test_a_program_that_cannot_be_read(soma, cell) -> None:
     assert soma("verify", "missing.cell").code == 1
     done = soma("verify", cell("cell A {"))

@@ -143,6 +143,7 @@ def test_restore_reproduces_the_data(
         assert app.call("Shelf", "put", ["new", 1]) > len(entries)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("before", [0, 2])
 def test_ids_never_repeat_after_a_restore(tmp_path: Path, before: int) -> None:
     """Not those issued after the backup, and not those of an earlier restore of the same file."""
@@ -255,6 +256,7 @@ backup.restore(Path(sys.argv[1]), Path(sys.argv[2]))
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("exists", [True, False])
 def test_a_restore_that_was_killed_reports_it_and_begins_again(
     written: Path, tmp_path: Path, exists: bool

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
 from conftest import MakeCluster
 from processes import until
 
 
+@pytest.mark.slow
 def test_a_majority_continues_and_a_minority_says_that_it_is_partitioned(
     cluster: MakeCluster, tmp_path: Path
 ) -> None:

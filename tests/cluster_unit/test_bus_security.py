@@ -296,6 +296,7 @@ def test_renewed_certificates_count_without_a_restart(tmp_path: Path) -> None:
     run(test)
 
 
+@pytest.mark.slow
 def test_a_secret_and_an_authority_are_replaced_while_all_nodes_run(tmp_path: Path) -> None:
     """As docs/guides/cluster-security.md has it: three rounds, each on one node after the other."""
     old, new = Authority(tmp_path, "old"), Authority(tmp_path, "new")

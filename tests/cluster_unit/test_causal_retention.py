@@ -32,6 +32,7 @@ def shows(host: Host, key: str) -> bool:
     return host.core.reads.serves(STOCK, segment_of(key)) and key in host.held("stock")
 
 
+@pytest.mark.slow
 def test_a_dependency_held_only_by_a_non_owner_survives_its_writer() -> None:
     net = causal(4)
     one, two, three, four = net.living
@@ -55,6 +56,7 @@ def test_a_dependency_held_only_by_a_non_owner_survives_its_writer() -> None:
     net.until(lambda: net.formed() and net.same())
 
 
+@pytest.mark.slow
 def test_writes_held_for_other_owners_are_dropped_when_all_have_them() -> None:
     net = causal(4)
     key = key_of(net, "n3", "n4")
@@ -71,6 +73,7 @@ def test_writes_held_for_other_owners_are_dropped_when_all_have_them() -> None:
         assert not host.core.handoff.foreign
 
 
+@pytest.mark.slow
 def test_held_writes_are_offered_to_owners_when_the_writer_is_silent() -> None:
     net = causal(4)
     two, three = net.hosts["n2"], net.hosts["n3"]
@@ -85,6 +88,7 @@ def test_held_writes_are_offered_to_owners_when_the_writer_is_silent() -> None:
     assert two.core.retained_writes.released[three.core.store.origin] >= 1
 
 
+@pytest.mark.slow
 def test_what_a_node_may_have_dropped_is_known_after_a_restart() -> None:
     net = causal(4)
     two, three = net.hosts["n2"], net.hosts["n3"]
@@ -108,6 +112,7 @@ def expelled(net: CoreNetwork, host: Host) -> None:
     net.until(lambda: host.id not in one.core.context.ring.ids, 300_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("spec", [SHOP, CAUSAL_SHOP], ids=["eventual", "causal"])
 def test_a_removed_member_brings_back_the_last_copies(spec: ProgramSpec) -> None:
     """Both owners are taken out of the ring, one after the other; others hold the segment by the

@@ -25,6 +25,7 @@ def waited(host: Host, token: str) -> list[Any]:
 # --- order ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_an_effect_waits_for_its_cause_on_a_third_node() -> None:
     net = causal(3)
     one, two, three = net.living
@@ -41,6 +42,7 @@ def test_an_effect_waits_for_its_cause_on_a_third_node() -> None:
     assert three.held("notes") == {"question": "why?", "answer": "because"}
 
 
+@pytest.mark.slow
 def test_each_batch_states_only_what_is_new_to_its_stream() -> None:
     net = causal(3)
     said: list[Any] = []
@@ -112,6 +114,7 @@ def test_chains_of_causes_are_never_seen_broken(seed: int) -> None:
 # --- tokens --------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_client_reads_its_own_write_on_another_node_by_its_token() -> None:
     net = causal(3)
     net.watch = lambda a, b, message: type(message).__name__ != "Batch"
@@ -139,6 +142,7 @@ def test_a_token_timeout_is_a_retryable_error() -> None:
     assert error.kind == "Unavailable"
 
 
+@pytest.mark.slow
 def test_tokens_are_checked_and_eventual_memory_needs_none() -> None:
     net = causal(2)
     for bad in ("%%%", "AAAA", "x" * 100):
@@ -176,6 +180,7 @@ def test_a_joining_node_serves_when_it_has_caught_up_and_not_before() -> None:
     assert late.value("notes", "more") == "x"
 
 
+@pytest.mark.slow
 def test_writes_sent_to_one_peer_before_a_disk_loss_reach_all() -> None:
     net = causal(3)
     net.watch = lambda a, b, message: (a, b) != ("n1", "n3") or type(message).__name__ != "Batch"
@@ -191,6 +196,7 @@ def test_writes_sent_to_one_peer_before_a_disk_loss_reach_all() -> None:
     assert net.hosts["n3"].held("notes") == {"cause": "x", "effect": "y"}
 
 
+@pytest.mark.slow
 def test_a_full_journal_is_replaced_by_catching_up() -> None:
     net = causal(3, config=replace(ClusterConfig(), journal_batches=10))
     net.hosts["n3"].crash()
@@ -202,6 +208,7 @@ def test_a_full_journal_is_replaced_by_catching_up() -> None:
     assert len(net.hosts["n3"].held("notes")) == 40
 
 
+@pytest.mark.slow
 def test_a_remote_read_waits_for_its_causal_dependencies() -> None:
     """n1 reads an effect on its owner before n1 itself has the cause."""
     net = causal(4)

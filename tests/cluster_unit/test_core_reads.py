@@ -72,6 +72,7 @@ def test_a_key_that_nobody_has_is_absent_not_an_error() -> None:
         assert get(net, host.id, "nothing") is None
 
 
+@pytest.mark.slow
 def test_a_write_is_read_back_at_once_where_it_was_made() -> None:
     net = stocked(4, 4)
     host = net.hosts[stranger(net, "new")]
@@ -96,12 +97,14 @@ def test_a_dead_owner_is_replaced_by_the_other_one() -> None:
         assert count(net, id) == 40
 
 
+@pytest.mark.slow
 def test_a_silent_owner_is_replaced_within_the_timeout() -> None:
     net = stocked(4, 40)
     net.watch = lambda one, other, message: one != "n2"  # takes all, answers nothing
     assert keys(net, "n1") == sorted(f"item{n}" for n in range(40))
 
 
+@pytest.mark.slow
 def test_segments_without_an_owner_are_an_error_that_names_nodes_and_segments() -> None:
     net = stocked(4, 40)
     key = "item5"
@@ -116,6 +119,7 @@ def test_segments_without_an_owner_are_an_error_that_names_nodes_and_segments() 
         assert str(error).startswith(f"cluster: no answer from {names} for slot 'stock' (segment")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stale", [0, 1])
 def test_the_newer_of_two_responses_wins_and_the_stale_owner_is_repaired(stale: int) -> None:
     net = stocked(4, 8)
@@ -151,6 +155,7 @@ def missed(net: CoreNetwork, late: str, action: str, key: str, *args: object) ->
     net.run(300)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("asker", ["stranger", "late", "other"])
 @pytest.mark.parametrize("stale", [0, 1])
 def test_lists_show_what_one_owner_has_missed(stale: int, asker: str) -> None:
@@ -167,6 +172,7 @@ def test_lists_show_what_one_owner_has_missed(stale: int, asker: str) -> None:
     assert sorted(found) == everything
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stale", [0, 1])
 def test_lists_do_not_show_what_one_owner_has_seen_deleted(stale: int) -> None:
     net = stocked(4, 8)
@@ -180,6 +186,7 @@ def test_lists_do_not_show_what_one_owner_has_seen_deleted(stale: int) -> None:
         assert count(net, host.id) == 7
 
 
+@pytest.mark.slow
 def test_lists_join_the_increments_of_owners() -> None:
     net = stocked(4, 8)
     net.watch = lambda one, other, message: type(message).__name__ != "Batch"
@@ -188,6 +195,7 @@ def test_lists_join_the_increments_of_owners() -> None:
     assert values(net, stranger(net, "item3"))["item3"] == "33"
 
 
+@pytest.mark.slow
 def test_owners_that_cannot_reach_each_other_are_both_asked() -> None:
     net = stocked(4, 8)
     first, second = owners(net, "new")

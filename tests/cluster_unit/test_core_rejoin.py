@@ -113,6 +113,7 @@ def test_after_a_week_only_the_delta_is_sent_and_nothing_is_resurrected(
     assert slot != "notes" or travelled + digests < 0.05 * fetched
 
 
+@pytest.mark.slow
 def test_under_causal_it_fetches_the_difference_from_everybody() -> None:
     net = cluster(3, spec=CAUSAL_SHOP, config=QUICK)
     for n in range(200):
@@ -131,6 +132,7 @@ def test_under_causal_it_fetches_the_difference_from_everybody() -> None:
     net.until(lambda: one.value("notes", "k5") == "newer", 5_000)
 
 
+@pytest.mark.slow
 def test_foreign_writes_that_no_member_still_has_are_dropped() -> None:
     """It may have been deleted: nobody can tell."""
     net = filled(10)
@@ -154,6 +156,7 @@ def test_foreign_writes_that_no_member_still_has_are_dropped() -> None:
         assert host.value("notes", "theirs") is None
 
 
+@pytest.mark.slow
 def test_the_last_writes_before_an_absence_may_be_deleted_permanently() -> None:
     """Their batches lie in the journal until a commit follows, though all have them."""
     net = filled(10)
@@ -168,6 +171,7 @@ def test_the_last_writes_before_an_absence_may_be_deleted_permanently() -> None:
     net.until(lambda: net.hosts["n1"].value("notes", "next") == "v", 5_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("deleted_meanwhile", [False, True])
 def test_segments_whose_owners_were_all_taken_out_come_back_with_them(
     deleted_meanwhile: bool,
@@ -202,6 +206,7 @@ def test_segments_whose_owners_were_all_taken_out_come_back_with_them(
         assert (host.core.collecting.latest(STOCK, segment) > 0) is deleted_meanwhile
 
 
+@pytest.mark.slow
 def test_own_writes_that_the_journal_gave_up_are_not_lost() -> None:
     net = filled(10, config=replace(QUICK, journal_batches=10))
     three = net.hosts["n3"]
@@ -221,6 +226,7 @@ def test_own_writes_that_the_journal_gave_up_are_not_lost() -> None:
     net.until(lambda: three.core.journal.lost_from is None, 200_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("plain", [False, True])
 def test_increments_count_while_old_entries_are_quarantined(plain: bool) -> None:
     net = filled(3)
@@ -245,6 +251,7 @@ def test_increments_count_while_old_entries_are_quarantined(plain: bool) -> None
     assert {host.value("prices", "sum") for host in net.living} == {131 if plain else 31}
 
 
+@pytest.mark.slow
 def test_quarantined_entries_are_not_visible() -> None:
     net = filled(30)
     three = net.hosts["n3"]
@@ -285,6 +292,7 @@ def test_a_node_that_crashes_while_it_joins_continues_when_it_returns(spec: Prog
     assert len(late.held("notes")) == 10
 
 
+@pytest.mark.slow
 def test_a_crash_during_quarantine_resurrects_nothing() -> None:
     net = filled(10)
     three = net.hosts["n3"]

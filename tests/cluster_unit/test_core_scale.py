@@ -21,6 +21,7 @@ def rate_at_rest(size: int) -> tuple[float, float]:
     return net.sent.total() / size / 120, net.bytes.total() / size / 120
 
 
+@pytest.mark.slow
 def test_48_nodes_send_no_more_than_12() -> None:
     messages, weight = rate_at_rest(12)
     more, heavier = rate_at_rest(48)
@@ -29,6 +30,7 @@ def test_48_nodes_send_no_more_than_12() -> None:
     assert heavier == pytest.approx(weight, rel=0.2)
 
 
+@pytest.mark.slow
 def test_tombstones_of_12_nodes_are_collected_within_3_anti_entropy_rounds() -> None:
     config = replace(ClusterConfig(), tombstone_ms=5_000)
     net = cluster(12, spec=BOARD, config=config)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
 from core_network import cluster
 
 from somart.protocols.wire.messages import TimerRan
 from somart.protocols.wire.timer_owner import TimerOwnership
 
 
+@pytest.mark.slow
 def test_exactly_one_node_leads_and_the_next_one_takes_over() -> None:
     net = cluster(3)
     assert [host.core.schedules.leads for host in net.living] == [True, False, False]
@@ -19,6 +21,7 @@ def test_exactly_one_node_leads_and_the_next_one_takes_over() -> None:
     assert [host.core.schedules.leads for host in net.living] == [True, False, False]
 
 
+@pytest.mark.slow
 def test_each_side_of_a_partition_has_a_leader() -> None:
     net = cluster(3)
     net.cut(["n1"], ["n2", "n3"])
@@ -75,6 +78,7 @@ def test_a_new_node_learns_which_timers_have_run() -> None:
     assert not late.core.schedules.after_due("t")
 
 
+@pytest.mark.slow
 def test_the_status_shows_members_lag_and_phase() -> None:
     net = cluster(3)
     status = net.hosts["n1"].core.status()

@@ -168,6 +168,7 @@ def test_a_journal_that_is_full_leaves_the_rest_to_anti_entropy() -> None:
     assert len(net.hosts["n3"].held("notes")) == 40
 
 
+@pytest.mark.slow
 def test_a_node_that_was_away_gets_only_what_it_missed() -> None:
     net = cluster(3)
     for n in range(300):
@@ -185,6 +186,7 @@ def test_a_node_that_was_away_gets_only_what_it_missed() -> None:
     assert net.bytes["SyncEntries"] + net.bytes["SyncDone"] < 2_000
 
 
+@pytest.mark.slow
 def test_a_wiped_node_is_filled_again_and_its_new_writes_count() -> None:
     net = cluster(3)
     two = net.hosts["n2"]

@@ -57,6 +57,7 @@ def pieces(data: bytes, cuts: list[int]) -> list[bytes]:
     return [data[a:b] for a, b in pairwise(at)]
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(st.lists(messages, max_size=5), st.lists(st.integers(0, 10_000), max_size=6), keys)
 def test_messages_survive_any_split(

@@ -175,6 +175,7 @@ def test_a_rejected_peer_learns_why_after_authenticating() -> None:
     assert "no bobs" in str(refusal(lambda: shake(*sides(dialler_judges=lambda _: "no bobs"))))
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(st.lists(st.binary(max_size=80), min_size=1, max_size=3), st.booleans())
 def test_garbage_never_gets_in(bodies: list[bytes], dials: bool) -> None:

@@ -86,6 +86,7 @@ def test_owners_are_distinct_members_and_as_many_as_there_can_be(
         assert all((segment in ring.segments_of(id, copies)) == (id in owners) for id in ids)
 
 
+@pytest.mark.slow
 @settings(max_examples=25, deadline=None)
 @given(IDS, st.data())
 def test_a_join_or_leave_moves_only_that_members_segments(
@@ -101,6 +102,7 @@ def test_a_join_or_leave_moves_only_that_members_segments(
         assert after[: len(stayed)] == stayed  # and in the same order
 
 
+@pytest.mark.slow
 @settings(max_examples=20, deadline=None)
 @given(IDS)
 def test_member_order_does_not_matter(ids: list[str]) -> None:

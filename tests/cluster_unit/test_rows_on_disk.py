@@ -60,6 +60,7 @@ class World:
         return [*slots, node.call("trail_", 0), [dict(replica.digests(t)) for t in replica.tables]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_rows_on_disk_are_those_that_would_be_in_memory(seed: int, tmp_path: Path) -> None:
     worlds = [World(tmp_path / str(cache), cache) for cache in (NO_CACHE, limits.CACHE_BYTES)]

@@ -82,6 +82,7 @@ def test_a_joining_node_waits_for_a_ready_member_and_writes_meanwhile() -> None:
 # --- hand-over -----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_key_written_by_a_non_owner_stays_until_all_owners_have_it() -> None:
     net = stocked(4, 0)
     segment = segment_of("new")
@@ -99,6 +100,7 @@ def test_a_key_written_by_a_non_owner_stays_until_all_owners_have_it() -> None:
     assert net.hosts[owners[1]].value("stock", "new") == 1
 
 
+@pytest.mark.slow
 def test_many_keys_are_dropped_in_chunks(monkeypatch: pytest.MonkeyPatch) -> None:
     """So that a node serves, and stores what others write, in between."""
     most = 40
@@ -128,6 +130,7 @@ def test_many_keys_are_dropped_in_chunks(monkeypatch: pytest.MonkeyPatch) -> Non
     assert max(dropped.values()) < most + 5  # a segment is dropped as a whole
 
 
+@pytest.mark.slow
 def test_a_node_with_nothing_left_to_hand_off_sends_no_request() -> None:
     """What the owner holds of the segment would come back whole, to be shown again."""
     net = stocked(4, 60)
@@ -155,6 +158,7 @@ def test_a_newly_owned_segment_is_not_dropped() -> None:
         assert stranger.value("stock", key) == 1
 
 
+@pytest.mark.slow
 def test_nothing_is_dropped_while_an_owner_that_is_there_has_not_confirmed() -> None:
     net = stocked(3, 60)
     before = {host.id: host.held("stock") for host in net.living}
@@ -169,6 +173,7 @@ def test_nothing_is_dropped_while_an_owner_that_is_there_has_not_confirmed() -> 
     net.until(lambda: net.formed() and net.same())
 
 
+@pytest.mark.slow
 def test_a_crash_moves_nothing_and_a_removal_restores_the_copies() -> None:
     net = stocked(4, 60, QUICK)
     before = {host.id: set(host.held("stock")) for host in net.living}
@@ -185,6 +190,7 @@ def test_a_crash_moves_nothing_and_a_removal_restores_the_copies() -> None:
 # --- deletions -----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_tombstones_are_collected_when_all_have_seen_them() -> None:
     net = cluster(3, config=QUICK)
     for n in range(20):
@@ -200,6 +206,7 @@ def test_tombstones_are_collected_when_all_have_seen_them() -> None:
     assert all(host.held("notes") == {} for host in net.living)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("away", ["crashed", "cut off"])
 def test_tombstones_are_kept_while_a_member_is_away(away: str) -> None:
     config = replace(QUICK, forget_ms=10_000_000)
@@ -222,6 +229,7 @@ def test_tombstones_are_kept_while_a_member_is_away(away: str) -> None:
     net.until(lambda: deleted(net, "k") == [False] * 3, 400_000)
 
 
+@pytest.mark.slow
 def test_an_older_write_in_flight_keeps_a_tombstone() -> None:
     """The write was made before the deletion, by a node whose batches do not arrive."""
     net = cluster(3, config=QUICK)
@@ -240,6 +248,7 @@ def test_an_older_write_in_flight_keeps_a_tombstone() -> None:
     assert [host.value("notes", "k") for host in net.living] == [None] * 3
 
 
+@pytest.mark.slow
 def test_recent_tombstones_are_kept() -> None:
     net = cluster(2, config=replace(QUICK, tombstone_ms=10_000_000))
     net.hosts["n1"].call("put", "notes", "k", "v")
@@ -248,6 +257,7 @@ def test_recent_tombstones_are_kept() -> None:
     assert deleted(net, "k") == [True] * 2
 
 
+@pytest.mark.slow
 def test_a_removed_member_rejoins_as_new_and_resurrects_nothing() -> None:
     net = cluster(3, config=QUICK)
     net.hosts["n1"].call("put", "notes", "k", "v")
@@ -268,6 +278,7 @@ def test_a_removed_member_rejoins_as_new_and_resurrects_nothing() -> None:
     assert [note for note in three.notes if "joins anew" in note]
 
 
+@pytest.mark.slow
 def test_a_member_that_was_removed_while_it_ran_starts_again_too() -> None:
     net = cluster(3, config=QUICK)
     net.hosts["n1"].call("put", "notes", "k", "v")
@@ -286,6 +297,7 @@ def test_a_member_that_was_removed_while_it_ran_starts_again_too() -> None:
 # --- a disk that is full -------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_joining_node_whose_disk_was_full_fetches_again() -> None:
     net = stocked(2, 20)
     net.hosts["n1"].call("put", "notes", "k", "v")
@@ -298,6 +310,7 @@ def test_a_joining_node_whose_disk_was_full_fetches_again() -> None:
     assert late.value("notes", "k") == "v"
 
 
+@pytest.mark.slow
 def test_a_failed_drop_is_retried() -> None:
     net = stocked(3, 60)
     fourth = net.add("n4", "n1")

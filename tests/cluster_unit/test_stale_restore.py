@@ -156,6 +156,7 @@ def test_writes_of_a_new_node_before_it_joins_are_kept() -> None:
     net.until(lambda: well(net) and net.hosts["n1"].value("notes", "own") == "y")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_no_node_waits_for_batches_lost_with_a_disk(seed: int) -> None:
     """n3 has seen commits of n2 that n1 has not, and that n2 itself does not know any more; n2 has

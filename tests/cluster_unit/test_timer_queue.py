@@ -8,6 +8,7 @@ from pathlib import Path
 from types import FrameType
 from typing import Any
 
+import pytest
 from core_network import cluster
 from hypothesis import given
 from hypothesis import strategies as st
@@ -15,6 +16,7 @@ from hypothesis import strategies as st
 from somart.protocols.wire.timer_queue import NEVER, TimerQueue
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, 9), st.booleans())), st.integers(0, 9))
 def test_due_tasks_run_in_order_unless_cancelled(plan: list[tuple[int, bool]], now: int) -> None:
     agenda, ran = TimerQueue(), list[int]()

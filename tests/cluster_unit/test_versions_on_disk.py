@@ -242,6 +242,7 @@ def test_a_start_reads_the_digests_and_no_version(
             assert known(node, NOTES) == before
 
 
+@pytest.mark.slow
 def test_a_directory_without_the_copy_gets_it_at_startup(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -324,6 +325,7 @@ def test_expired_versions_go_in_chunks(tmp_path: Path, monkeypatch: pytest.Monke
         assert not node.replica.digests(BRIEF)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cache", [SMALL, limits.CACHE_BYTES])
 def test_a_backup_has_the_versions_of_its_moment_and_rows_of_others(
     cache: int, tmp_path: Path

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import keyword
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -27,6 +28,7 @@ NAMES = st.sampled_from(
 )
 
 
+@pytest.mark.slow
 @given(ANY_TEXT)
 @settings(max_examples=150, deadline=None)
 def test_a_literal_is_exactly_its_text(text: str) -> None:
@@ -44,6 +46,7 @@ def test_a_docstring_cannot_end_early(text: str) -> None:
     assert isinstance(body[0], ast.Expr)
 
 
+@pytest.mark.slow
 @given(NAMES, NAMES, ANY_TEXT)
 @settings(max_examples=60, deadline=None)
 def test_programs_with_hostile_names_run(handler: str, variable: str, text: str) -> None:

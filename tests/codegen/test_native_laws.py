@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -142,6 +143,7 @@ def outcome_in_python(body: list[Twin], n: int) -> Any:
     return names["r"]
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(st.lists(statements, min_size=1, max_size=5), st.integers(-50, 50))
 def test_native_arithmetic(body: list[Twin], n: int) -> None:

@@ -48,6 +48,7 @@ def kubernetes(folder: Path) -> dict[str, Any]:
     return {f"{o['kind']} {o['metadata']['name']}": o for o in yaml.safe_load_all(text)}
 
 
+@pytest.mark.slow
 def test_compose_takes_its_file(folder: Path) -> None:
     assert deploy("compose", folder) == 0
     schemas = resources.files("check_jsonschema") / "builtin_schemas" / "vendor"
@@ -57,6 +58,7 @@ def test_compose_takes_its_file(folder: Path) -> None:
     assert {"Dockerfile", ".dockerignore"} <= {path.name for path in folder.iterdir()}
 
 
+@pytest.mark.slow
 def test_kubernetes_takes_its_file(folder: Path) -> None:
     for written in kubernetes(folder).values():
         group, _, version = written["apiVersion"].rpartition("/")
@@ -64,6 +66,7 @@ def test_kubernetes_takes_its_file(folder: Path) -> None:
         jsonschema.validate(written, {"$ref": f"#/definitions/{name}", **STRICT})
 
 
+@pytest.mark.slow
 def test_the_schema_rejects_what_kubernetes_does(folder: Path) -> None:
     wrong = kubernetes(folder)["StatefulSet corner-shop"]
     wrong["spec"]["template"]["spec"]["containers"][0]["livenessProb"] = {}

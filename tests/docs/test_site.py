@@ -49,6 +49,7 @@ def test_a_program_has_a_page(tmp_path: Path) -> None:
     assert "_hidden" not in page
 
 
+@pytest.mark.slow
 def test_the_manual_is_a_site(tmp_path: Path) -> None:
     """Links between pages lead to pages, and to headings that are there."""
     write_site(read_pages([ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "docs"]), tmp_path)

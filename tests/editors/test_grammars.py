@@ -198,6 +198,7 @@ def test_zed(language: Any) -> None:
     assert {"Shop", "order", "buy"} <= set(names)
 
 
+@pytest.mark.slow
 def test_every_program_has_a_tree(language: Any) -> None:
     from tree_sitter import Parser
 

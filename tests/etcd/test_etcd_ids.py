@@ -10,6 +10,7 @@ from somart import SomaError
 from somart.backends.etcd.id_blocks import BLOCK, MOST, IdBlocks
 
 
+@pytest.mark.slow
 @settings(max_examples=50, deadline=None)
 @given(st.lists(st.sampled_from(["a", "b"]), max_size=60), st.integers(0, 50))
 def test_two_nodes_never_give_the_same_id(takes: list[str], used: int) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
+import pytest
 from fake_etcd import FakeEtcd, wire
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -103,6 +104,7 @@ STEPS = st.lists(
 )
 
 
+@pytest.mark.slow
 @FEW
 @given(STEPS)
 def test_members_agree_and_no_increment_is_lost(steps: list[Step]) -> None:

@@ -20,6 +20,7 @@ FILES = sorted(
 CORPUS = ROOT / "tests/frontend/corpus/everything.cell"
 
 
+@pytest.mark.slow
 def test_all_programs_of_the_repository_satisfy_the_invariants() -> None:
     texts = {path.read_text(encoding="utf-8", errors="replace") for path in FILES}
     formatted = [assert_formats(text) for text in sorted(texts)]
@@ -35,12 +36,14 @@ def test_a_pipe_in_a_lambda_behind_a_prefix_keeps_its_line() -> None:
     assert assert_formats("cell A { on f() { g(1 * !row => 2\n|> h) } }")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("comments", [0.0, 0.05, 0.5])
 def test_programs_derived_from_the_grammar_satisfy_the_invariants(comments: float) -> None:
     texts = [program(random.Random(f"{comments} {seed}"), comments) for seed in range(400)]
     assert sum(assert_formats(text) is not None for text in texts) > 300
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "comment", ["// here\n", "\n// above\n", "/* here */", "\n/*\n above */\n"]
 )

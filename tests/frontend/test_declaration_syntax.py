@@ -41,6 +41,7 @@ STATES = st.sampled_from(["a", "b2", "C", "_d", "cell", "initial", "guard", "sta
 BLANKS = st.sampled_from(["", " ", "\n", " // -> { \n", "/* -> */"])
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.tuples(st.one_of(STATES, st.just("*")), st.lists(STATES, min_size=1, max_size=3)),

@@ -22,12 +22,14 @@ def test_mutated_programs(seed: int) -> None:
         assert_only_diagnostics(text)
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(st.text(max_size=60) | st.text(st.sampled_from(ALPHABET), max_size=60))
 def test_random_text(text: str) -> None:
     assert_only_diagnostics(text)
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(st.lists(st.sampled_from(WORDS), max_size=20))
 def test_random_words_in_a_handler(words: list[str]) -> None:

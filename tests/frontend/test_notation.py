@@ -26,6 +26,7 @@ def shape(expression: object, below_rule: bool = True) -> object:
     return (type(expression).__name__, name, more, members)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", [grammar_text(), fast_text()], ids=["whole", "fast"])
 def test_rules_are_those_of_parsimonious(text: str) -> None:
     wanted, got = Grammar(text), expressions(read_grammar(text))

@@ -67,6 +67,7 @@ def test_every_language_construct() -> None:
     assert assert_one_tree(text) > 10
 
 
+@pytest.mark.slow
 def test_generated_programs() -> None:
     read = sum(assert_one_tree(program(random.Random(f"readers {n}"))) for n in range(120))
     assert read > 60

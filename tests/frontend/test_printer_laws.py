@@ -22,12 +22,14 @@ FILES = sorted(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(expressions)
 def test_expressions_round_trip(expr: n.Expr) -> None:
     assert expr_of(expr_text(expr)) == expr
 
 
+@pytest.mark.slow
 @settings(max_examples=100, deadline=None)
 @given(bodies)
 def test_bodies_round_trip(body: n.Block) -> None:

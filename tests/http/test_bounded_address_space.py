@@ -60,11 +60,13 @@ def bounded(option: str, *words: str) -> str:
     return ran.stdout.decode()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("option", ["-v", "-d"])
 def test_handlers_get_a_stack_that_fits_and_cannot_overflow_it(option: str) -> None:
     assert int(bounded(option, "-c", RECURSING)) > 512
 
 
+@pytest.mark.slow
 def test_soma_run_gets_a_stack_that_fits(tmp_path: Path) -> None:
     (tmp_path / "deep.cell").write_text(PROGRAM)
     depth, error, *_ = bounded("-v", "-m", "somac", "run", str(tmp_path / "deep.cell")).splitlines()
@@ -72,5 +74,6 @@ def test_soma_run_gets_a_stack_that_fits(tmp_path: Path) -> None:
     assert "stack overflow" in error
 
 
+@pytest.mark.slow
 def test_an_embedded_program_gets_a_stack_that_fits() -> None:
     assert bounded("-v", "-c", EMBEDDING) == "open\n"

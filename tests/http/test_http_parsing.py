@@ -237,6 +237,7 @@ def test_splits_do_not_matter(
     assert not parser.receiving
 
 
+@pytest.mark.slow
 @given(st.binary(max_size=300))
 @settings(max_examples=80, deadline=None)
 def test_garbage_is_a_request_or_a_rejection(data: bytes) -> None:
@@ -248,6 +249,7 @@ BODIES = st.sampled_from([b"", b"abc", b"xyz", b"{}", b"GET / HTTP/1.1\r\n\r\n"]
 HEADS = st.sampled_from([b"", b"Expect: 100-continue\r\n", b"Connection: close\r\n", b"X: y\r\n"])
 
 
+@pytest.mark.slow
 @settings(max_examples=50, deadline=None)
 @given(st.lists(st.tuples(BODIES, HEADS), min_size=1, max_size=6))
 def test_a_cached_head_parses_the_same(messages: list[tuple[bytes, bytes]]) -> None:

@@ -65,6 +65,7 @@ async def silent(client: Client) -> bool:
     return True
 
 
+@pytest.mark.slow
 def test_requests_that_come_together_share_a_commit_and_wake_nobody(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -242,6 +243,7 @@ HEADS: tuple[tuple[str, ...], ...] = (
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", ["/add", "/add?a=1", "/add/1", "/signal/add", "/nothing", "/#x"])
 def test_a_cached_head_decides_nothing_that_depends_on_the_body(target: str) -> None:
     """What a connection knows of a head changes no answer."""
@@ -286,6 +288,7 @@ def test_the_log_names_the_handler_of_a_known_head() -> None:
     run(test, quiet=QUIET)
 
 
+@pytest.mark.slow
 def test_a_response_that_does_not_fit_is_sent_in_full() -> None:
     async def test() -> None:
         async with serving() as server:
@@ -314,6 +317,7 @@ def test_a_client_that_does_not_read_a_large_response_is_dropped() -> None:
     run(test)
 
 
+@pytest.mark.slow
 def test_a_flooding_client_does_not_starve_others() -> None:
     async def test() -> None:
         async with serving(limits=ServeLimits(turn_reads=1, receive_bytes=len(GET))) as server:
@@ -345,6 +349,7 @@ def test_shutdown_answers_pending_requests_and_closes(tmp_path: Path) -> None:
     run(test, quiet=QUIET)
 
 
+@pytest.mark.slow
 def test_after_the_grace_period_pending_requests_are_dropped(tmp_path: Path) -> None:
     async def test() -> None:
         engine = Gated(tmp_path)

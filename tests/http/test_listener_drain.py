@@ -20,6 +20,7 @@ SYN_SENT = b"\x02"  # of TCP_INFO's first field
 SECONDS = 10
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="filters on sockets are Linux's")
 def test_new_connections_are_refused_and_existing_ones_stay() -> None:
     with socket.socket() as listener, socket.socket() as late:

@@ -265,6 +265,7 @@ def test_a_port_in_use_is_an_error(capsys: pytest.CaptureFixture[str], tmp_path:
     assert capsys.readouterr().err.partition(" - ")[2].startswith(wanted)
 
 
+@pytest.mark.slow
 def test_a_program_without_handlers_is_an_error(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(ProgramSpec("empty", ()), ["-p", "0"]) == 1
     assert capsys.readouterr().err.endswith(" error: no cell found\n")

@@ -161,6 +161,7 @@ def test_updates_of_others_are_not_lost() -> None:
     serve(body)
 
 
+@pytest.mark.slow
 def test_a_handler_that_calls_itself_forever_ends() -> None:
     async def body(app: App, url: str) -> None:
         assert await app.invoke("Caller", "forever", [0]) == 32

@@ -118,6 +118,7 @@ def test_an_error_is_escaped() -> None:
     assert (got.status, got.error) == (500, 'say "no"\n\\')
 
 
+@pytest.mark.slow
 @given(st.text(max_size=20), st.text(max_size=20))
 @settings(max_examples=100, deadline=None)
 def test_no_header_adds_a_line(name: str, value: str) -> None:

@@ -109,6 +109,7 @@ TEXTS = st.recursive(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(TEXTS)
 def test_a_body_is_read_as_the_language_reads_json(written: str) -> None:

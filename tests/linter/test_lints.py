@@ -148,6 +148,7 @@ def test_json_has_the_keys_of_the_reference() -> None:
     assert (row["line"], row["rule"], row["severity"]) == (1, "empty_handler", "warning")
 
 
+@pytest.mark.slow
 def test_the_command_always_succeeds_on_a_program(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -65,6 +65,7 @@ def survive(path: Path, edits: int, seed: int, studied_each: int) -> None:
             document.text = original
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", EXAMPLES, ids=lambda path: path.parent.name)
 def test_random_edits(path: Path) -> None:
     survive(path, 60, 1, 12)

@@ -6,6 +6,7 @@ import random
 from html.parser import HTMLParser
 from urllib.parse import unquote
 
+import pytest
 from marked_programs import page
 
 SEED = 22
@@ -54,6 +55,7 @@ class Shape(HTMLParser):
         self.tags.append(("!--", data))
 
 
+@pytest.mark.slow
 def test_no_value_makes_a_tag_or_an_attribute() -> None:
     rng = random.Random(SEED)
     show = page(TEMPLATE)

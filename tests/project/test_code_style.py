@@ -53,6 +53,7 @@ def test_no_two_files_of_tests_have_one_name() -> None:
     assert not {name for name in names if names.count(name) > 1}
 
 
+@pytest.mark.slow
 def test_functions_fit_on_a_screen() -> None:
     long = [
         f"{place(path)}: {name} has {lines} lines"
@@ -63,6 +64,7 @@ def test_functions_fit_on_a_screen() -> None:
     assert not long, "\n".join(long)
 
 
+@pytest.mark.slow
 def test_most_functions_are_short() -> None:
     lengths = [lines for path in SHIPPED for _, lines in functions(path)]
     assert statistics.median(lengths) <= FUNCTION_LINES_MEDIAN_MAX
@@ -81,11 +83,13 @@ def calls(path: Path, names: set[str]) -> list[str]:
     ]
 
 
+@pytest.mark.slow
 def test_only_the_command_line_prints() -> None:
     library = [p for p in SHIPPED if not place(p).startswith("somac/cli/")]
     assert not [found for path in library for found in calls(path, {"print", "input"})]
 
 
+@pytest.mark.slow
 def test_data_is_never_executed() -> None:
     """`exec` has one place: the loader of generated modules."""
     found = [hit for path in SHIPPED for hit in calls(path, {"eval", "exec"})]
@@ -95,12 +99,14 @@ def test_data_is_never_executed() -> None:
     assert len(found) <= 1, found
 
 
+@pytest.mark.slow
 def test_no_pickle_and_no_shell() -> None:
     text = {place(path): path.read_text("utf-8") for path in SHIPPED}
     words = re.compile(r"\bimport pickle\b|\bimport marshal\b|shell=True|yaml\.load\(|os\.system\(")
     assert not [name for name, source in text.items() if words.search(source)]
 
 
+@pytest.mark.slow
 def test_no_error_is_swallowed() -> None:
     swallowed = [
         f"{place(path)}:{node.lineno}"
@@ -118,6 +124,7 @@ UNFINISHED = re.compile(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("folder", ["somac", "somart", "tests", "bench", "templates"])
 def test_nothing_is_left_unfinished(folder: str) -> None:
     found = [
@@ -130,6 +137,7 @@ def test_nothing_is_left_unfinished(folder: str) -> None:
     assert not found
 
 
+@pytest.mark.slow
 def test_nothing_names_a_machine() -> None:
     """No absolute path of a developer's machine in what is published."""
     path_of_machine = re.compile(r"(?<![\w.])/(?:work|farm|root|home|Users)/[a-z.]")
@@ -142,6 +150,7 @@ def test_nothing_names_a_machine() -> None:
     assert not found
 
 
+@pytest.mark.slow
 def test_tests_never_sleep() -> None:
     sleeping = re.compile(r"\btime\.sleep\(")
     tests = [p for p in TRACKED if place(p).startswith("tests/") and p.suffix == ".py"]

@@ -34,6 +34,7 @@ def files(package: str) -> list[Path]:
     return sorted((ROOT / package).rglob("*.py"))
 
 
+@pytest.mark.slow
 def test_the_runtime_imports_itself_only_relatively() -> None:
     """It is vendored into packages under another name."""
     absolute = [
@@ -46,6 +47,7 @@ def test_the_runtime_imports_itself_only_relatively() -> None:
     assert not absolute
 
 
+@pytest.mark.slow
 def test_the_runtime_knows_nothing_of_the_compiler() -> None:
     found = [(p, name) for p in files("somart") for name in imports(p, "somart")]
     assert not [(p, name) for p, name in found if name.startswith("somac")]
@@ -80,6 +82,7 @@ def test_a_layer_imports_only_those_below(layer: str) -> None:
     assert not wrong
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("library", "allowed"),
     [

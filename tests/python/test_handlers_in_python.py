@@ -151,6 +151,7 @@ def test_a_timeout(open_program: Open, process: str) -> None:
     assert time.monotonic() - begun < 2
 
 
+@pytest.mark.slow
 def test_a_process_is_kept_for_the_next_call_and_replaced_when_it_ends(open_program: Open) -> None:
     text = """
     cell A {
@@ -165,6 +166,7 @@ def test_a_process_is_kept_for_the_next_call_and_replaced_when_it_ends(open_prog
     assert first == second != app.call("A", "f", [0.0])
 
 
+@pytest.mark.slow
 def test_others_of_the_cell_continue_meanwhile(open_program: Open) -> None:
     text = """
     cell A {

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
+import pytest
 from service_cluster import World
 
 from somart.protocols.raft.proposal import Emitted, Proposal, TransactionId
@@ -58,6 +59,7 @@ def applied(world: World, name: str) -> set[str]:
     return {str(key) for key in world.nodes[name].tables.rows.get("t", {})}
 
 
+@pytest.mark.slow
 def test_members_that_stay_up_hear_of_each_transaction_once() -> None:
     assert sum(map(given_up_and_told, range(12))) > 4
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from mutant_detectors import chunk_upto, lead, member, turn
@@ -33,6 +34,7 @@ changes = st.lists(
 )
 
 
+@pytest.mark.slow
 @settings(deadline=None, max_examples=25)
 @given(st.binary(max_size=300), changes.map(tuple), rows, st.integers(100, 3_000))
 @example(b"", (), [("t", "k", ("x" * 70_000, "string", 0, 0))] * 20, 30_000)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 
+import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 from program_runner import errors, run
@@ -44,6 +45,7 @@ block = st.builds(lambda lines: f"if p == 1 {{ {'  '.join(lines)} }}", st.lists(
 body = st.lists(st.one_of(simple, simple, block), min_size=1, max_size=5).map("\n".join)
 
 
+@pytest.mark.slow
 @seed(15)
 @settings(max_examples=300, deadline=None)
 @given(body)

@@ -66,6 +66,7 @@ ZONES = st.sampled_from(
 CLOCK = st.times().map(lambda at: at.strftime("%H:%M"))
 
 
+@pytest.mark.slow
 @given(ZONES, CLOCK, st.datetimes(datetime(2000, 1, 1), datetime(2037, 1, 1)))
 @settings(max_examples=60, deadline=None)
 def test_each_day_has_one_due_time(zone: str, at: str, start: datetime) -> None:

@@ -73,6 +73,7 @@ def test_a_call_in_steps_counts_once_when_all_are_done(shop: App) -> None:
     assert shop.call_metrics.handlers[HandlerName("Shop", "fill")].calls == 1
 
 
+@pytest.mark.slow
 @given(st.lists(st.floats(0.00001, 50), min_size=1), st.floats(0.01, 0.99))
 def test_a_quantile_lies_in_the_bucket_of_the_true_one(
     latencies: list[float], share: float

@@ -61,6 +61,7 @@ DEEDS = st.tuples(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=80, deadline=None)
 @given(st.lists(DEEDS, min_size=8, max_size=40), st.sampled_from([0, 2_000]))
 def test_the_numbers_are_those_of_the_rows(actions: list[tuple[str, str]], cache: int) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -82,6 +83,7 @@ events = st.lists(
 LANES = [(None, 0, 0, 0), ("one", 1, 0, 0), ("two", 2, 0, 0), ("slow", 0, 2, 20)]
 
 
+@pytest.mark.slow
 @settings(max_examples=300, deadline=None)
 @given(events)
 def test_it_does_what_a_reference_model_does(steps: list[tuple[str, int, int, int]]) -> None:

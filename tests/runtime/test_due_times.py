@@ -23,6 +23,7 @@ def hours(times: list[int]) -> list[float]:
     return [(time - BEGIN.timestamp()) / 3600 for time in times]
 
 
+@pytest.mark.slow
 def test_ten_restarts_within_an_hour_and_each_day_has_its_run(machine: Machine) -> None:
     spec = compiled(BILLS)
     for _ in range(3):
@@ -110,6 +111,7 @@ cell Reports {
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("begin", "wanted"),
     [

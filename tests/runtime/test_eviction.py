@@ -172,6 +172,7 @@ def test_as_the_reference_model(
     assert min(outcomes.values()) > 10
 
 
+@pytest.mark.slow
 def test_random_eviction_is_fair_and_spares_retained_entries(clock: Clock) -> None:
     gone: Counter[str] = Counter()
     spec = program(Prop("capacity", 4), Prop("evict", "random"))

@@ -110,6 +110,7 @@ def test_histories_have_a_length_and_an_end(opened: Callable[..., App]) -> None:
         assert history(app, "b") == []
 
 
+@pytest.mark.slow
 @settings(deadline=None, max_examples=60)
 @given(st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from(["buy", "sell", "lit", "dark"]))))
 def test_the_numbers_are_those_of_the_entities(actions: list[tuple[str, str]]) -> None:

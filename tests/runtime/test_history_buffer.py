@@ -130,6 +130,7 @@ def shrink(patch: pytest.MonkeyPatch, backlog: int) -> None:
         patch.setattr(limits, name, value)
 
 
+@pytest.mark.slow
 @settings(deadline=None, max_examples=20)
 @given(
     st.lists(st.tuples(CALLS, st.sampled_from(FATES)), min_size=5, max_size=25),
@@ -145,6 +146,7 @@ def test_no_step_is_lost_or_told_twice(life: list[tuple[Calls, str]], most: int)
         node.app.close()
 
 
+@pytest.mark.slow
 def test_a_group_writes_one_row_and_nothing_piles_up(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

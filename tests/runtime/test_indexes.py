@@ -226,6 +226,7 @@ def play(app: App, todo: list[tuple[str, tuple[Any, ...]]]) -> Iterator[tuple[st
                     outcome(getattr(shop, name), args)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("few")
 @settings(
     max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
@@ -298,6 +299,7 @@ def lose_a_commit(app: App, name: str = "put", args: tuple[Any, ...] = LOST) -> 
     database.write = write
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("few")
 @settings(
     max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
@@ -476,6 +478,7 @@ def test_a_query_is_planned_once() -> None:
         assert not plans
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("few")
 def test_indexes_stay_whole_when_rows_and_states_go_to_disk(tmp_path: Path) -> None:
     """To make them anew takes minutes for a large slot, in which each question reads all of it."""
@@ -520,6 +523,7 @@ def test_indexes_stay_whole_when_a_write_fails(
         assert trees(indexes) == anew(indexes)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("few")
 def test_without_room_for_an_index_all_rows_are_read(tmp_path: Path) -> None:
     with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:

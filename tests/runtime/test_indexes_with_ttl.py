@@ -53,6 +53,7 @@ def indexes_of(app):
     return app.cells["Shop"].orders._reader.indexes
 
 
+@pytest.mark.slow
 @settings(
     max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
 )

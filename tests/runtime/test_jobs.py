@@ -430,6 +430,7 @@ def test_a_transition_effect_enqueues_a_job(provider: Provider) -> None:
     assert provider.asked[1] == {"id": "a"}
 
 
+@pytest.mark.slow
 def test_a_handler_of_the_program_runs_when_its_time_has_come() -> None:
     async def body(shop: Shop) -> None:
         await shop.call("remind", "a", 1_700_000_000 + 3600)
@@ -446,6 +447,7 @@ def test_a_handler_of_the_program_runs_when_its_time_has_come() -> None:
     run(body)
 
 
+@pytest.mark.slow
 def test_a_time_that_never_comes_is_harmless() -> None:
     """No Float is that large, and such a call is there again at each start."""
 

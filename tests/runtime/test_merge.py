@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import reduce
 from itertools import pairwise
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -38,6 +39,7 @@ def test_the_latest_write_wins_in_any_order(
     assert latest(a, b).stamp == max(a.stamp, b.stamp)
 
 
+@pytest.mark.slow
 @few
 @given(st.lists(REGISTERS, min_size=1, max_size=5), st.data())
 def test_replicas_agree_once_each_has_every_write(
@@ -68,6 +70,7 @@ def test_timestamps_of_a_node_ascend_though_its_clock_jumps_back(readings: list[
     assert max(s.physical for s in stamps) <= max([0, *readings])  # no drift from the clock
 
 
+@pytest.mark.slow
 @few
 @given(st.data())
 def test_causal_delivery_respects_what_the_sender_had_seen(data: st.DataObject) -> None:

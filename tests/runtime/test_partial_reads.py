@@ -146,6 +146,7 @@ def test_rules_hold(tmp_path: Path, read: list[Any], rules: str, invariant: str)
     assert 0 < len(read) < 2 * FEW
 
 
+@pytest.mark.slow
 def test_entries_expire_without_being_read(
     tmp_path: Path, read: list[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:

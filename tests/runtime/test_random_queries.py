@@ -128,6 +128,7 @@ def take_turn(
 SOME = {f"k{number}": {"a": number, "b": 1, "c": "x"} for number in range(4)}
 
 
+@pytest.mark.slow
 @settings(max_examples=25, deadline=None)
 @given(
     st.lists(pipelines, min_size=4, max_size=4),

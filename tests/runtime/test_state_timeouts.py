@@ -28,6 +28,7 @@ cell Shop {
 """
 
 
+@pytest.mark.slow
 def test_a_state_timeout_fires_only_if_the_entity_stays(machine: Machine) -> None:
     with machine.process(compiled(SHOP)) as app:
         app.Shop.place("a")
@@ -45,6 +46,7 @@ def test_a_state_timeout_fires_only_if_the_entity_stays(machine: Machine) -> Non
         assert app.Shop.all() == ["reminder a", "reminder b"]
 
 
+@pytest.mark.slow
 def test_reentering_a_state_restarts_the_timeout(machine: Machine) -> None:
     with machine.process(compiled(SHOP)) as app:
         app.Shop.place("a")
@@ -57,6 +59,7 @@ def test_reentering_a_state_restarts_the_timeout(machine: Machine) -> None:
         assert app.Shop.status("a") == "expired"
 
 
+@pytest.mark.slow
 def test_restarts_neither_forget_nor_repeat(machine: Machine) -> None:
     spec = compiled(SHOP)
     with machine.process(spec) as app:

@@ -147,6 +147,7 @@ ENDED = [
 """More entries end at once than one look deletes."""
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @example(ENDED, 1)
 @given(LIFE, st.sampled_from([1, 4_000, 30_000]))
@@ -210,6 +211,7 @@ def small_pages(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "ENDED_AT_ONCE", 1)
 
 
+@pytest.mark.slow
 @settings(max_examples=200, deadline=None)
 @given(
     CHANGES,

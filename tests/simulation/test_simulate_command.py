@@ -40,6 +40,7 @@ def test_a_passing_run(capsys: pytest.CaptureFixture[str]) -> None:
     assert printed[2] == "2 seeds: 2 passed, 0 failed"
 
 
+@pytest.mark.slow
 def test_nodes_have_the_times_of_the_manifest(tmp_path: Path, capsys) -> None:
     program = tmp_path / "doors.cell"
     program.write_text(BROKEN)
@@ -60,6 +61,7 @@ def test_nodes_have_the_times_of_the_manifest(tmp_path: Path, capsys) -> None:
     assert "dead_ms" in said
 
 
+@pytest.mark.slow
 def test_an_id_of_a_conflicted_attempt_may_be_reused(
     capsys: pytest.CaptureFixture[str],
 ) -> None:

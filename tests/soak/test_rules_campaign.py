@@ -4,6 +4,7 @@ import pytest
 from rules_campaign import disagreement
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("start", range(0, 40, 20))
 def test_exploring_finds_what_runs_show(start: int) -> None:
     found = [disagreement(seed) for seed in range(start, start + 20)]

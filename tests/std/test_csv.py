@@ -85,6 +85,7 @@ def test_no_text_is_a_live_formula(value: Any, cell: str) -> None:
 words = st.text("ab=+-@'; ,|\"1\n", max_size=6).map(lambda text: f"{text}x")
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(words, words), min_size=1, max_size=5), st.sampled_from(",;\t|"))
 @settings(deadline=None)
 def test_csv_round_trips(cells: list[tuple[str, str]], separator: str) -> None:

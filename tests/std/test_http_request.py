@@ -250,6 +250,7 @@ def test_invalid_input_is_an_error(args: tuple[Any, ...], message: str) -> None:
     assert message in str(caught.value)
 
 
+@pytest.mark.slow
 def test_connections_are_reused(peer: str) -> None:
     async def main() -> None:
         for _ in range(20):
@@ -260,6 +261,7 @@ def test_connections_are_reused(peer: str) -> None:
     assert Peer.connections == before + 1
 
 
+@pytest.mark.slow
 def test_many_at_once(peer: str) -> None:
     done: list[int] = []
 

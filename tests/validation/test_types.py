@@ -135,6 +135,7 @@ JSON = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(JSON, st.sampled_from(["Int", "Float", "String", "Bool", "List<Int>", "Map<String, Int>"]))
 def test_accepted_values_have_the_type_and_conversion_is_idempotent(sent, declared):
     """A law: accepting twice changes nothing, and only a Mismatch comes out."""

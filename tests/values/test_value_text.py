@@ -127,6 +127,7 @@ JSON_VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @LAWS
 @given(JSON_VALUES)
 def test_json_round_trips_with_types_and_order(v: Any) -> None:
@@ -148,12 +149,14 @@ def test_responses_have_the_same_json_for_strange_values() -> None:
             assert json_bytes(v) == to_json(v).encode("utf-8", "replace")
 
 
+@pytest.mark.slow
 @LAWS
 @given(JSON_VALUES)
 def test_responses_have_the_same_json(v: Any) -> None:
     assert json_bytes(v) == to_json(v).encode()
 
 
+@pytest.mark.slow
 @LAWS
 @given(JSON_VALUES)
 def test_json_is_what_python_reads(v: Any) -> None:
@@ -178,6 +181,7 @@ def test_json_nesting_is_limited(opening: str, closing: str) -> None:
 ROWS = st.lists(st.tuples(st.integers(0, 3), st.integers()), max_size=20)
 
 
+@pytest.mark.slow
 @LAWS
 @given(ROWS, st.booleans())
 def test_sort_by_is_stable_in_both_directions(pairs: list[tuple[int, int]], down: bool) -> None:
@@ -186,6 +190,7 @@ def test_sort_by_is_stable_in_both_directions(pairs: list[tuple[int, int]], down
     assert result == sorted(rows, key=lambda r: -r["k"] if down else r["k"])
 
 
+@pytest.mark.slow
 @LAWS
 @given(st.lists(st.integers() | st.floats()))
 def test_sort_orders_numbers_and_keeps_them(xs: list[int | float]) -> None:
@@ -196,6 +201,7 @@ def test_sort_orders_numbers_and_keeps_them(xs: list[int | float]) -> None:
     assert result[: len(numbers)] == numbers  # NaN last
 
 
+@pytest.mark.slow
 @LAWS
 @given(JSON_VALUES)
 def test_equality_is_reflexive_and_never_fails(v: Any) -> None:

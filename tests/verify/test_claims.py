@@ -7,6 +7,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
 from verify_programs import PARCEL, PARCEL_TOML, report_on
 
 from somac.frontend.load import load
@@ -82,6 +83,7 @@ def test_each_promise_names_a_test_by_its_name() -> None:
                 assert f"def {function}(" in (ROOT / path).read_text("utf-8"), test
 
 
+@pytest.mark.slow
 def test_every_line_that_passes_is_a_claim_of_the_page() -> None:
     known = patterns()
     reports = [report_on(PARCEL, PARCEL_TOML)]

@@ -80,6 +80,7 @@ def test_a_log_that_accepts_stale_writes_is_a_violation(monkeypatch: pytest.Monk
     assert explore_log_system(RUNS[0], False) is None
 
 
+@pytest.mark.slow
 def test_too_many_namings_are_left_to_the_search() -> None:
     everywhere = Kripke([str(n) for n in range(15)], [list(range(15))] * 15)
     assert NAMINGS_MAX < 15**4

@@ -34,6 +34,7 @@ def report(text: str, memory: ModelCache) -> str:
     return json_report(verify([program], manifest_of(TOML), delivers, memory))
 
 
+@pytest.mark.slow
 def test_a_cached_result_is_identical() -> None:
     first = ModelCache(more=precomputed_models.precomputed_results)
     text = report(cell("A"), first)
@@ -45,6 +46,7 @@ def test_a_cached_result_is_identical() -> None:
     assert again.changed
 
 
+@pytest.mark.slow
 def test_cells_of_one_shape_are_explored_once(monkeypatch: pytest.MonkeyPatch) -> None:
     explored = []
     recall = ModelCache.recall

@@ -68,6 +68,7 @@ def test_the_bundled_examples_pass(name: str, temporal: int) -> None:
     assert [c for c in report.checks if c.message.startswith("termination: all ")]
 
 
+@pytest.mark.slow
 def test_the_job_queue_shows_the_papers_eighteen_checks() -> None:
     """The paper counts 15 lines and 4 properties, less the termination line, which is newer."""
     report = report_on_example("jobqueue-paper")

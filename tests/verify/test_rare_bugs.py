@@ -46,6 +46,7 @@ def test_it_gets_no_check_mark(name: str) -> None:
             assert broken_after(path, one.demand, [step.title for step in one.way])
 
 
+@pytest.mark.slow
 def test_a_saved_trace_continues_with_values_the_fixed_program_lacks(tmp_path: Path) -> None:
     [found] = findings(CASES / "computed-boundary" / "app.cell")
     mended = tmp_path / "app.cell"

@@ -31,6 +31,7 @@ def trade(level: str, count: int = 3, delivered: bool = False, toml: str = AFTER
     return verify([program], manifest_of(toml), lambda _: delivered)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", ["eventual", "causal"])
 @pytest.mark.parametrize("delivered", [True, False])
 def test_a_property_of_the_user_that_does_not_survive_has_failed(

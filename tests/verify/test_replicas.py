@@ -115,6 +115,7 @@ def test_under_strong_the_state_machine_survives() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_what_the_runtime_does_not_do_does_not_pass_on_replicas() -> None:
     for level in ("strong", "causal", "eventual"):
         assert "pass" not in statuses(trade(level))

@@ -147,6 +147,7 @@ def test_a_rule_violation_can_be_saved_as_a_test(name: str, tmp_path: Path) -> N
         names[file.removesuffix(".py")]()
 
 
+@pytest.mark.slow
 def test_a_call_that_does_not_end_is_ended(tmp_path: Path) -> None:
     text = """cell Loop {
         memory { n: Map<String, Int> [persistent] }

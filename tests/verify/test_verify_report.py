@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 
+import pytest
 from verify_programs import PARCEL, PARCEL_TOML, machine, report_on
 
 from somac.verify.json_report import json_report, summary
@@ -78,6 +79,7 @@ def test_each_step_of_a_witness_names_who_takes_it_and_where() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_the_calls_in_a_diagram_are_reported_below_it() -> None:
     shown = replica_lines(report_on(FORKED, FORKED_TOML))
     at = next(number for number, line in enumerate(shown) if "can be lost" in line)
@@ -138,6 +140,7 @@ never = ["cancelled"]
 """
 
 
+@pytest.mark.slow
 def test_json_has_what_was_found_of_replicas_and_of_the_cluster() -> None:
     data = json.loads(json_report(report_on(FORKED, FORKED_TOML)))
     (replicas,), (cluster,) = data["replicas"], data["cluster"]
@@ -152,6 +155,7 @@ def test_json_has_what_was_found_of_replicas_and_of_the_cluster() -> None:
     assert data["warnings"][0]["file"] == "soma.toml"
 
 
+@pytest.mark.slow
 def test_a_certificate_has_what_was_found_of_replicas_and_of_the_cluster() -> None:
     data = summary(report_on(FORKED, FORKED_TOML))
     (replicas,), (cluster,) = data["replicas"], data["cluster"]

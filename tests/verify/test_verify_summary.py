@@ -43,6 +43,7 @@ def laid_out(shown: VerifySummary, width: int = 80) -> list[str]:
     return list(SummaryRenderer(width, colour=False).lines(shown))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("example", EXAMPLES)
 def test_the_examples_fit_a_screen(example: str) -> None:
     """UPDATE_GOLDEN=1 writes the files anew."""
