@@ -7,31 +7,33 @@ from ..frontend.codes import CodeInfo
 CODES: tuple[CodeInfo, ...] = (
     CodeInfo(
         "E120",
-        "A declared signal has no handler",
-        "A face says that the cell answers a signal, or an agent's face offers a tool, and no"
-        " handler of that name exists.",
+        "Declared signal has no handler",
+        "The face declares a signal, or an agent's face declares a tool, but the cell has no"
+        " handler with that name. Add the handler or remove the declaration.",
         "cell A { face { signal f(x: Int) } }",
         "cell A { face { signal f(x: Int) } on f(x: Int) { x } }",
     ),
     CodeInfo(
         "E121",
-        "Handler and face differ",
-        "The handler of a declared signal takes another number of parameters than the face says.",
+        "Handler does not match the face",
+        "A handler takes a different number of parameters than the face declares for its signal."
+        " Change one of them so that they match.",
         "cell A { face { signal f(x: Int) } on f(x: Int, y: Int) { x + y } }",
         "cell A { face { signal f(x: Int, y: Int) } on f(x: Int, y: Int) { x + y } }",
     ),
     CodeInfo(
         "W122",
-        "An awaited signal has no handler",
-        "A face awaits a signal that no handler of the cell receives. On a bus it may still"
-        " arrive.",
+        "Awaited signal has no handler",
+        "The face awaits a signal, but the cell has no handler for it. The signal may still arrive"
+        " over the bus. Add a handler or remove the `await`.",
         "cell A { face { await f(x: Int) } }",
         "cell A { face { await f(x: Int) } on f(x: Int) { x } }",
     ),
     CodeInfo(
         "E130",
-        "Nobody emits what is awaited",
-        "Inside an interior, every `await` needs a cell whose face declares the signal.",
+        "Awaited signal is never emitted",
+        "A cell in an interior awaits a signal that no cell there emits. Declare the signal in the"
+        " face of one of the interior's cells.",
         "cell P { interior { cell A { face { await f(x: Int) } on g() { 1 } }"
         " cell B { face { signal g() } on g() { 1 } } } }",
         "cell P { interior { cell A { face { await f(x: Int) } on f(x: Int) { x } }"
@@ -39,16 +41,17 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E131",
-        "Nobody emits what is handled",
-        "Inside an interior, every handler needs a cell whose face declares the signal.",
+        "Handled signal is never emitted",
+        "A cell in an interior handles a signal that no cell there emits. Declare the signal in"
+        " the face of one of the interior's cells.",
         "cell P { interior { cell A { on f(x: Int) { x } } } }",
         "cell P { interior { cell A { face { signal f(x: Int) } on f(x: Int) { x } } } }",
     ),
     CodeInfo(
         "E132",
-        "Signal types differ",
-        "Inside an interior, the parameters of a signal must be the same, type by type, where it is"
-        " emitted and where it is received.",
+        "Mismatched signal types",
+        "The cells of an interior disagree about the parameters of a signal. Use the same"
+        " parameter types, in the same order, where it is emitted and where it is received.",
         "cell P { interior { cell A { face { signal f(x: Int) } on f(x: Int) { x } }"
         " cell B { on f(x: String) { x } } } }",
         "cell P { interior { cell A { face { signal f(x: Int) } on f(x: Int) { x } }"
@@ -56,46 +59,49 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "W133",
-        "A signal is lost",
-        "A cell of an interior emits a signal that no cell beside it handles or awaits.",
+        "Signal is never received",
+        "A cell in an interior emits a signal that no cell there handles or awaits, so the signal"
+        " is lost. Add a handler or remove the signal.",
         "cell P { interior { cell A { face { signal f(x: Int) } } } }",
         "cell P { interior { cell A { face { signal f(x: Int) } on f(x: Int) { x } } } }",
     ),
     CodeInfo(
         "E140",
-        "A promise is broken",
-        "A structural promise of the face (`all_persistent`, `has_auth` …) does not hold for what"
-        " the cell declares.",
+        "Promise is violated",
+        "The cell's declarations do not satisfy a structural promise of its face, such as"
+        " `all_persistent` or `has_auth`. Change the cell or remove the promise.",
         "cell A { face { promise all_persistent } memory { s: Map<String, Int> [ephemeral] } }",
         "cell A { face { promise all_persistent } memory { s: Map<String, Int> [persistent] } }",
     ),
     CodeInfo(
         "W141",
-        "A promise in words",
-        "A promise that is a text documents an intention; nothing tests it.",
+        "Descriptive promise is not checked",
+        "A promise written as a string only documents an intention. To have it checked, use a"
+        " structural promise.",
         'cell A { face { promise "never loses an order" } }',
         "cell A { face { promise has_face } }",
     ),
     CodeInfo(
         "A142",
-        "A promise that is not tested",
-        "A promise, or what a `cell checker` requires, names nothing that can be tested, or is an"
-        " expression: it holds silently.",
+        "Promise is not checked",
+        "A promise, or a requirement of a `cell checker`, is an expression or an unknown name. It"
+        " cannot be checked, so it always passes. Use the name of a structural promise.",
         "cell A { face { promise always_fast } }",
         "cell A { face { promise has_face } }",
     ),
     CodeInfo(
         "E142",
-        "Misspelt promise",
-        "A promise, or what a `cell checker` requires, is almost a structural one, and would hold"
-        " silently.",
+        "Misspelled promise",
+        "The name of a promise, or of a `cell checker` requirement, closely resembles that of a"
+        " structural promise. As written it would always pass. Correct the spelling.",
         "cell A { face { promise all_persistant } }",
         "cell A { face { promise all_persistent } }",
     ),
     CodeInfo(
         "E150",
-        "A checker failed",
-        "A `cell checker` of the program demands something of every cell that this one lacks.",
+        "Checker failed",
+        "A `cell checker` in the program states a requirement for every cell, and this cell does"
+        " not meet it. Add what the checker requires.",
         'cell checker secure { face { promise "cells need auth" }'
         " rules { check { require has_auth else NoAuth } } } cell A { }",
         'cell checker secure { face { promise "cells need auth" }'
@@ -104,44 +110,44 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "W170",
-        "An agent without lifecycle",
-        "An agent cell without a state machine can do anything at any time; a `state` section makes"
-        " its behaviour verifiable.",
+        "Agent has no state machine",
+        "An agent cell without a state machine can do anything at any time. Add a `state` section"
+        " to make its behavior verifiable.",
         "cell agent Helper { on run() { 1 } }",
         "cell agent Helper { state work { initial: idle idle -> busy busy -> idle }"
         " on run() { 1 } }",
     ),
     CodeInfo(
         "E180",
-        "A variant of two types",
-        "Variants are known by their bare names in the whole program; two sum types declare the"
-        " same one.",
+        "Variant declared in two types",
+        "Two sum types declare the same variant. Variant names are unqualified and visible"
+        " throughout the program, so they must be unique. Rename one of them.",
         "cell type A { variants { On Off } } cell type B { variants { On } } cell M { }",
         "cell type A { variants { On Off } } cell type B { variants { Lit } } cell M { }",
     ),
     CodeInfo(
         "E181",
-        "A match forgets variants",
-        "All arms of a match are variants of one type, and some variants have no arm: for them the"
-        " match would silently give `()`.",
+        "Non-exhaustive match",
+        "All arms of a `match` are variants of one type, but some variants are not covered. For"
+        " those, the `match` would silently evaluate to `()`. Add the missing arms.",
         "cell type T { variants { Red Green } }" " cell A { on f(v: T) { match v { Red -> 1 } } }",
         "cell type T { variants { Red Green } }"
         " cell A { on f(v: T) { match v { Red -> 1 Green -> 2 } } }",
     ),
     CodeInfo(
         "E182",
-        "Unknown type of a machine",
-        "`state m: T` ties the states of a machine to the variants of a sum type; there is no such"
-        " type.",
+        "Unknown state machine type",
+        "`state m: T` declares that the states of `m` are variants of the sum type `T`, but there"
+        " is no such type. Declare the type or correct its name.",
         "cell A { state m: T { initial: Red Red -> Green } }",
         "cell type T { variants { Red Green } }"
         " cell A { state m: T { initial: Red Red -> Green } }",
     ),
     CodeInfo(
         "E183",
-        "A state outside its type",
-        "A machine tied to a sum type uses a state that is no variant of it, or a handler"
-        " transitions to one.",
+        "State is not a variant of its type",
+        "A state machine declared with a sum type uses a state that is not a variant of that type,"
+        " or a handler transitions to such a state. Correct the name or add the variant.",
         "cell type T { variants { Red Green } }"
         " cell A { state m: T { initial: Red Red -> Blue } }",
         "cell type T { variants { Red Green } }"
@@ -149,49 +155,51 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E190",
-        "A deterministic handler is not",
-        "A handler marked [deterministic] gives the same result for the same arguments; it may not"
-        " read clocks, randomness, models, networks or files, call other cells, or write memory.",
+        "Nondeterministic operation in a deterministic handler",
+        "A `[deterministic]` handler must return the same result for the same arguments. It cannot"
+        " use clocks, randomness, models, the network or files, call other cells, or write memory."
+        " Pass such values as arguments, or remove the annotation.",
         "cell A { on f() [deterministic] { now() } }",
         "cell A { on f(at: Int) [deterministic] { at + 1 } }",
     ),
     CodeInfo(
         "E191",
-        "The model lacks a capability",
-        "A think() call requires a capability that the configured model does not advertise in"
-        " soma.toml.",
+        "Model lacks a required capability",
+        "A `think()` call requires a capability that soma.toml does not list for the configured"
+        " model. Use a model that has it, or remove the requirement.",
         "cell agent A [model: small] { state m { initial: a a -> b }"
         ' on f() { think("look", "", map("requires", list("vision"))) } }',
         "cell agent A [model: small] { state m { initial: a a -> b }" ' on f() { think("look") } }',
     ),
     CodeInfo(
         "E192",
-        "A cost is exceeded",
-        "The bounds of the think() and http calls of one handler add up to more than the cost"
-        " section declares. Loops count as often as [loop_bound(N)] says.",
+        "Cost limit exceeded",
+        "The bounds of one handler's `think()` and HTTP calls add up to more than the `cost`"
+        " section allows. A loop with `[loop_bound(N)]` counts N times. Lower the bounds or raise"
+        " the limit.",
         'cell A { cost { latency: 5s } on f() { http_get("http://a.example/") } }',
         'cell A { cost { latency: 30s } on f() { http_get("http://a.example/") } }',
     ),
     CodeInfo(
         "W193",
-        "A cost cannot be proven",
-        "A think() call without `max_tokens`, or a while loop without [loop_bound(N)], has no"
-        " bound.",
+        "Cost limit cannot be proved",
+        "A `think()` call without `max_tokens`, or a `while` loop without `[loop_bound(N)]`, has"
+        " unbounded cost. Add the missing bound.",
         'cell A { cost { tokens: 500 } on f() { think("hello") } }',
         'cell A { cost { tokens: 500 } on f() { think("hello", "", map("max_tokens", 100)) } }',
     ),
     CodeInfo(
         "N194",
-        "A cost is proven",
-        "No handler can use more than the cost section declares. This is good news.",
+        "Cost limit proved",
+        "No handler can exceed the limits in the `cost` section. No action is needed.",
         "cell A { cost { tokens: 500 } on f() { 1 } }",
         "cell A { on f() { 1 } }",
     ),
     CodeInfo(
         "E188",
-        "A refusal that refuses nothing",
-        '`require … else 404 "no such order"` answers the caller with that status and value. Codes'
-        " below 400 would tell a client that all is well.",
+        "Rejection without an error status",
+        '`require … else 404 "no such order"` rejects the request with that status and value. A'
+        " status below 400 would not tell the client that the request failed. Use an error status.",
         'cell A { on f(n: Int) { require n > 0 else 200 "too little" n } }',
         'cell A { on f(n: Int) { require n > 0 else 422 "too little" n } }',
     ),

@@ -7,27 +7,28 @@ from ..frontend.codes import CodeInfo
 CODES: tuple[CodeInfo, ...] = (
     CodeInfo(
         "E240",
-        "Markup that is not written out",
-        "`markup` takes a text in quotes. What is written there is markup, and what its holes hold"
-        " is text: of a text that comes from elsewhere nobody could tell. A text that is markup"
-        " already, on your word, goes in as `{html(text)}`.",
+        "Argument of `markup` is not a string literal",
+        "`markup` treats the literal parts of its argument as HTML and escapes the interpolated"
+        " values. In a string built elsewhere it cannot tell the two apart, so pass a string"
+        " literal. To insert trusted HTML without escaping, write `{html(text)}`.",
         'cell A { on page(name: String) { let p = "<p>{name}</p>" markup(p) } }',
         'cell A { on page(name: String) { markup("<p>{name}</p>") } }',
     ),
     CodeInfo(
         "E241",
-        "A value where markup has no place for one",
-        "Values stand between tags and in quoted attributes. They name no tags and no attributes,"
-        " and end no comment: there a value could add what the program has not written.",
+        "Interpolation in an unsafe HTML position",
+        "Values can be interpolated between tags and in quoted attribute values. They cannot form"
+        " a tag name or an attribute name, or end a comment, because that would allow HTML"
+        " injection. Move the value, or put the attribute value in quotes.",
         'cell A { on page(kind: String) { markup("<p class={kind}>hello</p>") } }',
         'cell A { on page(kind: String) { markup("<p class=\\"{kind}\\">hello</p>") } }',
     ),
     CodeInfo(
         "E242",
-        "A value where code stands",
-        "Inside of `<script>` and `<style>`, in attributes that hold code (`onclick`, `hx-on`) and"
-        " in addresses from which code is loaded, no way of writing a value keeps it a value. Hand"
-        " it over in an attribute, and read it from there.",
+        "Interpolation in a script or style context",
+        "A value cannot be escaped safely inside `<script>` or `<style>`, in an attribute that"
+        " contains code (`onclick`, `hx-on`), or in a URL from which code is loaded. Pass the"
+        " value in a data attribute and read it from there.",
         "cell A { on page(name: String) {"
         ' markup("<button onclick=\\"greet(\'{name}\')\\">Hi</button>") } }',
         "cell A { on page(name: String) {"
@@ -36,19 +37,20 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E243",
-        "Markup that ends in the midst",
-        "Markup goes into other markup as it is. So it ends where it began: between tags, not"
-        " inside of a tag, a comment or a script. Elements may stay open: one handler can answer"
-        " with `<ul>` and another with `</ul>`.",
+        "Incomplete markup",
+        "Markup is inserted into other markup unchanged, so it must end between tags, not inside a"
+        " tag, a comment or a script. Complete the last of these. Elements may remain open: one"
+        " handler can return `<ul>` and another `</ul>`.",
         'cell A { on top() { markup("<p class=\\"big") } }',
         'cell A { on top() { markup("<p class=\\"big\\">") } }',
     ),
     CodeInfo(
         "A320",
-        "Data as markup",
-        "`html` puts values into a page as they are. What a client has sent, now or earlier, may"
-        " hold tags, and a script in it runs in the browser of whoever sees the page. `markup`"
-        " writes values as text. `escape_html` does so for one.",
+        "Unescaped value in HTML",
+        "`html` does not escape interpolated values. Client input, from this request or an earlier"
+        " one, may contain a script that then runs in the browser of anyone who views the page"
+        " (cross-site scripting). Use `markup`, which escapes every value, or `escape_html` for a"
+        " single value.",
         'cell A { on page(name: String) { html("<p>{name}</p>") } }',
         'cell A { on page(name: String) { markup("<p>{name}</p>") } }',
     ),

@@ -21,26 +21,28 @@ def _shop(*parts: str) -> str:
 CODES: tuple[CodeInfo, ...] = (
     CodeInfo(
         "E250",
-        "A stored call means no handler",
-        "`later f(…)` has a handler called after the commit: one of the own cell, or else of"
-        " another one. Builtins cannot be stored; a handler around one can.",
+        "Job names an unknown handler",
+        "`later f(…)` enqueues a job that calls the handler `f` after the commit. `f` is looked up"
+        " in the current cell, then in the others. A builtin cannot be enqueued; wrap it in a"
+        " handler.",
         _shop(_SLOT, _CHARGE, _TOLD, " on pay(id: String) { later chrge(id) }"),
         _shop(_SLOT, _CHARGE, _TOLD, _PAY),
     ),
     CodeInfo(
         "E251",
-        "An option of a stored call is wrong",
-        "Behind `later f(…)` may stand `in 3d` or `at due`, `tries 5`, `pause 2s..10min`, `timeout"
-        " 10s`, `at_once 5`, `rate 100 per 1min`, `by customer` and `priority 5`. What follows"
-        " `in`, `at` and `by` may be computed; the rest is written out.",
+        "Invalid job option",
+        "The options of `later f(…)` are `in 3d` or `at due`, `tries 5`, `pause 2s..10min`,"
+        " `timeout 10s`, `at_once 5`, `rate 100 per 1min`, `by customer` and `priority 5`. `in`,"
+        " `at` and `by` accept expressions; the others take literals.",
         _shop(_SLOT, _CHARGE, _TOLD, " on pay(id: String) { later charge(id) [retry 5] }"),
         _shop(_SLOT, _CHARGE, _TOLD, " on pay(id: String) { later charge(id) [tries 5] }"),
     ),
     CodeInfo(
         "E252",
-        "A stored call of several transactions",
-        "A stored call is taken out of storage by the transaction that it is. A handler with an"
-        " `each` is several, and after a crash nobody would go on with the rest of its list.",
+        "Job handler contains `each`",
+        "A job is removed from the queue by the transaction that runs it. A handler with `each`"
+        " runs several transactions, so after a crash the rest of its list would never be"
+        " processed. Enqueue one job per item instead.",
         "cell A { memory { s: Map<String, Int> [persistent] }"
         " on load(xs: List) { each 9 x in xs { s.set(x, 1) } } on f(xs: List) { later load(xs) } }",
         "cell A { memory { s: Map<String, Int> [persistent] }"
@@ -49,10 +51,11 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E253",
-        "`later` has no transaction",
-        "A call is stored by the transaction that wants it: in a handler, an `every`, an `after` or"
-        " the effect of an arrow. Guards, invariants and `[outside]` handlers write nothing. Where"
-        " a variable is called `later`, the word stands for it.",
+        "`later` outside a transaction",
+        "A job is enqueued as part of a transaction, so `later` is allowed only in a handler, an"
+        " `every` or `after` block, or the effect of a transition. Guards, invariants and"
+        " `[outside]` handlers cannot write. If a variable named `later` is in scope, the word"
+        " refers to that variable.",
         _shop(
             _SLOT,
             _CHARGE,
@@ -63,63 +66,66 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E254",
-        "An outside handler writes",
-        "An `[outside]` handler runs beside everything else, in no transaction, and may run again."
-        " It writes no memory, moves no state, emits nothing; neither does what it calls. What it"
-        " returns is told to the handler with `_done` behind its name, which may do all of that.",
+        "Write in an `[outside]` handler",
+        "An `[outside]` handler runs concurrently, outside any transaction, and may be retried."
+        " Neither it nor anything it calls can write memory, make a transition or emit a signal."
+        " Do this in its `_done` handler (`charge_done` for `charge`), which receives its result.",
         _shop(_SLOT, _TOLD, _PAY, " on charge(id: String) [outside] { paid.set(id, 1) }"),
         _shop(_SLOT, _TOLD, _PAY, _CHARGE),
     ),
     CodeInfo(
         "E255",
-        "Who is told of a stored call takes something else",
-        "`charge_done` and `charge_failed` are given the arguments of `charge`, and then the answer"
-        " or the error.",
+        "Wrong parameters for a job callback",
+        "For a job `charge`, the handlers `charge_done` and `charge_failed` receive the job's"
+        " arguments, followed by the result or the error. Declare their parameters accordingly.",
         _shop(_SLOT, _CHARGE, _PAY, " on charge_done(id: String) { paid.set(id, 1) }"),
         _shop(_SLOT, _CHARGE, _PAY, _TOLD),
     ),
     CodeInfo(
         "A330",
-        "One outcome of a stored call is heard, and not the other",
-        "What an `[outside]` handler yields is told to the handler with `_done` behind its name,"
-        " and the error of the last try to the one with `_failed`. A program that has one of them"
-        " goes on from there, and stays where it is when the other thing happens: the call waits"
-        " for a person then. Where it has neither, as with mail, nothing depends on the call.",
+        "Only one job outcome is handled",
+        "The result of an `[outside]` job is passed to its `_done` handler, and the error of its"
+        " last attempt to its `_failed` handler. With only one of them, the workflow stalls on the"
+        " other outcome; an unhandled failure leaves the job in the dead-letter queue. Define"
+        " both, or neither if nothing depends on the job, as with sending mail.",
         _shop(_SLOT, _CHARGE, _DONE, _PAY),
         _shop(_SLOT, _CHARGE, _PAY, _TOLD),
     ),
     CodeInfo(
         "A331",
-        "An outside handler within a transaction",
-        "Called like any other, an `[outside]` handler takes part in the transaction of its caller:"
-        " what it has done outside stays done when that fails.",
+        "`[outside]` handler called in a transaction",
+        "When called directly, an `[outside]` handler runs in its caller's transaction, and its"
+        " external effects are not undone if that transaction fails. Enqueue it with `later`.",
         _shop(_SLOT, _CHARGE, " on pay(id: String) { charge(id) paid.set(id, 1) }"),
         _shop(_SLOT, _CHARGE, _PAY, _TOLD),
     ),
     CodeInfo(
         "A332",
-        "Stored calls do not last",
-        "Stored calls are on disk if any slot of the program is `[persistent]`, as states are. Else"
-        " they are gone when the process ends.",
+        "Jobs are not durable",
+        "Like the states of entities, jobs are stored on disk only if the program has a"
+        " `[persistent]` slot. Otherwise they are lost when the process exits. Make a slot"
+        " persistent.",
         "cell A { on ring() { 1 } on ring_failed(error: Map) { 2 } on f() { later ring() } }",
         "cell A { memory { n: Map<String, Int> [persistent] } on ring() { n.set(1, 1) }"
         " on ring_failed(error: Map) { 2 } on f() { later ring() } }",
     ),
     CodeInfo(
         "A333",
-        "An effect outside within a transaction",
-        "What a handler writes is undone when it fails. What it has sent (http_post, ws_send)"
-        " stays: a refused order has charged the card all the same. An `[outside]` handler that is"
-        " called by `later` runs after the commit, and beside others.",
+        "External effect in a transaction",
+        "When a handler fails, its writes are rolled back, but anything it has sent (`http_post`,"
+        " `ws_send`) is not: a rejected order could still charge the card. Move the call to an"
+        " `[outside]` handler and enqueue it with `later`, so that it runs after the commit,"
+        " concurrently with other handlers.",
         "cell Shop { memory { paid: Map<String, Int> [persistent] }"
         ' on pay(id: String) { http_post("http://a.example/", id) paid.set(id, 1) } }',
         _shop(_SLOT, _CHARGE, _TOLD, _PAY),
     ),
     CodeInfo(
         "A334",
-        "The other side cannot know a repetition",
-        "A stored call is carried out at least once: after a crash nobody can tell whether it has"
-        " been. `call_key()` is the same text at each try. Who gets it along does the thing once.",
+        "Job sends no idempotency key",
+        "A job runs at least once: after a crash, it is unknown whether the last attempt took"
+        " effect. `call_key()` returns the same string on every attempt. Send it with the request"
+        " so that the receiver can detect duplicates.",
         _shop(
             _SLOT,
             ' on charge(id: String) [outside] { http_post("http://a.example/", id) }',

@@ -8,119 +8,124 @@ CODES: tuple[CodeInfo, ...] = (
     CodeInfo(
         "W101",
         "Unknown property",
-        "A slot carries a property that neither the language nor a `cell property` defines. It has"
-        " no effect.",
+        "A slot has a property that is neither built in nor defined by a `cell property`, so it"
+        " has no effect. Define the property or remove it.",
         "cell A { memory { s: Map<String, Int> [sticky] } }",
         "cell property sticky { } cell A { memory { s: Map<String, Int> [sticky] } }",
     ),
     CodeInfo(
         "E101",
         "Contradictory properties",
-        "Two properties of one slot exclude each other: one is named by the other as a"
-        " contradiction, or both belong to one mutex group (durability, consistency, mutability).",
+        "Two properties of a slot are mutually exclusive: one declares that it contradicts the"
+        " other, or both are in the same mutex group (durability, consistency, mutability). Remove"
+        " one of them.",
         "cell A { memory { s: Map<String, Int> [persistent, ephemeral] } }",
         "cell A { memory { s: Map<String, Int> [persistent] } }",
     ),
     CodeInfo(
         "E102",
-        "An implied property contradicts",
-        "A property brings another with it (`immutable` brings `consistent`, `retain` and"
-        " `replicated` bring `persistent`), and that one excludes something written on the slot.",
+        "Contradictory implied property",
+        "A property implies another (`immutable` implies `consistent`; `retain` and `replicated`"
+        " imply `persistent`), which contradicts a property declared on the slot. Remove one of"
+        " the two declared properties.",
         "cell A { memory { s: Map<String, Int> [ephemeral, replicated(3)] } }",
         "cell A { memory { s: Map<String, Int> [persistent, replicated(3)] } }",
     ),
     CodeInfo(
         "N102",
-        "A property was added",
-        "A property implies another that is not written. It is added; writing it makes the slot's"
-        " behaviour visible.",
+        "Implied property added",
+        "A property implies another that the slot does not declare, so the compiler adds it."
+        " Declare it to make the slot's behavior explicit.",
         "cell A { memory { s: Map<String, Int> [immutable] } }",
         "cell A { memory { s: Map<String, Int> [immutable, consistent] } }",
     ),
     CodeInfo(
         "E103",
-        "A required property is missing",
-        "A property makes no sense without another: `evict` says which entry goes when a slot is"
-        " full, and only `capacity` says when that is.",
+        "Missing required property",
+        "A property depends on another that the slot lacks. For example, `evict` selects the entry"
+        " to remove when a slot is full, and needs `capacity` to define when that is. Add the"
+        " missing property.",
         "cell A { memory { s: Map<String, Int> [evict(lru)] } }",
         "cell A { memory { s: Map<String, Int> [evict(lru), capacity(100)] } }",
     ),
     CodeInfo(
         "E104",
-        "Entries expire before they may",
-        "`ttl` deletes an entry after a time, `retain` promises to keep it for a time. The first"
-        " must not be shorter than the second.",
+        "`ttl` is shorter than `retain`",
+        "`ttl` deletes an entry after a duration, while `retain` promises to keep it for a"
+        " duration. Make `ttl` at least as long as `retain`.",
         "cell A { memory { s: Map<String, Int> [persistent, ttl(30d), retain(7years)] } }",
         "cell A { memory { s: Map<String, Int> [persistent, ttl(30d), retain(7d)] } }",
     ),
     CodeInfo(
         "E105",
-        "Misspelt property",
-        "A word in brackets is almost a property of slots, or what a state machine, a handler or a"
-        " tool knows there. What it was meant to do would not happen: the data of a slot that is"
-        " [persistant] are gone at a restart.",
+        "Misspelled property",
+        "A word in brackets closely resembles a slot property or an annotation of a state machine,"
+        " handler or tool. As written it would have no effect: a `[persistant]` slot would lose"
+        " its data on restart. Correct the spelling.",
         "cell A { memory { s: Map<String, Int> [persistant] } }",
         "cell A { memory { s: Map<String, Int> [persistent] } }",
     ),
     CodeInfo(
         "E106",
-        "A property with a wrong value",
-        "`ttl` and `retain` take a time, `capacity` and the `max_…` a number, `evict` one of lru,"
-        " lfu, fifo and random. With anything else, they would have no effect or another one.",
+        "Invalid property argument",
+        "`ttl` and `retain` take a duration, `capacity` and the `max_…` properties take a number,"
+        " and `evict` takes `lru`, `lfu`, `fifo` or `random`. Any other argument would be ignored"
+        " or misinterpreted.",
         "cell A { memory { s: Map<String, Int> [capacity(100), evict(fifoo)] } }",
         "cell A { memory { s: Map<String, Int> [capacity(100), evict(fifo)] } }",
     ),
     CodeInfo(
         "A107",
-        "A word without effect",
-        "A state machine knows `max_instances`, a handler `native`, `record`, `deterministic`,"
-        " `user`, `role`, `signed` and `public`, a tool `capability`. Other words in their brackets"
-        " mean nothing.",
+        "Unknown annotation",
+        "A state machine accepts `max_instances`; a handler accepts `native`, `record`,"
+        " `deterministic`, `user`, `role`, `signed` and `public`; a tool accepts `capability`."
+        " Unknown annotations have no effect and can be removed.",
         "cell A { on f() [fast] { 1 } }",
         "cell A { on f() { 1 } }",
     ),
     CodeInfo(
         "E108",
-        "Names for a word that takes none, or none for one that does",
-        "`[role(admin)]` and `[signed(github)]` say which roles or senders a handler is for;"
-        " `[user]` is for everybody who is known.",
+        "Missing or unexpected annotation arguments",
+        "`[role(admin)]` and `[signed(github)]` must name the roles or senders that may call the"
+        " handler. `[user]` admits every authenticated user and takes no arguments.",
         "cell A { on refund(id: String) [role] { id } }",
         "cell A { on refund(id: String) [role(admin)] { id } }",
     ),
     CodeInfo(
         "E109",
-        "A signature that nothing describes",
-        "A handler is `[signed(name)]`: its messages are checked with the secret that"
-        " `[webhooks.name]` of soma.toml names. Without it no message could be right.",
+        "Webhook is not configured",
+        "Requests to a `[signed(name)]` handler are verified with the secret named in the"
+        " `[webhooks.name]` section of soma.toml. Without that section no signature could be"
+        " valid. Add the section.",
         "cell A { on paid(event: Map) [signed(stripe)] { event } }",
         "cell A { on paid(event: Map) [user] { event } }",
     ),
     CodeInfo(
         "E110",
         "Duplicate slot",
-        "A cell declares two slots of one name.",
+        "A cell declares two slots with the same name. Rename or remove one of them.",
         "cell A { memory { s: Map<String, Int> s: List<Int> } }",
         "cell A { memory { s: Map<String, Int> t: List<Int> } }",
     ),
     CodeInfo(
         "E111",
         "Duplicate signal",
-        "A face declares a signal or an await of one name twice.",
+        "A face declares the same `signal` or `await` twice. Remove one of the declarations.",
         "cell A { face { signal f(x: Int) signal f(x: Int) } on f(x: Int) { x } }",
         "cell A { face { signal f(x: Int) } on f(x: Int) { x } }",
     ),
     CodeInfo(
         "E112",
         "Duplicate cell",
-        "Two cells of one `interior` have the same name.",
+        "Two cells in one `interior` have the same name. Rename one of them.",
         "cell A { interior { cell B { } cell B { } } }",
         "cell A { interior { cell B { } cell C { } } }",
     ),
     CodeInfo(
         "E160",
-        "The shard is no slot",
-        "`scale { shard: s }` names the slot whose keys are spread over the nodes; it must be a"
-        " slot of the same cell.",
+        "Shard is not a slot",
+        "`scale { shard: s }` names the slot whose keys are distributed across the nodes. It must"
+        " be a slot of the same cell.",
         "cell A { memory { jobs: Map<String, Int> [persistent] }"
         " scale { replicas: 3 shard: job } }",
         "cell A { memory { jobs: Map<String, Int> [persistent] }"
@@ -128,9 +133,9 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E161",
-        "An ephemeral shard cannot be strong",
-        "`consistency: strong` promises that no acknowledged write is lost; an `ephemeral` slot"
-        " forgets everything at a restart.",
+        "Ephemeral shard under strong consistency",
+        "`consistency: strong` guarantees that no acknowledged write is lost, but an `ephemeral`"
+        " slot loses its data on restart. Make the slot `persistent`.",
         "cell A { memory { s: Map<String, Int> [ephemeral] }"
         " scale { replicas: 3 shard: s consistency: strong } }",
         "cell A { memory { s: Map<String, Int> [persistent] }"
@@ -138,8 +143,9 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E162",
-        "A local shard",
-        "A `local` slot stays on its node, a shard is spread over all of them.",
+        "Local slot cannot be sharded",
+        "A `local` slot stays on its node, while a sharded slot is distributed across all nodes."
+        " Remove `local` or shard another slot.",
         "cell A { memory { s: Map<String, Int> [local] }"
         " scale { replicas: 3 shard: s consistency: eventual } }",
         "cell A { memory { s: Map<String, Int> [persistent] }"
@@ -147,16 +153,18 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E163",
-        "A shard on one node",
-        "With `replicas: 1` there is nothing to spread a shard over.",
+        "Shard with a single replica",
+        "With `replicas: 1` there are no other nodes to distribute a slot across. Increase"
+        " `replicas` or remove `shard`.",
         "cell A { memory { s: Map<String, Int> [persistent] } scale { replicas: 1 shard: s } }",
         "cell A { memory { s: Map<String, Int> [persistent] } scale { replicas: 3 shard: s } }",
     ),
     CodeInfo(
         "W164",
-        "A consistent slot under eventual consistency",
-        "The shard's slot is written `consistent`, but the scale lets nodes agree later: a read"
-        " just after a write may give the old value.",
+        "Consistent slot under eventual consistency",
+        "The sharded slot is declared `consistent`, but the `scale` section replicates it"
+        " asynchronously, so a read just after a write may return the old value. Use `consistency:"
+        " strong` or remove `consistent`.",
         "cell A { memory { s: Map<String, Int> [persistent, consistent] }"
         " scale { replicas: 3 shard: s consistency: eventual } }",
         "cell A { memory { s: Map<String, Int> [persistent, consistent] }"
@@ -164,18 +172,18 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E165",
-        "Not a memory size",
-        "The memory of a scale is a whole number with Ki, Mi, Gi, Ti (powers of 1024), K, M, G, T"
-        " (powers of 1000) or B.",
+        "Invalid memory size",
+        "`memory` in a `scale` section must be an integer followed by Ki, Mi, Gi or Ti (powers of"
+        " 1024), K, M, G or T (powers of 1000), or B.",
         'cell A { scale { replicas: 2 memory: "8GB" } }',
         'cell A { scale { replicas: 2 memory: "8Gi" } }',
     ),
     CodeInfo(
         "A166",
-        "A shard under strong consistency",
-        "Strong memory is not sharded: every node stores all of it and applies every write, so more"
-        " nodes add fault tolerance but no capacity. `shard` spreads a slot only under `eventual`"
-        " and `causal`.",
+        "Shard under strong consistency",
+        "Strong memory is not sharded: every node stores all of it and applies every write, so"
+        " more nodes add fault tolerance but no capacity. `shard` distributes a slot only under"
+        " `eventual` and `causal`. Remove it or choose one of those levels.",
         "cell A { memory { s: Map<String, Int> [persistent] }"
         " scale { replicas: 3 shard: s consistency: strong } }",
         "cell A { memory { s: Map<String, Int> [persistent] }"
@@ -183,33 +191,36 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E195",
-        "The memory budget is exceeded",
-        "Slots at their capacity, the largest handler, the machines and the runtime together need"
-        " more than the scale declares.",
+        "Memory budget exceeded",
+        "The slots at full capacity, the largest handler, the state machines and the runtime"
+        " together need more memory than the `scale` section declares. Limit the slots with"
+        " `capacity` or raise `memory`.",
         'cell A { memory { s: Map<String, Int> } scale { replicas: 2 memory: "32Mi" } }',
         "cell A { memory { s: Map<String, Int> [capacity(100)] }"
         ' scale { replicas: 2 memory: "32Mi" } }',
     ),
     CodeInfo(
         "W196",
-        "The memory budget cannot be proven",
-        "A handler calls a builtin whose result can be of any size, so that only a part of the"
-        " peak is known.",
+        "Memory budget cannot be proved",
+        "A handler calls a builtin whose result is unbounded in size, so only part of the peak"
+        " memory use is known. Avoid that call if you need the proof.",
         'cell A { scale { replicas: 2 memory: "64Mi" } on f(x: Map) { to_json(x) } }',
         'cell A { scale { replicas: 2 memory: "64Mi" } on f(x: Map) { x } }',
     ),
     CodeInfo(
         "N197",
-        "The memory budget is proven",
-        "The peak of the cell stays below what its scale declares. This is good news.",
+        "Memory budget proved",
+        "The cell's peak memory use is within the budget in its `scale` section. No action is"
+        " needed.",
         'cell A { scale { replicas: 2 memory: "64Mi" } on f(x: Int) { x } }',
         "cell A { scale { replicas: 2 } on f(x: Int) { x } }",
     ),
     CodeInfo(
         "A360",
-        "A comparison comes too late for an index",
-        "An index finds the rows that fulfil the comparisons at the beginning of a lambda. What"
-        " stands before them has to be asked of every row, as it may fail for one of them.",
+        "Comparison cannot use an index",
+        "An index serves only the comparisons at the start of a lambda. A condition that precedes"
+        " them must be evaluated for every row, because it could raise an error for any of them."
+        " Put the comparisons first.",
         "cell A { memory { s: Map<String, Map> } on fits(x: Map) { x.n > 1 }"
         " on f(c: String) { s.values |> filter(x => fits(x) && x.c == c) } }",
         "cell A { memory { s: Map<String, Map> } on fits(x: Map) { x.n > 1 }"

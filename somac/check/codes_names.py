@@ -8,91 +8,96 @@ CODES: tuple[CodeInfo, ...] = (
     CodeInfo(
         "E201",
         "Undefined variable",
-        "A name is bound nowhere in the handler: it is no parameter, no `let`, no loop or pattern"
-        " variable and no unit variant. Cells, slots, handlers and builtins are no values. A guard"
-        " and an effect see `_id`, `_from` and `_to`, an invariant `_slot_len`, `_slot_name` and"
-        " `_key`.",
+        "The name is not a parameter, a `let` binding, a loop or pattern variable, or a unit"
+        " variant. Cells, slots, handlers and builtins cannot be used as values. Guards and"
+        " effects can also use `_id`, `_from` and `_to`; invariants can use `_slot_len`,"
+        " `_slot_name` and `_key`. Correct the name or define the variable.",
         "cell A { on f(total: Int) { totl + 1 } }",
         "cell A { on f(total: Int) { total + 1 } }",
     ),
     CodeInfo(
         "E202",
         "Undefined function",
-        "A call names neither a builtin nor a handler of any cell nor a variable.",
+        "The called name is not a builtin, a handler of any cell, or a variable. Correct the name"
+        " or define the handler.",
         "cell A { on f(xs: List) { lenght(xs) } }",
         "cell A { on f(xs: List) { len(xs) } }",
     ),
     CodeInfo(
         "E203",
         "Wrong number of arguments",
-        "A handler, a builtin, a method or an operation of a slot is called with another number of"
-        " arguments than it takes. Those at the end may be left out that are `name: Type?` or have"
-        " a default. What a builtin does not take would be left out at run time.",
+        "A handler, builtin, method or slot operation is called with too few or too many"
+        " arguments. Trailing arguments can be omitted if their parameters are optional (`name:"
+        " Type?`) or have a default. Extra arguments to a builtin would be ignored at run time.",
         "cell A { on add(a: Int, b: Int) { a + b } on f() { add(1) } }",
         "cell A { on add(a: Int, b: Int) { a + b } on f() { add(1, 2) } }",
     ),
     CodeInfo(
         "E204",
         "Unknown operation or method",
-        "Slots know `get set delete has append len keys values list backend` and their other"
-        " names; ordinary values know `get has keys values len split`. Functions are no methods:"
-        " `xs |> push(1)`.",
+        "Slots support `get set delete has append len keys values list backend` and their aliases;"
+        " other values support `get has keys values len split`. Functions cannot be called as"
+        " methods; use a pipe, as in `xs |> push(1)`.",
         'cell A { memory { s: Map<String, Int> } on f() { s.gett("a") } }',
         'cell A { memory { s: Map<String, Int> } on f() { s.get("a") } }',
     ),
     CodeInfo(
         "E205",
-        "A variant is built wrongly",
-        "A variant with payload needs exactly its payload: `B(1, 2)` for a tuple, `C { x: 1 }` with"
-        " all fields for a struct.",
+        "Wrong payload for a variant",
+        "A variant must be constructed with exactly its declared payload: `B(1, 2)` for a tuple"
+        " variant, or `C { x: 1 }` with every field for a struct variant.",
         "cell type T { variants { None_ Some(Int) } } cell A { on f() { Some(1, 2) } }",
         "cell type T { variants { None_ Some(Int) } } cell A { on f() { Some(1) } }",
     ),
     CodeInfo(
         "E206",
-        "The right of a pipe is no call",
-        "A pipe hands its left side to a function: the right side is `name` or `name(…)`.",
+        "Pipe target is not a call",
+        "A pipe passes its left operand to a function, so its right operand must have the form"
+        " `name` or `name(…)`.",
         "cell A { on f(x: Int) { x |> (y => y + 1) } }",
         "cell A { on inc(y: Int) { y + 1 } on f(x: Int) { x |> inc } }",
     ),
     CodeInfo(
         "E207",
-        "Delegating to nobody",
-        'delegate("Cell", "handler", …) names a cell or a handler that the program does not have.',
+        "Unknown target of `delegate`",
+        '`delegate("Cell", "handler", …)` names a cell or handler that does not exist. Correct the'
+        " name.",
         'cell A { on f() { delegate("B", "go") } } cell B { on run() { 1 } }',
         'cell A { on f() { delegate("B", "run") } } cell B { on run() { 1 } }',
     ),
     CodeInfo(
         "E208",
-        "A misspelt name in a string",
-        "A hole with an unknown name stays literal text, and this one is almost a known name. The"
-        " text is left alone in a program that fills templates with `render`, and behind a `$`.",
+        "Misspelled name in an interpolation",
+        "An interpolation with an unknown name is left as literal text, and this name closely"
+        " resembles a known one. Correct the spelling. This is not reported after a `$`, or in"
+        " programs that fill templates with `render`.",
         'cell A { on f(name: String) { "Hello {nmae}" } }',
         'cell A { on f(name: String) { "Hello {name}" } }',
     ),
     CodeInfo(
         "E210",
-        "Outside of a loop",
-        "`break` and `continue` act on the innermost loop, and there is none.",
+        "`break` or `continue` outside a loop",
+        "`break` and `continue` apply to the innermost loop, so they can be used only inside one.",
         "cell A { on f() { break } }",
         "cell A { on f() { while true { break } } }",
     ),
     CodeInfo(
         "E220",
-        "A native handler does more than numbers",
-        "A handler marked [native] may use arithmetic, comparisons, logic, variables, loops over"
-        " `range`, other native handlers of its cell and the native builtins.",
+        "Unsupported operation in a native handler",
+        "A `[native]` handler can use only arithmetic, comparisons, logic, variables, loops over"
+        " `range`, other native handlers of its cell, and the native builtins. Remove the"
+        " operation or the annotation.",
         'cell A { on f(n: Int) [native] { print("n") } }',
         "cell A { on f(n: Int) [native] { n * 2 } }",
     ),
     CodeInfo(
         "E221",
-        "An `each` that cannot end its transaction",
-        "`each 1000 row in rows { … }` commits what its handler has written, and then each 1000"
-        " items. So it can stand only where the handler has nothing else under way: directly in the"
-        " body of a handler, an `every` or an `after`, or in a branch of the `if` or `match` that"
-        " is the last statement there. Loops, lambdas, `try`, guards, effects, invariants and"
-        " another `each` are no such places.",
+        "`each` is not allowed here",
+        "`each 1000 row in rows { … }` commits the handler's earlier writes, and then commits"
+        " after every 1000 items. It is therefore allowed only directly in the body of a handler,"
+        " `every` or `after`, or in a branch of an `if` or `match` that is the last statement of"
+        " that body. Move it out of any loop, lambda, `try`, guard, effect, invariant or other"
+        " `each`.",
         "cell A { memory { s: Map<String, Int> } on f(days: List) { for rows in days {"
         " each 100 row in rows { s.set(row.id, row.n) } } } }",
         "cell A { memory { s: Map<String, Int> } on f(rows: List) {"
@@ -100,11 +105,11 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E222",
-        "A step that cannot run again",
-        "A step of an `each` that meets a conflict runs again, alone, and the steps before it are"
-        " committed. So its body reads the variables of the handler and assigns to none, and"
-        " `return`, `break` and `?` cannot leave it. `continue` goes on with the next item; an"
-        " error, of `require` for instance, undoes the step and ends the handler.",
+        "Body of `each` cannot be retried",
+        "After a conflict, one step of an `each` is retried on its own; earlier steps are already"
+        " committed. The body can therefore read the handler's variables but not assign to them,"
+        " and cannot exit with `return`, `break` or `?`. Use `continue` to skip an item. An error,"
+        " such as a failed `require`, rolls back the step and ends the handler.",
         "cell A { memory { s: Map<String, Int> } on f(rows: List) { let sum = 0"
         " each 100 row in rows { s.set(row.id, row.n) sum += row.n } sum } }",
         "cell A { memory { s: Map<String, Int> } on f(rows: List) {"
@@ -112,11 +117,11 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E223",
-        "A handler with `each` is called by another",
-        "What a handler calls takes part in its transaction. A handler with an `each` is several"
-        " transactions: it would commit half of what its caller does. It can be called from"
-        " outside (HTTP, the command line, the bus, Python) and by assertions of test cells, which"
-        " see all its steps as one.",
+        "Handler with `each` called from another handler",
+        "A called handler runs in its caller's transaction. A handler with `each` runs several"
+        " transactions, so it would commit part of the caller's work. Call it only from outside"
+        " (HTTP, the command line, the bus or Python), or from an assertion in a test cell, which"
+        " runs all its steps as one.",
         "cell A { memory { s: Map<String, Int> } on put(rows: List) {"
         " each 100 row in rows { s.set(row.id, row.n) } } on f(rows: List) { put(rows) } }",
         "cell A { memory { s: Map<String, Int> } on store(row: Map) { s.set(row.id, row.n) }"
@@ -124,8 +129,8 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E224",
-        "An `each` without items",
-        "The number behind `each` says how many items one transaction takes: at least one.",
+        "Batch size of `each` is zero",
+        "The number after `each` is the number of items per transaction. It must be at least 1.",
         "cell A { memory { s: Map<String, Int> } on f(rows: List) {"
         " each 0 row in rows { s.set(row.id, row.n) } } }",
         "cell A { memory { s: Map<String, Int> } on f(rows: List) {"
@@ -133,171 +138,181 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E270",
-        "The manifest cannot be read",
-        "soma.toml beside the program is not valid TOML, not UTF-8, too large or not readable.",
+        "Manifest cannot be read",
+        "The soma.toml next to the program is not valid TOML, is not UTF-8, is too large, or is"
+        " not readable.",
         "",
         "",
     ),
     CodeInfo(
         "E271",
-        "A value of a wrong type in the manifest",
-        "A key of soma.toml has a value of another type than it needs.",
+        "Wrong value type in the manifest",
+        "A key in soma.toml has a value of the wrong type. Use the type that the message names.",
         "",
         "",
     ),
     CodeInfo(
         "W271",
-        "The package has no name",
-        "soma.toml has no `name` under [package]; the name of the source file stands in.",
+        "Package has no name",
+        "soma.toml has no `name` in `[package]`, so the name of the source file is used. Add"
+        " `name` to choose another.",
         "",
         "",
     ),
     CodeInfo(
         "W272",
         "Unknown key in the manifest",
-        "soma.toml has a section or a key that nothing reads.",
+        "soma.toml has an unknown section or key, which is ignored. Correct its spelling or remove"
+        " it.",
         "",
         "",
     ),
     CodeInfo(
         "W273",
-        "A value in the manifest exceeds its limit",
-        "The limit applies instead: `keep` in [history] is at most 1,000.",
+        "Manifest value exceeds its limit",
+        "A value in soma.toml is above its maximum, so the maximum is used instead. `keep` in"
+        " `[history]` can be at most 1,000.",
         "",
         "",
     ),
     CodeInfo(
         "E280",
-        "A property that cannot be read",
-        "A formula under `ctl`, or an arrow under `fair`, in [verify] of soma.toml has a mistake."
-        " Formulas use EX EF EG AX AF AG, E[a U b], A[a U b], ! & | -> and names of states; arrows"
-        ' look like "running -> completed".',
+        "Syntax error in a property",
+        "A formula in `ctl`, or a transition in `fair`, in the `[verify]` section of soma.toml"
+        " cannot be parsed. Formulas consist of `EX EF EG AX AF AG`, `E[a U b]`, `A[a U b]`, `! &"
+        ' | ->` and state names. A transition is written `"running -> completed"`.',
         "",
         "",
     ),
     CodeInfo(
         "E281",
-        "Unknown key under [verify]",
-        "A misspelt key would silently prove nothing. The keys are deadlock_free, eventually,"
-        " never, always, after, final, fair and ctl; any other section is named after a state"
-        " machine of the program.",
+        "Unknown key in `[verify]`",
+        "A misspelled key would silently leave its property unchecked. The valid keys are"
+        " `deadlock_free`, `eventually`, `never`, `always`, `after`, `final`, `fair` and `ctl`."
+        " Any other section must be named after one of the program's state machines.",
         "",
         "",
     ),
     CodeInfo(
         "W282",
         "Unknown state in a property",
-        "A property of [verify] names a state that the state machine does not have. With several"
-        " machines, [verify.MACHINE] speaks of one of them.",
+        "A property in `[verify]` names a state that the state machine does not have. Correct the"
+        " name. If the program has several state machines, use `[verify.MACHINE]` for properties"
+        " of just one.",
         "",
         "",
     ),
     CodeInfo(
         "W283",
-        "A property that says nothing",
-        "What stands before `->`, or the state that an `after` begins with, is never reached, so"
-        " that the property holds whatever it demands. Or the program has no state machine, or one"
-        " whose states are gone at a restart, and with them what the property says.",
+        "Vacuous property",
+        "The condition before `->`, or the starting state of an `after`, is never reached, so the"
+        " property holds whatever it requires. This is also reported if the program has no state"
+        " machine, or if its states are lost on restart, so that the property does not hold across"
+        " restarts.",
         "",
         "",
     ),
     CodeInfo(
         "N284",
-        "A doubtful transition",
-        "The target of a `transition` is computed, is no state of the machine, or no arrow leads to"
-        " it from where the handler says that the instance is. The runtime refuses what no arrow"
-        " allows.",
+        "Transition may be rejected",
+        "The target of a `transition` is computed, is not a state of the state machine, or has no"
+        " transition from the state that the handler expects the entity to be in. Undeclared"
+        " transitions are rejected at run time.",
         "",
         "",
     ),
     CodeInfo(
         "N285",
-        "Nothing may ever lead an instance on",
-        "Only the end of a stored call leads on from this state. An instance came there without"
-        " such a call; or the call may end without a transition, since it fails for good"
-        " (`charge_failed` would hear of that, and `tries forever` never gives up), or because a"
-        " handler that is told moves the instance under a condition only.",
+        "Entity may get stuck in a state",
+        "Only the completion of a job leads out of this state. An entity can get stuck if it"
+        " enters the state without such a job, if the job fails permanently, or if the handler for"
+        " its outcome makes the transition only conditionally. For a job `charge`, handle failure"
+        " in `charge_failed`, or retry indefinitely with `tries forever`.",
         "",
         "",
     ),
     CodeInfo(
         "A301",
-        "A hole stays literal text",
-        "A hole in a string uses a name that is unknown where the string stands. The text stays as"
-        " it is, which is what `render` needs, and a forgotten variable does not.",
+        "Unknown name in an interpolation",
+        "An interpolation uses a name that is not in scope, so it is left as literal text. That is"
+        " correct in a template for `render`. Otherwise, define the variable or correct the name.",
         'cell A { on f(name: String) { "Hello {friend}" } }',
         'cell A { on f(name: String) { "Hello {name}" } }',
     ),
     CodeInfo(
         "A302",
-        "A hole is no expression",
-        "The text between braces cannot be parsed as an expression. It stays as it is.",
+        "Interpolation is not a valid expression",
+        "The text between the braces cannot be parsed as an expression, so it is left as literal"
+        " text. Correct the expression if you meant to interpolate it.",
         'cell A { on f(n: Int) { "{n +}" } }',
         'cell A { on f(n: Int) { "{n + 1}" } }',
     ),
     CodeInfo(
         "A303",
-        "This division truncates",
-        "In a statement of the shape `x = x / e` with Ints, the quotient is truncated, unlike"
-        " everywhere else, where 7 / 2 is 3.5. `idiv` says what is meant.",
+        "Truncating division",
+        "A statement of the form `x = x / e` truncates the quotient of two Ints. Everywhere else,"
+        " `7 / 2` is 3.5. Use `idiv` to make the truncation explicit.",
         "cell A { on f(n: Int) { let x = n x = x / 2 x } }",
         "cell A { on f(n: Int) { let x = n x = idiv(x, 2) x } }",
     ),
     CodeInfo(
         "A304",
-        "A handler has a builtin's name",
-        "Calls in Soma code reach the builtin; the handler is reached from outside and by"
-        " `delegate` only.",
+        "Handler has the name of a builtin",
+        "Calls in Soma code resolve to the builtin, so the handler can be called only from outside"
+        " or with `delegate`. Rename the handler.",
         "cell A { on list() { 1 } }",
         "cell A { on orders() { 1 } }",
     ),
     CodeInfo(
         "A305",
-        "This function is not part of Soma",
-        "Model calls, linear algebra and risk functions parse and check; a call is a run-time error"
-        " that names the family.",
+        "Unsupported function",
+        "Model calls, linear algebra and risk functions are accepted by the parser and the"
+        " checker, but are not implemented. Calling one raises a run-time error that names its"
+        " family.",
         'cell A { on f() { think("hello") } }',
         "cell A { on f() { 1 } }",
     ),
     CodeInfo(
         "A307",
-        "An invariant that guards nothing",
-        "Only `false` breaks an invariant. One that gives a number, a text or a list holds whatever"
-        " is stored.",
+        "Invariant is not a condition",
+        "Only `false` violates an invariant, so one that evaluates to a number, a string or a list"
+        " always holds. Write a comparison.",
         "cell A { memory { s: Map<String, Int> invariant s.len - 3 } }",
         "cell A { memory { s: Map<String, Int> invariant s.len <= 3 } }",
     ),
     CodeInfo(
         "A308",
-        "A pattern of an unknown variant",
-        "A pattern names a variant that no `cell type` declares; it never matches.",
+        "Unknown variant in a pattern",
+        "A pattern names a variant that no `cell type` declares, so it never matches. Correct the"
+        " name or declare the variant.",
         "cell A { on f(v: T) { match v { Redd -> 1 _ -> 2 } } }",
         "cell type T { variants { Red } } cell A { on f(v: T) { match v { Red -> 1 _ -> 2 } } }",
     ),
     CodeInfo(
         "A309",
         "Duplicate handler",
-        "A cell defines two handlers of one name: the last one wins.",
+        "A cell defines two handlers with the same name, and only the last one is used. Rename or"
+        " remove one of them.",
         "cell A { on f() { 1 } on f() { 2 } }",
         "cell A { on f() { 1 } on g() { 2 } }",
     ),
     CodeInfo(
         "A310",
-        "Pairs that are not stored",
-        "A statement of the shape `m = m |> with(k, v, …)` stores the first pair only, as it always"
-        " has. Every other form of `with` stores them all.",
+        "`with` ignores extra pairs",
+        "For compatibility, a statement of the form `m = m |> with(k, v, …)` stores only the first"
+        " pair. Every other form stores all pairs, so write `m = with(m, k, v, …)`.",
         'cell A { on f(m: Map) { m = m |> with("a", 1, "b", 2) m } }',
         'cell A { on f(m: Map) { m = with(m, "a", 1, "b", 2) m } }',
     ),
     CodeInfo(
         "A311",
-        "An outside effect before the commit",
-        "A transaction on the memory of a `consistency: strong` cell runs again when another node"
-        " was first. What it wrote is discarded; what it has sent or stored outside of the program"
-        " (http_post, http_request, ws_send, subscribe, write_file, write_csv) stays, and is done"
-        " again. http_get is taken to only read. Have it done after the commit: an `[outside]`"
-        " handler that `later` calls runs then, and has a key by which the receiver knows a"
-        " repetition. What is emitted leaves after the commit anyway.",
+        "External effect in a transaction that may be retried",
+        "A transaction on the memory of a `consistency: strong` cell is retried when it conflicts"
+        " with one on another node. Its writes are discarded, but its external effects"
+        " (`http_post`, `http_request`, `ws_send`, `subscribe`, `write_file`, `write_csv`) are not"
+        " undone and are repeated. `http_get` is assumed to be read-only. Move the effect to an"
+        " `[outside]` handler and enqueue it with `later`: the job runs after the commit and has"
+        " an idempotency key. Emitted signals are always sent after the commit.",
         "cell Shop { memory { sold: Map<String, Int> [persistent] }"
         " scale { replicas: 3 consistency: strong }"
         ' on buy(id: String) { sold.set(id, 1) http_post("http://bank.example/", id) } }',
@@ -309,57 +324,63 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "A313",
-        "A misspelt name inside try",
-        "A name inside `try` means nothing and is almost a known one. `try` catches the error every"
-        " time, so that nobody sees it.",
+        "Misspelled name inside `try`",
+        "An undefined name inside `try` closely resembles a known one. `try` would catch the"
+        " resulting error every time and hide the mistake. Correct the spelling.",
         "cell A { on f(total: Int) { try { totl + 1 } } }",
         "cell A { on f(total: Int) { try { total + 1 } } }",
     ),
     CodeInfo(
         "A348",
-        "`require !a && b`",
-        "Behind `require`, `!` denies all that follows, and not its nearest neighbour as everywhere"
-        " else: this passes when `a` holds and `b` does not. Brackets say what is meant.",
+        "Ambiguous `!` after `require`",
+        "After `require`, `!` negates the whole condition, not just the next operand as it does"
+        " elsewhere. So `require !a && b` passes when `a` is true and `b` is false. Add"
+        " parentheses to make the meaning explicit.",
         'cell A { on f(banned: Bool, locked: Bool) { require !banned && !locked else "no" } }',
         'cell A { on f(banned: Bool, locked: Bool) { require (!banned) && !locked else "no" } }',
     ),
     CodeInfo(
         "A340",
-        "Brackets behind a value",
-        "There is no indexing. Since statements need no separator, `xs[0]` is `xs`, and then a list"
-        " with 0 in it that nobody uses.",
+        "Indexing is not supported",
+        "Soma has no index operator. Because statements need no separator, `xs[0]` is parsed as"
+        " `xs` followed by the unused list `[0]`. Use `nth(xs, 0)`.",
         "cell A { on f(xs: List) { xs[0] } }",
         "cell A { on f(xs: List) { nth(xs, 0) } }",
     ),
     CodeInfo(
         "A341",
-        "A misspelt field",
-        "The record has no such field, and almost one: reading it gives `()` for ever.",
+        "Misspelled field",
+        "The record type has no such field, but has one with a similar name. Reading it always"
+        " returns `()`. Correct the spelling.",
         "cell type Order { state: String }\ncell A { on f(o: Order) { o.sate } }",
         "cell type Order { state: String }\ncell A { on f(o: Order) { o.state } }",
     ),
     CodeInfo(
         "A342",
-        "A call or an operator as in another language",
-        "A text has no `%`, `+` joins it to texts only, `range` takes both ends, `!` a truth value,"
-        " `||` gives one, a List has no field `size`, and `push` changes none: the handler fails"
-        " there, or goes on with another value.",
+        "Operator or call used as in another language",
+        "In Soma, strings have no `%` operator, `+` joins a string only to another string, `range`"
+        " takes both bounds, `!` takes a Bool, `||` returns a Bool, a List has no `size` field,"
+        " and `push` does not modify its argument. As written, the handler fails or continues with"
+        " an unintended value.",
         'cell A { on f(n: Int) { "%d left" % n } }',
         'cell A { on f(n: Int) { "{n} left" } }',
     ),
     CodeInfo(
         "A343",
-        "A sign of another language",
-        "`//` begins a comment, also behind a number, and a `$` before a hole is a dollar. If that"
-        " is meant, write the comment with words, or put the `$` into a text of its own.",
+        "Syntax from another language",
+        "`//` starts a comment, even after a number, and `$` before an interpolation is a literal"
+        " dollar sign. If that is what you meant, write the comment in words, or put the `$` in a"
+        " separate string.",
         'cell A { on f(name: String) { "Hello ${name}" } }',
         'cell A { on f(name: String) { "Hello {name}" } }',
     ),
     CodeInfo(
         "A314",
-        "A handler that writes, and is open to everybody",
-        "The program asks of some handlers who calls them, and not of this one, which may leave"
-        " something behind. Other handlers, timers and tests may call it whatever it says.",
+        "Unauthenticated handler has side effects",
+        "Some handlers in the program require authentication, but anyone can call this one, and it"
+        " may have side effects. Add `[user]`, `[role(…)]` or `[signed(…)]`, or `[public]` if it"
+        " is meant to be open. These annotations do not restrict calls from other handlers, timers"
+        " or tests.",
         "cell A { memory { s: Map<String, Int> } on add(k: String) [user] { s.set(k, 1) }"
         " on clear(k: String) { s.delete(k) } }",
         "cell A { memory { s: Map<String, Int> } on add(k: String) [user] { s.set(k, 1) }"

@@ -12,41 +12,42 @@ def _called(target: str, params: str = "x: List") -> str:
 CODES: tuple[CodeInfo, ...] = (
     CodeInfo(
         "E300",
-        "No function of Python is named",
-        "`python(…)` names a module and one of its functions, with a colon between them.",
+        "Invalid Python function reference",
+        "The argument of `python(…)` must name a module and one of its functions, in the form"
+        ' `"module:function"`.',
         _called("json"),
         _called("json:dumps"),
     ),
     CodeInfo(
         "E301",
-        "A module is missing or cannot be read",
-        "The module of a handler in Python lies beside the main `.cell` file, or is installed where"
-        " soma is. One with an error of syntax is as good as none.",
+        "Python module is missing or unreadable",
+        "The module of a Python handler must be next to the main `.cell` file, or installed in the"
+        " same environment as `soma`. A module with a syntax error is treated as missing.",
         _called("no_such_module:dumps"),
         _called("json:dumps"),
     ),
     CodeInfo(
         "E302",
-        "A function is missing",
-        "The module is there, and defines nothing of this name. `check` reads modules, and does not"
-        " run them.",
+        "Python function not found",
+        "The module exists but does not define this name. `soma check` reads modules without"
+        " running them, so it cannot see names that are created at run time.",
         _called("json:dumpz"),
         _called("json:dumps"),
     ),
     CodeInfo(
         "E303",
-        "A function takes other arguments",
-        "The function gets the arguments of its handler in their order, those that may be missing"
-        " as well.",
+        "Python function has incompatible parameters",
+        "The function receives all of the handler's arguments in order, including the optional"
+        " ones. Change its parameters or the handler's so that they match.",
         _called("textwrap:dedent", "text: String, width: Int"),
         _called("textwrap:dedent", "text: String"),
     ),
     CodeInfo(
         "A350",
-        "A module is not installed here",
-        "`[python] requires` in soma.toml names libraries, and this module may be one of theirs."
-        " They are installed with the package that `soma build` writes; `soma run` and `soma serve`"
-        " need them where soma itself is installed.",
+        "Python module is not installed",
+        "The module was not found, but may belong to one of the libraries in `[python] requires`"
+        " in soma.toml. Those are installed with the package that `soma build` generates. For"
+        " `soma run` and `soma serve`, install them in the same environment as `soma`.",
         "",
         _called("json:dumps"),
     ),

@@ -7,9 +7,10 @@ from ..frontend.codes import CodeInfo
 CODES: tuple[CodeInfo, ...] = (
     CodeInfo(
         "E230",
-        "A transition to a state that does not exist",
-        "`transition` is called with a literal target that no state machine of the cell has (a cell"
-        " without one uses the only one of the program): it is always refused.",
+        "Transition to an unknown state",
+        "The literal target of a `transition` is not a state of any of the cell's state machines,"
+        " so the transition is always rejected. (A cell without a state machine uses the program's"
+        " only one.) Correct the name or declare the state.",
         "cell A { state order { initial: new new -> paid } on pay(id: String) { transition(id,"
         ' "payed") } }',
         "cell A { state order { initial: new new -> paid } on pay(id: String) { transition(id,"
@@ -17,9 +18,10 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E231",
-        "A state of two state machines",
-        "`transition` names the state alone, and two machines of the cell have it: the first one"
-        " declared always moves, never the other. Rename the state in one of them.",
+        "Ambiguous target state",
+        "`transition` names only the target state, and two of the cell's state machines have that"
+        " state. The transition would always apply to the one declared first. Rename the state in"
+        " one of them.",
         "cell A { state payment { initial: open open -> cancelled }"
         " state parcel { initial: packed packed -> cancelled }"
         ' on cancel(id: String) { transition(id, "cancelled") } }',
@@ -29,10 +31,11 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E232",
-        "A guard that moves",
-        "A guard decides whether an instance may move, and must not move any itself: the state that"
-        " the decision was about would be another one afterwards. The runtime refuses a transition"
-        " whose guard has moved the instance.",
+        "Transition inside a guard",
+        "A guard decides whether a transition is allowed, so it must not make one itself: that"
+        " would change the state on which the decision is based. At run time, a transition is"
+        " rejected if its guard has changed the entity's state. Move the `transition` call out of"
+        " the guard.",
         "cell A { state m { initial: new new -> paid { guard { free(_id) } } new -> void }"
         ' on free(id: String) { transition(id, "void") true } }',
         "cell A { state m { initial: new new -> paid { guard { free(_id) } } new -> void }"
@@ -40,24 +43,27 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E233",
-        "An initial state without a way out",
-        "No arrow of the state machine leaves the state that every instance begins in: every"
-        " transition would be refused.",
+        "Initial state has no outgoing transition",
+        "Every entity starts in the initial state, and no transition leaves it, so every"
+        " `transition` call would be rejected. Correct the name of the initial state or add a"
+        " transition.",
         "cell A { state m { initial: opne open -> done } }",
         "cell A { state m { initial: open open -> done } }",
     ),
     CodeInfo(
         "A306",
-        "A transition that always fails",
-        "Inside `try`, `transition` names a state that no state machine of the cell has.",
+        "Transition always fails",
+        "A `transition` inside `try` names a state that none of the cell's state machines has."
+        " Correct the name or declare the state.",
         'cell A { state m { initial: a a -> b } on f() { try { transition("x", "gone") } } }',
         'cell A { state m { initial: a a -> b } on f() { try { transition("x", "b") } } }',
     ),
     CodeInfo(
         "A344",
-        "A state that no entity is ever in",
-        "`get_status` is compared with a text that is no state of the cell's lifecycles: `==` is"
-        " false for ever, and `!=` true.",
+        "Comparison with an unknown state",
+        "The result of `get_status` is compared with a string that is not a state of any of the"
+        " cell's state machines, so `==` is always false and `!=` is always true. Correct the"
+        " name.",
         "cell A { state order { initial: new new -> shipped }"
         ' on late(id: String) { get_status(id) != "shiped" } }',
         "cell A { state order { initial: new new -> shipped }"
@@ -65,9 +71,10 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "A312",
-        "States that a restart forgets",
-        "The states of a lifecycle are stored when any slot of the program is persistent. Here none"
-        " is: after a restart, every instance begins anew, and a coupon can be used again.",
+        "States are lost on restart",
+        "The states of entities are stored on disk only if the program has a persistent slot. This"
+        " program has none, so every entity returns to its initial state on restart; a coupon, for"
+        " example, could be redeemed again. Make a slot `[persistent]`.",
         "cell A { state coupon { initial: fresh fresh -> used }"
         ' on redeem(id: String) { transition(id, "used") } }',
         "cell A { memory { used: Map<String, Int> [persistent] }"

@@ -7,56 +7,60 @@ from ..frontend.codes import CodeInfo
 CODES: tuple[CodeInfo, ...] = (
     CodeInfo(
         "E184",
-        "Misspelt type",
-        "The name of a type is almost that of a record type or, in the fields of a record, of a"
-        " built-in type. What comes from outside would not be checked: a name that is no type is"
-        " documentation.",
+        "Misspelled type",
+        "A type name closely resembles that of a record type or, in a record's fields, a built-in"
+        " type. An unknown type name serves only as documentation, so input would not be"
+        " validated. Correct the spelling.",
         "cell type Order { id: String } cell A { on put(o: Ordr) { o.id } }",
         "cell type Order { id: String } cell A { on put(o: Order) { o.id } }",
     ),
     CodeInfo(
         "A345",
-        "A type that is almost a built-in one",
-        "A name that is no type is documentation, and lets everything through. This one was"
-        " probably meant to be checked.",
+        "Possibly misspelled built-in type",
+        "An unknown type name serves only as documentation and accepts any value. This one"
+        " resembles a built-in type; correct the spelling to have values validated.",
         "cell A { on pay(amount: Itn) { amount } }",
         "cell A { on pay(amount: Int) { amount } }",
     ),
     CodeInfo(
         "A351",
-        "A field that a property hides",
-        "All Maps have the properties `keys`, `values`, `length`, `len` and `size`, records too."
-        " They hide fields of these names, which `x.get(name)` reads.",
+        "Field is shadowed by a built-in field",
+        "Every Map, including a record, has the built-in fields `keys`, `values`, `length`, `len`"
+        " and `size`, which shadow declared fields with those names. Rename the field, or read it"
+        " with `x.get(name)`.",
         "cell type Parcel { id: String size: Int } cell A { on f(p: Parcel) { p.id } }",
         "cell type Parcel { id: String volume: Int } cell A { on f(p: Parcel) { p.volume } }",
     ),
     CodeInfo(
         "A346",
-        "Two parameters of one name",
-        "The handler sees the value of the last one, and the others are lost.",
+        "Duplicate parameter",
+        "Two parameters have the same name, so the handler can see only the last one. Rename one"
+        " of them.",
         "cell A { on move(from: String, from: String) { from } }",
         "cell A { on move(from: String, to: String) { to } }",
     ),
     CodeInfo(
         "A347",
-        "`?.` does not skip what is missing",
-        "`e?` hands an error on. It lets `()` pass, which has no fields: the handler fails where"
-        " the value is missing, while `?.` of JavaScript, Kotlin or Swift goes on.",
+        "`?.` is not optional chaining",
+        "`e?` propagates errors but passes `()` through, and `()` has no fields. Unlike `?.` in"
+        " JavaScript, Kotlin or Swift, the expression therefore fails when the value is missing."
+        " Supply a default with `??`.",
         "cell A { memory { s: Map<String, Map> } on f(k: String) { s.get(k)?.name } }",
         "cell A { memory { s: Map<String, Map> } on f(k: String) { (s.get(k) ?? map()).name } }",
     ),
     CodeInfo(
         "E185",
-        "A record type that contradicts itself",
-        "A record type declares a field twice, or has the name of another type.",
+        "Duplicate field or type name",
+        "A record type declares a field twice, or has the same name as another type. Rename one of"
+        " the duplicates.",
         "cell type Order { id: String id: Int } cell A { }",
         "cell type Order { id: String number: Int } cell A { }",
     ),
     CodeInfo(
         "E186",
-        "A value does not fit its record type",
-        "A record is written out with a field that its type does not have, without one that it"
-        " needs, or with a value of another type. `name: Type?` is a field that may be missing.",
+        "Value does not match its record type",
+        "A record literal has an undeclared field, lacks a required field, or has a field of the"
+        " wrong type. To make a field optional, declare it as `name: Type?`.",
         "cell type Order { id: String amount: Int }"
         " cell A { memory { orders: Map<String, Order> }"
         ' on f() { orders.set("a", map("id", "a", "amout", 1)) } }',
@@ -66,9 +70,9 @@ CODES: tuple[CodeInfo, ...] = (
     ),
     CodeInfo(
         "E187",
-        "A default of another type",
-        "The value that a parameter has when nothing is given is of another type than the"
-        " parameter.",
+        "Default value has the wrong type",
+        "The default value of a parameter does not have the parameter's type. Change the value or"
+        " the type.",
         'cell A { on f(limit: Int = "20") { limit } }',
         "cell A { on f(limit: Int = 20) { limit } }",
     ),

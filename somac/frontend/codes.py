@@ -29,149 +29,156 @@ _ALL = (
     CodeInfo(
         "E001",
         "unexpected character",
-        "The character belongs to no token of the language. Statements need no `;`, strings are "
-        "written with double quotes, names consist of ASCII letters, digits and `_`. Inside "
-        "strings and comments every character is allowed.",
+        "The character is not part of any token. Statements do not end with `;`, strings use"
+        " double quotes, and identifiers consist of ASCII letters, digits and `_`. Any character"
+        " is allowed in strings and comments.",
         _handler("let a = 1;"),
         _handler("let a = 1"),
     ),
     CodeInfo(
         "E002",
         "unterminated string",
-        'A string has no closing quote. A quote inside a string is written `\\"`.',
+        'A string has no closing quote. To include a quote in a string, write `\\"`.',
         _handler('print("hello)'),
         _handler('print("hello")'),
     ),
     CodeInfo(
         "E003",
         "unterminated block comment",
-        "A comment that begins with `/*` has no `*/`. Block comments nest: each `/*` inside needs "
-        "its own `*/`.",
+        "A comment that starts with `/*` has no closing `*/`. Block comments nest, so each `/*`"
+        " inside one needs its own `*/`.",
         "/* a /* b */\ncell Main { }",
         "/* a /* b */ */\ncell Main { }",
     ),
     CodeInfo(
         "E004",
         "invalid number",
-        "The exponent of a number has a sign but no digits.",
+        "The exponent of a number has a sign but no digits. Add the digits.",
         _handler("let a = 1e+"),
         _handler("let a = 1e+3"),
     ),
     CodeInfo(
         "E010",
-        "something else is expected",
-        "The text does not go on as the grammar demands. The message names what is expected and "
-        "what stands there. Keywords cannot be names.",
+        "unexpected token",
+        "The grammar does not allow this token here. The message shows what was expected and what"
+        " was found. Keywords cannot be used as identifiers.",
         _handler("let match = 1"),
         _handler("let after = 1"),
     ),
     CodeInfo(
         "E011",
         "expected a statement",
-        "Inside braces a statement begins with a keyword, a name, a literal, `(`, `[`, `!` or `-`. "
-        "Durations and percentages do not begin a statement. Comparisons cannot be chained.",
+        "A statement must start with a keyword, an identifier, a literal, `(`, `[`, `!` or `-`. It"
+        " cannot start with a duration or a percentage. Comparisons cannot be chained; combine"
+        " them with `&&`.",
         _handler("let a = 1 < 2 < 3"),
         _handler("let a = 1 < 2 && 2 < 3"),
     ),
     CodeInfo(
         "E012",
         "expected an expression",
-        "A value is missing, or a statement stands where a value belongs. `return` and `let` are "
-        "statements; there are no map literals, and `return` always takes a value.",
+        "A value is missing, or a statement such as `return` or `let` is used as a value. There"
+        " are no map literals; use `map(…)`. `return` always takes a value; use `return ()` to"
+        " return nothing.",
         _handler("return"),
         _handler("return ()"),
     ),
     CodeInfo(
         "E013",
         "expected a section",
-        "A cell consists of sections: face, memory, interior, on, rules, runtime, state, every, "
-        "after, scale, cost and variants. Faces and rules have entries of their own.",
+        "A cell can contain only the sections `face`, `memory`, `interior`, `on`, `rules`,"
+        " `runtime`, `state`, `every`, `after`, `scale`, `cost` and `variants`. Likewise, `face`"
+        " and `rules` accept only their own kinds of entry.",
         "cell Main {\n    memroy { a: Int }\n}",
         "cell Main {\n    memory { a: Int }\n}",
     ),
     CodeInfo(
         "E014",
-        "state machine without an initial state",
-        "Without `initial:` a state machine begins in the source of its first transition, which "
-        "must then be a state and not `*`.",
+        "state machine has no initial state",
+        "Without `initial:`, a state machine starts in the source state of its first transition,"
+        " which therefore cannot be `*`. Add `initial:`.",
         "cell Main {\n    state order { * -> cancelled }\n}",
         "cell Main {\n    state order { initial: open * -> cancelled }\n}",
     ),
     CodeInfo(
         "E015",
         "missing closing brace",
-        "The file ends inside a `{`. The brace that is not closed may be far above.",
+        "The file ends before a `{` is closed. The unclosed brace may be much earlier in the file.",
         "cell Main {\n    on run() { 1 }",
         "cell Main {\n    on run() { 1 }\n}",
     ),
     CodeInfo(
         "E020",
         "nested too deeply",
-        f"Brackets may be {limits.BRACKET_DEPTH} deep, braces {limits.BLOCK_DEPTH}, comments "
-        f"{limits.COMMENT_DEPTH}, expressions and types {limits.NESTING}, and at most "
-        f"{limits.PREFIX_OPERATORS} prefix operators may stand in a row. Name the inner values.",
+        f"The maximum nesting depth is {limits.BRACKET_DEPTH} for brackets, {limits.BLOCK_DEPTH}"
+        f" for braces, {limits.COMMENT_DEPTH} for comments, and {limits.NESTING} for expressions"
+        f" and types. At most {limits.PREFIX_OPERATORS} prefix operators can appear in a row. Move"
+        " inner values into variables.",
         _handler(f"let a = {'(' * 121}1{')' * 121}"),
         _handler("let a = 1"),
     ),
     CodeInfo(
         "E021",
         "file too large",
-        f"A source file has at most {limits.FILE_CHARACTERS} characters. Split the program into "
-        "files and import them with `use`.",
+        f"A source file can have at most {limits.FILE_CHARACTERS} characters. Split the program"
+        " into several files and import them with `use`.",
         "",
         "cell Main { }",
     ),
     CodeInfo(
         "E022",
         "expression too long",
-        f"One expression has at most {limits.OPERATORS} operators and {limits.POSTFIXES} fields or "
-        f"methods in a row, one `if` at most {limits.ELSE_IFS} branches.",
+        f"An expression can have at most {limits.OPERATORS} operators and {limits.POSTFIXES}"
+        f" chained field accesses or method calls, and an `if` at most {limits.ELSE_IFS} branches."
+        " Split it into several statements.",
         _handler("let a = b" + ".c" * (limits.POSTFIXES + 1)),
         _handler("let a = b.c"),
     ),
     CodeInfo(
         "E023",
         "integer literal too long",
-        f"An integer literal has at most {limits.INTEGER_DIGITS} digits. Larger integers can be "
-        "computed.",
+        f"An integer literal can have at most {limits.INTEGER_DIGITS} digits. Compute larger"
+        " integers at run time.",
         _handler("let a = " + "9" * (limits.INTEGER_DIGITS + 1)),
         _handler("let a = 99999999999999999999"),
     ),
     CodeInfo(
         "E040",
-        "a habit of another language",
-        "The text is written as in Python, JavaScript or SQL. The message says what holds here, "
-        "and how the line is written. `soma fix` repairs all such places, if a program results.",
+        "syntax from another language",
+        "The code uses Python, JavaScript or SQL syntax. The message explains Soma's rule and"
+        " shows how to write the line. `soma fix` rewrites all such places, provided that the"
+        " result is a valid program.",
         _handler("if a == 1 and b == None { print(a) }"),
         _handler("if a == 1 && b == () { print(a) }"),
     ),
     CodeInfo(
         "E030",
         "cannot read the file",
-        "The source file does not exist, is a directory, may not be read, or is not UTF-8.",
+        "The source file does not exist, is a directory, is not readable, or is not UTF-8.",
         "",
         "",
     ),
     CodeInfo(
         "E032",
         "cannot import the file",
-        "A `use` names a file that cannot be read. `use lib::a` means lib/a.cell beside the "
-        "importing file, or all files of the folder lib/a.",
+        "A `use` names a file that cannot be read. `use lib::a` imports lib/a.cell, relative to"
+        " the importing file, or every file in the directory lib/a.",
         "use lib::missing\ncell Main { }",
         "cell Main { }",
     ),
     CodeInfo(
         "E033",
-        "unknown module of the standard library",
-        "`use std::a` looks for a.cell in .soma_env/stdlib and stdlib beside the importing file, "
-        "then in stdlib of the current folder.",
+        "unknown standard library module",
+        "The module was not found. `use std::a` looks for a.cell in .soma_env/stdlib and stdlib"
+        " next to the importing file, then in stdlib in the current directory.",
         "use std::missing\ncell Main { }",
         "cell Main { }",
     ),
     CodeInfo(
         "E034",
         "package not installed",
-        "`use a` and `use pkg::a` look for the folder a in .soma_env/packages and packages.",
+        "The package was not found. `use a` and `use pkg::a` look for the directory `a` in"
+        " .soma_env/packages and packages.",
         "use pkg::missing\ncell Main { }",
         "cell Main { }",
     ),
