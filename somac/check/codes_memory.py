@@ -78,8 +78,9 @@ CODES: tuple[CodeInfo, ...] = (
         "A107",
         "Unknown annotation",
         "A state machine accepts `max_instances`; a handler accepts `native`, `record`,"
-        " `deterministic`, `user`, `role`, `signed` and `public`; a tool accepts `capability`."
-        " Unknown annotations have no effect and can be removed.",
+        " `deterministic`, `outside`, `user`, `role`, `signed` and `public`, and a Python handler"
+        " also `python`, `pure`, `process` and `timeout`; a tool accepts `capability`. Unknown"
+        " annotations have no effect and can be removed.",
         "cell A { on f() [fast] { 1 } }",
         "cell A { on f() { 1 } }",
     ),
@@ -87,7 +88,8 @@ CODES: tuple[CodeInfo, ...] = (
         "E108",
         "Missing or unexpected annotation arguments",
         "`[role(admin)]` and `[signed(github)]` must name the roles or senders that may call the"
-        " handler. `[user]` admits every authenticated user and takes no arguments.",
+        " handler. `[user]` admits every authenticated user and takes no arguments. `timeout` on a"
+        " Python handler needs a duration, as in `timeout(10s)`.",
         "cell A { on refund(id: String) [role] { id } }",
         "cell A { on refund(id: String) [role(admin)] { id } }",
     ),

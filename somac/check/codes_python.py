@@ -29,8 +29,8 @@ CODES: tuple[CodeInfo, ...] = (
     CodeInfo(
         "E302",
         "Python function not found",
-        "The module exists but does not define this name. `soma check` reads modules without"
-        " running them, so it cannot see names that are created at run time.",
+        "The module exists but does not define this name. Correct the name or define the function."
+        " `soma check` reads modules without running them.",
         _called("json:dumpz"),
         _called("json:dumps"),
     ),
