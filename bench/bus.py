@@ -1,8 +1,8 @@
-"""The bus: frames that are answered, and signals that run a handler and come back, per second.
+"""Bus throughput: round trips per second, for plain frames and for signals that run a handler.
 
-`python bench/bus.py [ROUNDS] [SECONDS]`: one connection on the loopback address, server and client
-in processes of their own; rounds are interleaved, and medians shown. What the server needs of a
-CPU is shown beside, for machines that have other things to do.
+`python bench/bus.py [ROUNDS] [SECONDS]` uses one loopback connection between a server process and a
+client process. Rounds are interleaved and medians reported, along with the server's CPU time, which
+is more reliable on a busy machine.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ WINDOWS = (1, 16, 128)
 
 
 class Board(Cell):
-    """A handler that writes memory, and one that writes the disk."""
+    """A cell with one handler that writes to RAM and one that writes to disk."""
 
     soma_name = "Board"
 
@@ -56,7 +56,7 @@ class Board(Cell):
 
 
 class Answering:
-    """A core that answers probes."""
+    """A stub protocol core that responds to probes."""
 
     def __init__(self) -> None:
         self.outputs: list[Output] = []
@@ -89,7 +89,7 @@ class Answering:
 
 
 async def serve(secret: bytes | None) -> None:
-    """A node, until its process is ended; tells its port on stdout."""
+    """Run a node until the process is terminated, and print its port."""
     with tempfile.TemporaryDirectory() as data:
         app = App(ProgramSpec("board", (Board,)), StandaloneEngine(Path(data)))
         me, protection = Hello("node", "server", "server-1"), BusSecurity(secret)
@@ -111,7 +111,7 @@ async def serve(secret: bytes | None) -> None:
 
 
 class Load:
-    """Keeps `window` messages under way for some seconds; gives how many came back a second."""
+    """A load generator that keeps `window` messages in flight and measures replies per second."""
 
     def __init__(self, make: Callable[[int], Message], window: int, seconds: float) -> None:
         self._make = make
@@ -207,7 +207,7 @@ def main(rounds: int = 5, seconds: float = 1.0) -> None:
 
 
 def figures(found: dict[tuple[str, int], list[float]]) -> list[Figure]:
-    """Signals that one connection carries when its sender does not wait for each."""
+    """Return the throughput of pipelined signals on one connection."""
     names = [name for name, role, *_ in KINDS if role == "link"]
     return [
         Figure(

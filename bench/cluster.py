@@ -1,12 +1,11 @@
-"""Clusters of three nodes on the loopback address, against etcd, Redis and a service by hand.
+"""Three-node clusters on loopback, compared with etcd, Redis and a hand-written service.
 
 `python bench/cluster.py [SECONDS] [GROUP…]`, with the groups `eventual`, `strong`, `failover` and
 `etcd` (only the ratio to etcd, in alternating rounds; not run by default).
 
-Real processes, everything synced to disk before it is
-acknowledged, all servers at once and the measurements of what is compared one after the other, so
-that a noisy machine hits all alike. Rates and waiting times say little on a machine that has other
-things to do; what a request costs all three nodes in CPU time says more, and is shown beside.
+The servers are real processes and sync every write before acknowledging it. They all run at once
+and are measured in turn, so that noise affects them equally. Throughput and latency are unreliable
+on a busy machine, so the CPU time per request, summed over the three nodes, is also reported.
 """
 
 from __future__ import annotations
@@ -56,7 +55,7 @@ class Sample(NamedTuple):
 def load(
     name: str, kind: str, servers: Iterable[Server], ports: str, clients: int, seconds: float
 ) -> Sample:
-    """Runs clients; `servers` are those whose CPU time counts."""
+    """Run the clients, and measure the CPU time of `servers`."""
     servers = list(servers)
     before = sum(one.cpu for one in servers)
     command = [sys.executable, LOAD, kind, ports, str(clients), str(seconds)]
@@ -65,7 +64,7 @@ def load(
         raise RuntimeError(f"{name}: {done.stderr[-2_000:]}")
     used = sum(one.cpu for one in servers) - before
     found = json.loads(done.stdout)
-    share = found["seconds"] / seconds  # of the CPU time: the warming-up is not counted
+    share = found["seconds"] / seconds  # excludes the warm-up from the CPU time
     count = max(1, found["requests"])
     each = share * 1e6 / count
     return Sample(
@@ -81,7 +80,7 @@ def load(
 
 
 def median(samples: list[Sample]) -> Sample:
-    """The middle one by rate."""
+    """Return the sample with the median rate."""
     return sorted(samples, key=lambda sample: sample.rate)[len(samples) // 2]
 
 
@@ -107,7 +106,7 @@ def ratio(name: str, ours: float, theirs: float) -> Figure:
 
 
 def strong(seconds: float) -> list[Figure]:
-    """Puts, reads and a read-modify-write, by way of the leader."""
+    """Measure puts, reads and read-modify-writes through the leader."""
     figures: list[Figure] = []
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=".")))
@@ -202,7 +201,7 @@ def _lacks_client() -> str:
 
 
 def fail_over(profile: str) -> Figure:
-    """From the death of the leader to the next write that another node accepts."""
+    """Measure the time from killing the leader until another node accepts a write."""
     times = []
     for _ in range(ROUNDS):
         with tempfile.TemporaryDirectory(dir=".") as name:
@@ -233,7 +232,7 @@ def _accepted(port: int) -> bool:
 
 
 def post(port: int, path: str, body: str) -> bytes:
-    """The body of the answer. Raises OSError for all but 200."""
+    """Return the response body. Raises OSError unless the status is 200."""
     request = urllib.request.Request(f"http://127.0.0.1:{port}/{path}", data=body.encode())
     request.add_header("Content-Type", "application/json")
     with urllib.request.urlopen(request, timeout=10) as answer:
@@ -245,7 +244,7 @@ def post(port: int, path: str, body: str) -> bytes:
 
 
 def eventual(seconds: float) -> list[Figure]:
-    """Writes acknowledged by one node, and when the others see them."""
+    """Measure writes acknowledged by one node, and the replica lag of the others."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=".")))
         cell = HERE / "eventual.cell"
@@ -278,8 +277,10 @@ def eventual(seconds: float) -> list[Figure]:
 
 
 def over_a_local_one(clustered: Server, alone: Server) -> Figure:
-    """What the cluster adds to a write: one request to each node in turn, so that whatever else the
-    machine does hits both alike."""
+    """Measure the latency that clustering adds to a write.
+
+    Requests alternate between the two nodes, so that noise affects both equally.
+    """
     callers = Caller(clustered.port), Caller(alone.port)
     times: tuple[list[float], list[float]] = ([], [])
     for number in range(COMPARED_WRITES + WARMING):
@@ -294,7 +295,7 @@ def over_a_local_one(clustered: Server, alone: Server) -> Figure:
 
 
 def seen_elsewhere(found: list[Server]) -> Figure:
-    """From the acknowledgement of a write until both others show it."""
+    """Measure the time from a write's acknowledgement until both other nodes return it."""
     writer, *readers = (Caller(one.port) for one in found)
     times = []
     for number in range(VISIBLE_WRITES):
@@ -311,13 +312,13 @@ def seen_elsewhere(found: list[Server]) -> Figure:
 
 
 class Caller:
-    """A connection that is kept."""
+    """A keep-alive HTTP connection."""
 
     def __init__(self, port: int) -> None:
         self._connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
 
     def post(self, path: str, body: str) -> bytes:
-        """The body of the answer. Raises OSError for all but 200."""
+        """Return the response body. Raises OSError unless the status is 200."""
         kind = {"Content-Type": "application/json"}
         self._connection.request("POST", f"/{path}", body.encode(), kind)
         answer = self._connection.getresponse()
@@ -328,7 +329,7 @@ class Caller:
 
 
 def main() -> None:
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that all servers are ended, too
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the servers are stopped too
     seconds = float(sys.argv[1]) if len(sys.argv) > 1 else 0.8
     wanted = sys.argv[2:] or ["eventual", "strong", "failover"]
     figures: list[Figure] = []

@@ -1,12 +1,12 @@
-"""Closed-loop clients of the servers that `bench/cluster.py` compares, in a process of their own.
+"""A closed-loop load generator for the servers that `bench/cluster.py` compares.
 
-`cluster_load.py KIND PORTS CLIENTS SECONDS`: each client has one request outstanding; clients are
-spread over the ports (`1,2,3`). Prints one JSON object: requests, errors, seconds, p50 and p99 in
-milliseconds, and the CPU time of this process. Values are 250 bytes and ever new ones, since
-databases don't write what has not changed. What happens in the first quarter is not counted.
+`cluster_load.py KIND PORTS CLIENTS SECONDS`: each client has one request outstanding, and clients
+are spread over the ports (`1,2,3`). Prints one JSON object: requests, errors, seconds, p50 and p99
+in milliseconds, and the CPU time of this process. Values are 250 bytes and always differ, because
+databases skip unchanged writes. The first quarter of the run is a warm-up and is not counted.
 
-KIND: `http-put`, `http-add`, `http-read` (JSON POST), `bus-put` (a signal to a handler, answered
-when its commit is durable), `redis-set`, `etcd-put`, `etcd-read` (gRPC by aetcd).
+KIND: `http-put`, `http-add`, `http-read` (JSON POST), `bus-put` (a signal, acknowledged when its
+handler's commit is durable), `redis-set`, `etcd-put`, `etcd-read` (gRPC with aetcd).
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ from browser_headers import browser_headers
 
 WARM_SHARE = 0.25
 KEYS = 50
-"""Each client writes so many keys of its own."""
+"""The number of distinct keys that each client writes."""
 
 PADDING = "x" * 230
 RECEIVE_BYTES = 65_536
 
 
 class Tally:
-    """What the clients have seen."""
+    """The latencies and errors that the clients have observed."""
 
     def __init__(self, seconds: float) -> None:
         self.began = time.perf_counter()
@@ -43,14 +43,14 @@ class Tally:
         self.cpu = time.process_time()
 
     def note(self, sent: float, now: float, good: bool = True) -> bool:
-        """Counts one answer; False: it was the last one."""
+        """Record one response, and return False when the run is over."""
         if now >= self.counted_from:
             self.times.append(now - sent)
             self.errors += not good
         return now < self.until
 
     def result(self) -> dict[str, float]:
-        """Everything in one object."""
+        """Return the summary statistics."""
         times = sorted(self.times) or [0.0]
         return {
             "requests": len(self.times),
@@ -102,7 +102,7 @@ def redis_set(client: int, count: int) -> bytes:
 
 
 def http_answer(data: bytes) -> bool | None:
-    """Whether it is a good answer, None while it is not all there."""
+    """Return whether the response is a success, or None if it is incomplete."""
     head, blank, body = data.partition(b"\r\n\r\n")
     if not blank:
         return None
@@ -151,7 +151,7 @@ class TextClient:
 
 
 def run_text(kind: str, ports: list[int], clients: int, seconds: float) -> Tally:
-    """Drives clients of a text protocol in one loop over epoll."""
+    """Drive the clients of a text protocol from one epoll loop."""
     poller = select.epoll()
     known: dict[int, TextClient] = {}
     tally = Tally(seconds)
@@ -175,11 +175,11 @@ def run_text(kind: str, ports: list[int], clients: int, seconds: float) -> Tally
     return tally
 
 
-# --- etcd by gRPC --------------------------------------------------------------------------------
+# --- etcd over gRPC -------------------------------------------------------------------------------
 
 
 async def run_etcd(kind: str, ports: list[int], clients: int, seconds: float) -> Tally:
-    """Coroutines that share one channel for each port, as users of the client library do."""
+    """Drive etcd from coroutines that share one channel per port, as in typical client code."""
     import aetcd
 
     channels = [aetcd.Client(host="127.0.0.1", port=port) for port in ports]
@@ -210,7 +210,7 @@ async def run_etcd(kind: str, ports: list[int], clients: int, seconds: float) ->
 
 
 async def run_bus(ports: list[int], clients: int, seconds: float) -> Tally:
-    """A link for each client; a signal is answered when its handler's commit is durable."""
+    """Drive one link per client. A signal is acknowledged when its handler's commit is durable."""
     import trio
 
     from somart.cluster.bus.channel import dial

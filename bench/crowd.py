@@ -1,7 +1,7 @@
-"""The page of a node with many entities, whose histories are long.
+"""Dashboard latency on a node with many entities and long histories.
 
-`python bench/crowd.py [ENTITIES] [TRANSITIONS]`: fills a data directory, serves it, and asks for
-each thing once the node is ready, then again and again. The slowest answer counts.
+`python bench/crowd.py [ENTITIES] [TRANSITIONS]` fills a data directory and serves it. Each route is
+requested as soon as the node is ready and then repeatedly; the slowest response is reported.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ cell Lamps {
 
 
 def fill(folder: Path, entities: int, transitions: int) -> None:
-    """All of it happened two hours ago, so that every entity is late by now."""
+    """Create entities whose transitions are two hours old, so that all of them are overdue."""
     (folder / "lamps.cell").write_text(PROGRAM)
     unit = read_runnable(str(folder / "lamps.cell"))
     assert unit is not None
@@ -47,7 +47,7 @@ def fill(folder: Path, entities: int, transitions: int) -> None:
 
 
 def ask(port: int, page: str) -> tuple[float, bytes]:
-    """The time in ms, and the answer."""
+    """Return the latency in milliseconds and the response body."""
     begin = time.perf_counter()
     with urlopen(f"http://127.0.0.1:{port}/__soma/{page}", timeout=60) as answer:
         body = answer.read()
@@ -76,7 +76,7 @@ def main(entities: int = 100_000, transitions: int = 1_000_000) -> None:
             for _ in range(LOOKS):
                 for what, page in pages.items():
                     slowest[what] = max(slowest[what], ask(server.port, page)[0])
-                time.sleep(0.6)  # a state is shown again for half a second
+                time.sleep(0.6)  # the state is cached for half a second
             [life] = json.loads(ask(server.port, "state")[1])["lifecycles"]
             assert life["total"] == entities, life
     print_table([Figure(what, ms, unit="ms") for what, ms in slowest.items()])

@@ -1,10 +1,10 @@
-"""How long an editor waits for the language server, on a program of 5,000 lines.
+"""Completion latency of the language server on a program of 5,000 lines.
 
     python bench/editing.py [LINES]
 
-Types into a real session, a key each 60 ms, and asks for a completion after each key: at the end of
-the program, then in its middle. Beside the time on the clock stands, on Linux, that of the server's
-processor, which other work on the machine does not lengthen.
+Types one key every 60 ms in a real session and requests completions after each, first at the end of
+the program and then in the middle. Reports wall-clock time and, on Linux, the server's CPU time,
+which other load on the machine does not affect.
 """
 
 from __future__ import annotations
@@ -25,20 +25,20 @@ KEYS = "transition(id, "
 
 
 def program(lines: int) -> str:
-    """So many lines: the job queue again and again, under other names."""
+    """Return a program of about `lines` lines, made of renamed copies of the job queue example."""
     text = EXAMPLE.read_text("utf-8").partition("cell test")[0]
     copies = lines // text.count("\n") + 1
     return "\n".join(text.replace("JobQueue", f"JobQueue{n}") for n in range(copies))
 
 
 def busy(server: int) -> float:
-    """Milliseconds that the thread of a server which answers has run."""
+    """Return the CPU time of the server's main thread in milliseconds."""
     found = Path(f"/proc/{server}/task/{server}/schedstat")
     return int(found.read_text("ascii").split()[0]) / 1e6 if found.exists() else nan
 
 
 async def measure(text: str, uri: str) -> list[tuple[float, float]]:
-    """Milliseconds from a key to its proposals: on the clock, and of the processor."""
+    """Return the wall-clock and CPU milliseconds from each keystroke to its completions."""
     client = LanguageClient("bench", "1")
     await client.start_io(sys.executable, "-m", "somac", "lsp")
     await client.initialize_async(lsp.InitializeParams(capabilities=lsp.ClientCapabilities()))
@@ -74,7 +74,7 @@ async def type_into(
             await client.text_document_completion_async(lsp.CompletionParams(document, after))
             times.append(((time.perf_counter() - started) * 1000, busy(server) - before))
             await asyncio.sleep(0.06)
-        await asyncio.sleep(0.3)  # a pause, in which the text is studied
+        await asyncio.sleep(0.3)  # let the server analyze the text
     return times
 
 

@@ -1,10 +1,9 @@
-"""Rules over data beside Quint: how long until the bug shows, and how many steps a second.
+"""Rule exploration compared with Quint: time to find a bug, and steps per second.
 
-Run it alone or with `make bench`. Quint comes from npm (`npm install @informalsystems/quint`), and
-is found on the PATH or by QUINT. Its simulator draws steps at random, with repetitions; the
-explorer goes through all of them once. Quint runs models that were written for it (`bench/quint`),
-Soma the programs. All times are seconds of processor time, with the start of the process where a
-bug is looked for.
+Run it directly or with `make bench`. Install Quint with `npm install @informalsystems/quint`, and
+put it on the PATH or set QUINT. Quint's simulator samples steps at random, with repetition, while
+Soma's explorer visits each once. Quint runs the models in `bench/quint`; Soma runs the programs.
+All times are CPU seconds, and the time to find a bug includes process startup.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ SAMPLES = 3000
 
 
 def spent(command: list[str], expected: int) -> float:
-    """The processor time of a command, which has to end as expected."""
+    """Return the CPU time of a command, which must exit with the status `expected`."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
@@ -43,7 +42,7 @@ def spent(command: list[str], expected: int) -> float:
 
 
 def soma(problem: str) -> tuple[float, float, float]:
-    """Seconds to the bug; steps and new states a second in the right program."""
+    """Return the seconds to find the bug, and steps and new states per second without the bug."""
     folder = CASES / problem
     bug = spent([sys.executable, "-m", "somac", "verify", str(folder / "bug.cell")], 1)
     program, (manifest, _) = load(folder / "right.cell").program, load_manifest(
@@ -59,7 +58,7 @@ def soma(problem: str) -> tuple[float, float, float]:
 
 
 def quint(tool: str, problem: str) -> tuple[float, float]:
-    """Seconds to the bug; steps a second in the right model."""
+    """Return the seconds to find the bug, and steps per second in the correct model."""
     model = str(HERE / "quint" / f"{problem}.qnt")
     run = [
         tool,
@@ -80,7 +79,6 @@ def quint(tool: str, problem: str) -> tuple[float, float]:
 
 
 def main() -> None:
-    """Prints a table."""
     tool = os.environ.get("QUINT") or shutil.which("quint")
     print(f"{'':10} {'Soma: to the bug':>17} {'steps/s':>9} {'states/s':>9}", end="")
     print(f" {'Quint: to the bug':>18} {'steps/s':>9}" if tool else "   (no Quint here)")

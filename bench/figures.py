@@ -19,14 +19,14 @@ class Figure(NamedTuple):
 
 
 def cpu_milliseconds(work: Callable[[], object]) -> float:
-    """The CPU time of this process: other programs on the machine do not count."""
+    """Return the CPU time of `work`, which excludes other processes on the machine."""
     begin = time.process_time()
     work()
     return (time.process_time() - begin) * 1000
 
 
 def median_of(work: Callable[[], object], rounds: int) -> float:
-    """The median CPU time in milliseconds."""
+    """Return the median CPU time in milliseconds."""
     return statistics.median(cpu_milliseconds(work) for _ in range(rounds))
 
 

@@ -1,12 +1,12 @@
-"""What the history of entities costs: calls that each move one, with and without it.
+"""The cost of entity history: calls that make one transition, with and without history.
 
-`python bench/histories.py [CALLS] [WHERE …]`: two servers store every transition before they
-answer. Each has 100,000 entities and gets a million calls, for entities drawn at random, in short
-rounds by turns; all CPU time that they have used is added up, so that what is done now and then
-counts in full. WHERE is `alone`, or `eventual` or `strong` for the one node of a cluster.
+`python bench/histories.py [CALLS] [WHERE …]` runs two servers that store every transition before
+responding. Each has 100,000 entities and receives a million calls for random entities, in short
+alternating rounds. Their total CPU time is compared, so that periodic work counts in full. WHERE is
+`alone`, or `eventual` or `strong` for a single-node cluster.
 
-`python bench/histories.py --count` has valgrind count the instructions of a call. A busy machine
-changes nothing in that; neither the work of the kernel is in it, nor that on the shelves.
+`python bench/histories.py --count` counts the instructions per call with valgrind. The count is
+independent of machine load, but excludes the kernel and writes to the history store.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ COUNTED_ROUNDS = 50
 
 
 def compare(where: str, calls: int) -> Figure:
-    """Servers of a kind with and without histories."""
+    """Compare two servers of the same kind, with and without history."""
     with tempfile.TemporaryDirectory(dir=".") as folder:
         kind, told, silent = WHERE[where], f"{folder}/told", f"{folder}/silent"
         with (
@@ -58,7 +58,7 @@ def compare(where: str, calls: int) -> Figure:
 
 
 def fill(server: Server, keys: Sequence[str]) -> None:
-    """Gives each entity a state."""
+    """Give each entity a state."""
     connection = HTTPConnection("127.0.0.1", server.port)
     for first in range(0, len(keys), AT_ONCE):
         connection.request("POST", "/put_all", json.dumps({"keys": keys[first:][:AT_ONCE]}))
@@ -68,7 +68,7 @@ def fill(server: Server, keys: Sequence[str]) -> None:
 
 
 def call(clients: Sequence[Client], number: int) -> None:
-    """So many calls; each client sends its next one as soon as it has an answer."""
+    """Make `number` calls; each client sends its next one as soon as it has a response."""
     known = {client.socket.fileno(): client for client in clients}
     with select.epoll() as poller:
         for descriptor, client in known.items():
@@ -97,7 +97,7 @@ def count() -> None:
 
 
 def instructions(program: str) -> float:
-    """Of one call."""
+    """Return the number of instructions per call."""
     with tempfile.TemporaryDirectory() as folder:
         valgrind = ["env", "COUNTED=1", "PYTHONHASHSEED=0", "valgrind", "--tool=callgrind"]
         valgrind += ["--instr-atstart=no", f"--callgrind-out-file={folder}/counted"]
@@ -116,7 +116,7 @@ def instructions(program: str) -> float:
 
 
 def call_together(server: Server, clients: Sequence[Client]) -> None:
-    """One call of each client. They arrive at once, so that groups of commits are always alike."""
+    """Deliver one call from each client at once, so that commit groups are always the same size."""
     server.process.send_signal(signal.SIGSTOP)
     for client in clients:
         client.send(0)

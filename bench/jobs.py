@@ -1,7 +1,7 @@
-"""Ten thousand or ten million jobs in three stores: ours, SQLite used by hand, PostgreSQL.
+"""A dataset of ten thousand to ten million jobs in Soma, plain SQLite and PostgreSQL.
 
-A job has 200 bytes, a customer 50 jobs. The stores are filled by SQL with what calls would have put
-there.
+Each job is 200 bytes, and each customer has 50 jobs. The stores are bulk-loaded with SQL, with the
+same rows that calls would have written.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ CELL = Path(__file__).parent / "jobs.cell"
 OF_A_CUSTOMER = 50
 QUESTIONS = ("get", "set", "newest", "page", "claim")
 LIMIT = 3_600
-"""Seconds that a server lives at the most."""
+"""Maximum lifetime of a server in seconds."""
 _TASK = "x" * 130
 _USER = "nobody" if os.getuid() == 0 else None
 
@@ -66,32 +66,34 @@ FROM (SELECT lpad(i::text, 9, '0') AS id, 'c' || (i * 7919 % {{customers}}) AS c
 
 
 def job(number: int, rows: int) -> dict[str, Any]:
-    """One of them."""
+    """Return the job with the given number."""
     customer, due = f"c{number * 7919 % customers(rows)}", number * 2654435761 % 10**9
     return {"id": f"{number:09}", "customer": customer, "due": due, "task": _TASK}
 
 
 def customers(rows: int) -> int:
-    """How many there are."""
+    """Return the number of customers for `rows` jobs."""
     return rows // OF_A_CUSTOMER
 
 
 def program() -> ProgramSpec:
-    """That of `jobs.cell`."""
+    """Compile `jobs.cell`."""
     loaded = load_text(CELL.read_text("utf-8"), "jobs.cell")
     assert loaded.program is not None
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
 
 
 def as_installed() -> None:
-    """Gives our packages their bytecode, as pip has done for the others. Where Python is told to
-    write none, each start would compile them."""
+    """Byte-compile Soma's packages, as pip has done for the others.
+
+    Otherwise every start would recompile them if Python is set not to write bytecode.
+    """
     for package in ("somac", "somart"):
         compileall.compile_dir(CELL.parent.parent / package, quiet=1)
 
 
 def fill_ours(folder: Path, rows: int) -> None:
-    """A data directory as a node that was ended leaves it."""
+    """Create a Soma data directory in the state that a stopped node leaves it in."""
     with App(program(), StandaloneEngine(folder)) as app:
         app.call("Jobs", "set", [job(0, rows)])
     connection = apsw.Connection(str(folder / "soma.db"))
@@ -110,7 +112,7 @@ def fill_ours(folder: Path, rows: int) -> None:
 
 
 class ByHand:
-    """What one would write for the same questions, with the indexes that they need."""
+    """Hand-written SQLite versions of the same queries, with the indexes that they need."""
 
     def __init__(self, folder: Path) -> None:
         self.sql = apsw.Connection(str(folder / "by-hand.db"))
@@ -154,8 +156,7 @@ class ByHand:
 
 
 def fill_postgres(folder: Path, programs: Path, rows: int) -> None:
-    """A data directory of PostgreSQL. It refuses to run as root, and is given the rights of
-    `nobody` then."""
+    """Create a PostgreSQL data directory. PostgreSQL cannot run as root, so root uses `nobody`."""
     data = folder / "postgres"
     data.mkdir()
     if _USER is not None:
@@ -181,7 +182,7 @@ def fill_postgres(folder: Path, programs: Path, rows: int) -> None:
 
 @contextmanager
 def postgres(folder: Path, programs: Path) -> Iterator[Server]:
-    """A server of that directory on the loopback address, once it takes questions."""
+    """Run PostgreSQL on loopback, and yield once it accepts queries."""
     data, port = folder / "postgres", free_port()
     options = ["-D", str(data), "-p", str(port), "-h", "127.0.0.1", "-k", str(data)]
     command = [str(programs / "postgres"), *options]
@@ -192,7 +193,7 @@ def postgres(folder: Path, programs: Path) -> Iterator[Server]:
 
 @contextmanager
 def node(folder: Path, memory: int | None = None) -> Iterator[Server]:
-    """Ours as a service, once it is ready. `memory` bounds its address space, in MiB."""
+    """Run a Soma node, and yield once it is ready. `memory` limits its address space, in MiB."""
     port = free_port()
     words = ["-m", "somac", "serve", str(CELL), "-p", str(port), "--quiet"]
     command = [sys.executable, *words, "--data", str(folder / "data")]
@@ -211,7 +212,7 @@ def _is_ready(port: int) -> bool:
 
 @contextmanager
 def place(kept: Path | None, rows: int) -> Iterator[Path]:
-    """The folder for so many jobs: within one that is `kept`, or for the time of a measurement."""
+    """Yield the data directory for `rows` jobs: under `kept` if given, otherwise temporary."""
     with ExitStack() as stack:
         parent = kept or Path(stack.enter_context(tempfile.TemporaryDirectory(dir=".")))
         if kept is None:
@@ -222,8 +223,10 @@ def place(kept: Path | None, rows: int) -> Iterator[Path]:
 
 
 def recache(place: Path) -> None:
-    """Reads a file, or those of a folder, so that the system holds them as after long use. What was
-    read only once it would drop first."""
+    """Load a file or directory into the page cache, as after long use.
+
+    Files are read twice, because the kernel first evicts pages that were read only once.
+    """
     files = [path for path in (place, *place.rglob("*")) if path.is_file()]
     for path in files * 2:
         with suppress(FileNotFoundError), path.open("rb", buffering=0) as file:
@@ -232,7 +235,7 @@ def recache(place: Path) -> None:
 
 
 class Line:
-    """A connection to a service, with so little work of its own that times are the service's."""
+    """A minimal HTTP connection, whose overhead is negligible next to the service's."""
 
     def __init__(self, port: int) -> None:
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=120)
@@ -246,7 +249,7 @@ class Line:
         )
 
     def receive(self) -> bytes:
-        """The body of the answer. Raises RuntimeError unless the call has succeeded."""
+        """Return the response body. Raises RuntimeError if the call failed."""
         data = self._more()
         while b"\r\n\r\n" not in data:
             data += self._more()
@@ -265,7 +268,7 @@ class Line:
 
 
 def arguments(question: str, chance: random.Random, rows: int) -> dict[str, Any]:
-    """Those of a call about a job drawn at random."""
+    """Return the arguments of a call for a random job."""
     number = chance.randrange(rows)
     if question == "set":
         return {"job": {**job(number, rows), "due": chance.randrange(10**9)}}
@@ -277,10 +280,10 @@ def arguments(question: str, chance: random.Random, rows: int) -> dict[str, Any]
 
 
 def busy(pid: int) -> int:
-    """Nanoseconds of CPU time of a process with its threads and children."""
+    """Return the CPU nanoseconds of a process, including its threads and children."""
     total = 0
     for task in Path(f"/proc/{pid}/task").iterdir():
-        with suppress(FileNotFoundError, ProcessLookupError):  # it has just ended
+        with suppress(FileNotFoundError, ProcessLookupError):  # it has just exited
             total += int((task / "schedstat").read_text().split()[0])
             total += sum(busy(int(child)) for child in (task / "children").read_text().split())
     return total

@@ -1,10 +1,11 @@
-"""Ten million jobs (`jobs.cell`) on a node with 512 MiB, beside ten thousand on another one.
+"""Ten million jobs (`jobs.cell`) on a node with 512 MiB, compared with ten thousand.
 
-Both run under `ulimit -v`, which does not count what the system caches of their files. So calls are
-timed twice: as they come, and with the files of the large node taken out of the system's cache
-before each round, which leaves it less than a cgroup of that size would. The minutes of load come
-first, so that the node's own cache is full and the states of claimed jobs have outgrown it.
-Meanwhile another process syncs a small file on the same disk, to show whose fault a pause is.
+Both nodes run under `ulimit -v`, which does not count the page cache. Calls are therefore timed
+twice: with a warm cache, and with the large node's files evicted before each round, which is
+harsher than a cgroup of that size. Several minutes of load come first, so that the node's own cache
+is full and the states of claimed jobs have outgrown it. Meanwhile another process syncs a small
+file on the same disk, to tell disk stalls from pauses in the node.
+
 Usage: python bench/large.py [--data FOLDER] [--minutes N] [ROWS]
 """
 
@@ -35,8 +36,10 @@ PROBE_SECONDS = 0.01
 
 
 class Slow(NamedTuple):
-    """A call that took long. Of its milliseconds the node's event loop has computed some, and
-    waited for a core for others; the rest is the disk's, or the client's own wait for a core."""
+    """A slow call, with the milliseconds that the event loop spent running and waiting for a core.
+
+    The remainder is disk time, or the client's own wait for a core.
+    """
 
     taken: float
     question: str
@@ -47,8 +50,10 @@ class Slow(NamedTuple):
 
 
 class Wait(NamedTuple):
-    """A sync of the probe that took long, by the monotonic clock; and the KiB that all processes
-    have given to the disk since the sync before it."""
+    """A slow sync of the probe, timed by the monotonic clock.
+
+    It includes the KiB that all processes have written to the disk since the previous sync.
+    """
 
     begin: float
     end: float
@@ -56,7 +61,6 @@ class Wait(NamedTuple):
 
 
 def main(rows: int, minutes: float, kept: Path | None) -> None:
-    """Prints the figures."""
     jobs.as_installed()
     with ExitStack() as stack:
         folders = [stack.enter_context(jobs.place(kept, number)) for number in (FEW, rows)]
@@ -83,7 +87,7 @@ def main(rows: int, minutes: float, kept: Path | None) -> None:
 
 
 def uncache(folder: Path) -> None:
-    """Has the system forget what it holds of the files in a folder."""
+    """Evict the files in a directory from the page cache."""
     for path in folder.iterdir():
         with path.open("rb") as file:
             os.fdatasync(file.fileno())
@@ -91,14 +95,14 @@ def uncache(folder: Path) -> None:
 
 
 def account_of(node: Server) -> Path:
-    """Where the system says how long the thread of a node's handlers has run, and has waited to."""
+    """Return the `schedstat` file (run and wait times) of a node's handler thread."""
     others = [p for p in Path(f"/proc/{node.pid}/task").iterdir() if p.name != str(node.pid)]
     accounts = [path / "schedstat" for path in others]  # the first thread only waits for signals
     return max(accounts, key=lambda path: int(path.read_text().split()[0]))
 
 
 def probe(folder: Path, seconds: float) -> list[Wait]:
-    """Writes and syncs one byte again and again."""
+    """Repeatedly write and sync one byte, and return the slow syncs."""
 
     def written() -> int:
         return int(Path("/proc/vmstat").read_text().partition("pgpgout")[2].split()[0])
@@ -117,8 +121,7 @@ def probe(folder: Path, seconds: float) -> list[Wait]:
 
 
 def load(node: Server, rows: int, seconds: float) -> tuple[int, list[Slow]]:
-    """Clients ask all questions at random, each the next one as soon as it has an answer. Gives the
-    number of calls, and the slow ones."""
+    """Run closed-loop clients with random queries; return the number of calls and the slow ones."""
     chance, calls, longest = random.Random(), 0, list[Slow]()
     lines = {line.socket: line for line in (jobs.Line(node.port) for _ in range(CLIENTS))}
     asked: dict[jobs.Line, tuple[str, float, bytes]] = {}
@@ -148,10 +151,10 @@ def load(node: Server, rows: int, seconds: float) -> tuple[int, list[Slow]]:
 
 
 def tell_pauses(calls: int, seconds: float, longest: list[Slow], waits: list[Wait]) -> None:
-    """Prints the calls that took longest, and that in which the node has computed most."""
+    """Print the slowest calls, and the one that used the most CPU time in the node."""
     late = sum(one.taken > PAUSE_MS for one in longest)
     print(f"{calls:,} calls of {CLIENTS} clients in {seconds:.0f} s, {late} above {PAUSE_MS} ms")
-    by_second = {int(one.second): one for one in sorted(longest)}  # all clients feel one pause
+    by_second = {int(one.second): one for one in sorted(longest)}  # one pause affects all clients
     shown = sorted(by_second.values(), reverse=True)[:5]
     for one in [*shown, *sorted(longest, key=lambda one: one.computed)[-1:]]:
         print(
@@ -172,11 +175,11 @@ def _probed(call: Slow, waits: list[Wait]) -> str:
 
 
 def compare(question: str, small: Server, large: Server, rows: int, data: Path) -> None:
-    """Prints the median time of a call as its client sees it, and the node's CPU time for one."""
+    """Print a query's median latency at the client, and the node's CPU time per call."""
     chance = random.Random()
     sides = [(small, FEW, False), (large, rows, False), (large, rows, True)]
     found: list[tuple[list[float], list[float]]] = [([], []) for _ in sides]
-    for cold in (False, True):  # apart: what was taken out of the cache stays out
+    for cold in (False, True):  # separately, because evicted pages stay evicted
         if not cold:
             jobs.recache(data)
         for _ in range(ROUNDS):
@@ -196,8 +199,10 @@ def compare(question: str, small: Server, large: Server, rows: int, data: Path) 
 def one_by_one(
     node: Server, question: str, calls: list[dict[str, object]], times: list[float]
 ) -> float:
-    """Adds the microseconds of each call to `times`, but of the first, which opens the connection.
-    Gives the node's CPU time for one."""
+    """Append each call's microseconds to `times`, and return the node's CPU time per call.
+
+    The first call opens the connection and is not recorded.
+    """
     line = jobs.Line(node.port)
     with line.socket:
         line.send(question, calls[0])

@@ -1,9 +1,9 @@
-"""A closed-loop load generator: keep-alive clients on raw sockets, in a process of its own.
+"""A closed-loop load generator: keep-alive clients on raw sockets, in a separate process.
 
 `load.py PORT CLIENTS SECONDS KIND` prints one JSON object: requests, errors, seconds, p50 and p99
-in milliseconds. KIND is `add`, `put` (durable, ever new values), or `spread`: the same with any of
-100,000 keys. `add` and `put` send browser-like headers; `spread` isolates the cost of storage with
-minimal ones.
+in milliseconds. KIND is `add`, `put` (durable writes of unique values), or `spread` (puts spread
+over 100,000 keys). `add` and `put` send browser-like headers; `spread` isolates the cost of storage
+with minimal ones.
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ class Client:
         self.count = 0
         self.sent = 0.0
         self.buffer = b""
-        self.length = 0  # of the answer before: the next one is mostly as long
+        self.length = 0  # of the previous response; the next is usually the same
 
     def receive(self) -> bytes | None:
-        """The whole answer once it is here; some servers send head and body apart."""
+        """Return the response once it is complete; some servers send head and body separately."""
         data = self.socket.recv(65536)
         if len(data) == self.length and not self.buffer:
             return data
@@ -75,8 +75,8 @@ def percentile(ordered: list[float], share: float) -> float:
 
 
 def run(port: int, clients: int, seconds: float, kind: str) -> dict[str, float]:
-    """Drives the server for that long."""
-    poller = select.epoll()  # without the layers of `selectors`: the generator must not be slower
+    """Drive the server for `seconds` and return the statistics."""
+    poller = select.epoll()  # `selectors` is too slow: the generator must not be the bottleneck
     known: dict[int, Client] = {}
     for number in range(clients):
         client = Client(port, number, kind)

@@ -1,7 +1,9 @@
-"""How fast slots are: ephemeral get and set, durable set against bare apsw, group commit.
+"""Slot performance: ephemeral get and set, durable set compared with plain apsw, group commit.
 
-Prints one table of ratios. The two sides of a pair run interleaved in the same process, on the
-same file system, with distinct values; the median round counts. Usage: python bench/memory.py
+Prints a table of ratios. The two sides of a comparison run interleaved in the same process, on the
+same file system, with distinct values; the median round is reported.
+
+Usage: python bench/memory.py
 """
 
 from __future__ import annotations
@@ -116,7 +118,7 @@ def measure(folder: Path) -> dict[str, list[float]]:
 
 
 def figures() -> list[Figure]:
-    """Storage ratios, with the absolute rates of this machine as detail."""
+    """Return the storage ratios, with this machine's absolute rates as detail."""
     with tempfile.TemporaryDirectory(dir=".") as folder:
         rounds = measure(Path(folder))
     mid = {name: statistics.median(values) for name, values in rounds.items()}

@@ -1,7 +1,6 @@
-"""Servers that the benchmark of the cluster starts: nodes of ours, etcd, Redis, a web service.
+"""The servers of the cluster benchmark: Soma nodes, etcd, Redis and a web service.
 
-Every server runs under `timeout`, on the loopback address and on a port that was free, and is ended
-by its own process id.
+Every server runs under `timeout`, listens on a free loopback port, and is stopped by process id.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from serving import cpu_seconds, free_port
 
 HERE = Path(__file__).resolve().parent
 LIMIT_SECONDS = 150
-"""No server lives longer, whatever becomes of the benchmark."""
+"""Maximum lifetime of a server, even if the benchmark crashes."""
 
 START_SECONDS = 30.0
 BUS_ABOVE_HTTP = 2
@@ -61,7 +60,7 @@ class Server:
 
     @property
     def cpu(self) -> float:
-        """Seconds of CPU so far."""
+        """The CPU seconds used so far."""
         return cpu_seconds(self.pid)
 
     def listens(self) -> bool:
@@ -69,12 +68,12 @@ class Server:
             return probe.connect_ex(("127.0.0.1", self.port)) == 0
 
     def kill(self) -> None:
-        """As a crash would."""
+        """Kill the process, simulating a crash."""
         os.kill(self.pid, signal.SIGKILL)
         self._guard.wait(timeout=10)
 
     def stop(self) -> None:
-        """Ends it, if it has not ended."""
+        """Terminate the process if it is still running."""
         if self._guard.poll() is None:
             self._guard.terminate()
             try:
@@ -84,13 +83,13 @@ class Server:
 
 
 def wait_for(found: Callable[[], Any], what: str, seconds: float = START_SECONDS) -> Any:
-    """What `found` gives once it is true. Raises TimeoutError."""
+    """Poll `found` until it returns a true value, and return that. Raises TimeoutError."""
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
         try:
             if result := found():
                 return result
-        except OSError:  # not there yet
+        except OSError:  # not listening yet
             pass
         time.sleep(0.02)
     raise TimeoutError(f"waited {seconds:g} s for {what}")
@@ -105,7 +104,7 @@ def server(
     limit: int = LIMIT_SECONDS,
     user: str | None = None,
 ) -> Iterator[Server]:
-    """A server for the time of a measurement, with the rights of a user."""
+    """Run a server for the duration of the block, optionally as another user."""
     found = Server(name, command, port, folder / f"{name}.log", limit, user)
     try:
         wait_for(found.listens, f"{name} to listen")
@@ -117,11 +116,11 @@ def server(
         found.stop()
 
 
-# --- nodes of ours -------------------------------------------------------------------------------
+# --- Soma nodes -----------------------------------------------------------------------------------
 
 
 def _node_port() -> int:
-    """Free, with the port of the bus above it."""
+    """Return a free port whose bus port is also free."""
     while True:
         port = free_port()
         with socket.socket() as probe:
@@ -133,7 +132,7 @@ def _node_port() -> int:
 
 
 def status(port: int) -> dict[str, Any]:
-    """`/__soma/cluster` of a node. Raises OSError."""
+    """Fetch a node's `/__soma/cluster`. Raises OSError."""
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/__soma/cluster", timeout=2) as answer:
         found: dict[str, Any] = json.load(answer)
         return found
@@ -150,7 +149,7 @@ def _node(name: str, cell: Path, folder: Path, seed: int | None) -> tuple[str, l
 
 @contextmanager
 def nodes(cell: Path, folder: Path, count: int = 3) -> Iterator[list[Server]]:
-    """A cluster that is complete: all alive, all voters there. The first one has founded it."""
+    """Run a cluster, and yield once all members and voters have joined. Node 1 founds it."""
     with ExitStack() as stack:
         first = stack.enter_context(server(*_node("node1", cell, folder, None), folder))
         found = [first]
@@ -163,7 +162,7 @@ def nodes(cell: Path, folder: Path, count: int = 3) -> Iterator[list[Server]]:
 
 
 def complete(node: Server, count: int) -> bool:
-    """Whether a node sees so many members, and as many voters where there is consensus."""
+    """Return whether a node sees `count` live members, and as many voters if it runs Raft."""
     shown = status(node.port)
     alive = [member for member in shown["members"] if member["status"] == "alive"]
     voters = shown["consensus"]["voters"] if "consensus" in shown else alive
@@ -171,14 +170,14 @@ def complete(node: Server, count: int) -> bool:
 
 
 def leader_of(found: list[Server]) -> Server:
-    """The node that leads, by the word of the first that is asked."""
+    """Return the leader, according to the first node."""
     leader = status(found[0].port)["leader"]
     return next(one for one in found if status(one.port)["node"] == leader)
 
 
 @contextmanager
 def standalone(cell: Path, folder: Path) -> Iterator[Server]:
-    """The same handlers without `scale`, on one node."""
+    """Run the same program on one node, without its `scale` section."""
     words = cell.read_text()
     begin = words.index("    scale {")
     end = words.index("    }\n", begin) + len("    }\n")
@@ -188,12 +187,12 @@ def standalone(cell: Path, folder: Path) -> Iterator[Server]:
         yield found
 
 
-# --- others --------------------------------------------------------------------------------------
+# --- other systems --------------------------------------------------------------------------------
 
 
 @contextmanager
 def etcd(folder: Path, count: int = 3) -> Iterator[list[Server]]:
-    """A cluster of etcd with its usual settings."""
+    """Run an etcd cluster with default settings."""
     ports = [(free_port(), free_port()) for _ in range(count)]
     peers = ",".join(f"e{n}=http://127.0.0.1:{peer}" for n, (_, peer) in enumerate(ports))
     with ExitStack() as stack:
@@ -218,7 +217,7 @@ def etcd(folder: Path, count: int = 3) -> Iterator[list[Server]]:
 
 
 def etcd_leader(found: list[Server]) -> Server | None:
-    """The member that leads, None as long as there is none."""
+    """Return the etcd leader, or None if there is none yet."""
     for one in found:
         request = urllib.request.Request(
             f"http://127.0.0.1:{one.port}/v3/maintenance/status", data=b"{}"
@@ -232,7 +231,7 @@ def etcd_leader(found: list[Server]) -> Server | None:
 
 @contextmanager
 def redis(folder: Path) -> Iterator[tuple[Server, Server]]:
-    """A primary that syncs before it answers, and its replica."""
+    """Run a Redis primary that syncs before responding, and its replica."""
     with ExitStack() as stack:
         found: list[Server] = []
         for name in ("primary", "replica"):
@@ -256,7 +255,7 @@ def _replicates(port: int) -> bool:
 
 @contextmanager
 def etcd_service(folder: Path, port_of_etcd: int) -> Iterator[Server]:
-    """The web service of `peers/etcd_service.py`."""
+    """Run the web service in `peers/etcd_service.py`."""
     port = free_port()
     words = [str(HERE / "peers" / "etcd_service.py"), str(port), str(port_of_etcd)]
     with server("service", [sys.executable, *words], port, folder) as found:
@@ -264,5 +263,5 @@ def etcd_service(folder: Path, port_of_etcd: int) -> Iterator[Server]:
 
 
 def missing(*programs: str) -> str:
-    """Those that are not installed here, in words; empty if all are."""
+    """Return the names of the programs that are not installed, separated by commas."""
     return ", ".join(name for name in programs if shutil.which(name) is None)

@@ -1,8 +1,8 @@
-"""Measures generated code, the compiler, storage and HTTP; run it with `make bench`.
+"""Benchmarks of generated code, the compiler, storage and HTTP; run them with `make bench`.
 
-Each pair is measured in alternating rounds on the same machine, and medians are compared: ratios
-travel between machines, absolute numbers do not. docs/reference/benchmarks.md says what each figure
-means.
+Each pair is measured in alternating rounds on the same machine, and medians are compared, because
+ratios carry over to other machines while absolute numbers do not. docs/reference/benchmarks.md
+explains each figure.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ RECORDS = 100_000
 
 
 def compare(name: str, ours: Callable[[], Any], theirs: Callable[[], Any]) -> Figure:
-    """Checks that both sides give the same, then compares their medians."""
+    """Check that both sides return the same result, then compare their median times."""
     if (got := ours()) != (wanted := theirs()):
         raise SystemExit(f"{name}: {got!r} is not {wanted!r}")
     pairs = [(cpu_milliseconds(ours), cpu_milliseconds(theirs)) for _ in range(ROUNDS)]
@@ -37,7 +37,7 @@ def compare(name: str, ours: Callable[[], Any], theirs: Callable[[], Any]) -> Fi
     return Figure(name, own / other, detail=f"{own:.1f} against {other:.1f} ms")
 
 
-# --- the same logic by hand ----------------------------------------------------------------------
+# --- hand-written equivalents ---------------------------------------------------------------------
 
 
 def fib(n: int) -> int:
@@ -72,11 +72,11 @@ def summary(n: int) -> list[int]:
     return [len(large), sum(1 for row in rows if row["amount"] < 9)]
 
 
-# --- the figures ---------------------------------------------------------------------------------
+# --- measurements ---------------------------------------------------------------------------------
 
 
 def pure_code() -> list[Figure]:
-    """Generated code against hand-written Python, called as one cell's handler calls another."""
+    """Compare generated code with hand-written Python, using handler-to-handler calls."""
     from somac.cli.compile_pipeline import compile_in_memory, read_runnable
     from somart.executor.app import App
 
@@ -106,16 +106,16 @@ def pure_code() -> list[Figure]:
 
 
 def compile_times() -> list[Figure]:
-    """How long the compiler takes for the pricing example."""
+    """Measure the compile times of the pricing example."""
     from somac.cli.check import check_outcome, check_program
 
-    check_outcome(PRICING, False)  # imports and the grammar
+    check_outcome(PRICING, False)  # warm up the imports and the grammar
     warm = median_of(lambda: check_outcome(PRICING, False), ROUNDS)
     with tempfile.TemporaryDirectory() as folder, redirect_stdout(StringIO()):
         os.environ["SOMA_CACHE_DIR"] = folder
         check_program(PRICING)
         again = median_of(lambda: check_program(PRICING), ROUNDS)
-    os.environ["SOMA_CACHE_DIR"] = os.devnull  # a folder that cannot be: every check is a new one
+    os.environ["SOMA_CACHE_DIR"] = os.devnull  # not a directory, so no check is cached
     cold = statistics.median(shell_milliseconds("check", PRICING) for _ in range(ROUNDS))
     build = statistics.median(build_milliseconds() for _ in range(3))
     return [
@@ -132,7 +132,7 @@ def build_milliseconds() -> float:
 
 
 def shell_milliseconds(*arguments: str) -> float:
-    """User and system time of `soma` as a process of its own."""
+    """Return the user and system time of a `soma` subprocess."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     command = [sys.executable, "-m", "somac", *arguments]
     subprocess.run(command, check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)

@@ -1,8 +1,8 @@
-"""HTTP in requests per CPU-second of the server process, and durable puts per second.
+"""HTTP requests per CPU-second of the server process, and durable puts per second.
 
-`python bench/serving.py [ROUNDS] [SECONDS]`: all servers run at once, the rounds are interleaved,
-so that a noisy machine hits all alike. The load generator is another process. Prints a table of
-medians and their ratios. Requests have browser-like headers (`browser_headers.py`).
+`python bench/serving.py [ROUNDS] [SECONDS]` runs all servers at once and interleaves the rounds, so
+that noise affects them equally. The load generator is a separate process and sends browser-like
+headers (`browser_headers.py`). Prints a table of medians and their ratios.
 """
 
 from __future__ import annotations
@@ -34,13 +34,13 @@ def free_port() -> int:
 
 
 def cpu_seconds(pid: int) -> float:
-    """User and system time of a process so far."""
+    """Return the user and system time that a process has used so far."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / TICKS
 
 
 class Server:
-    """A server process and what it was measured to do."""
+    """A server process and its measurements."""
 
     def __init__(self, name: str, command: list[str], port: int) -> None:
         self.name = name
@@ -60,7 +60,7 @@ class Server:
         raise RuntimeError(f"{self.name} does not listen")
 
     def measure(self, seconds: float, kind: str) -> None:
-        """One round."""
+        """Measure one round."""
         before = cpu_seconds(self.process.pid)
         command = [str(PEERS.parent / "load.py"), str(self.port), str(CLIENTS), str(seconds), kind]
         done = subprocess.run([sys.executable, *command], capture_output=True, check=True)
@@ -74,13 +74,13 @@ class Server:
 
 
 def running(name: str, script: str, *args: str) -> AbstractContextManager[Server]:
-    """One of `peers/` for the time of a measurement."""
+    """Run a script from `peers/` for the duration of the block."""
     return started(name, [sys.executable, str(PEERS / script), *args])
 
 
 @contextmanager
 def started(name: str, command: list[str], patience: float = START_SECONDS) -> Iterator[Server]:
-    """A server for the time of a measurement; it is ended by its own process id."""
+    """Run a server for the duration of the block, then stop it by process id."""
     port = free_port()
     server = Server(name, [str(port) if word == "PORT" else word for word in command], port)
     try:
@@ -112,7 +112,7 @@ def table(title: str, servers: list[Server]) -> None:
 
 
 def bench_json(rounds: int, seconds: float, data: str) -> list[Figure]:
-    """JSON POST to a trivial handler."""
+    """Measure JSON POST requests to a trivial handler."""
     with ExitStack() as stack:
         options = ("-p", "PORT", "--data", data, "--quiet")
         servers = [
@@ -132,7 +132,7 @@ def bench_json(rounds: int, seconds: float, data: str) -> list[Figure]:
 
 
 def bench_put(rounds: int, seconds: float, data: str) -> list[Figure]:
-    """Durable puts: group commit against one commit per request, the same server otherwise."""
+    """Measure durable puts with group commit and with one commit per request."""
     with ExitStack() as stack:
         servers = [
             stack.enter_context(
@@ -154,7 +154,7 @@ def over(name: str, ours: float, theirs: float) -> Figure:
 
 
 def figures(rounds: int = 5, seconds: float = 2.0) -> list[Figure]:
-    """Both measurements."""
+    """Run both measurements."""
     with tempfile.TemporaryDirectory(dir=".") as data:
         return [*bench_json(rounds, seconds, f"{data}/json"), *bench_put(rounds, seconds, data)]
 

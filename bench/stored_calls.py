@@ -1,11 +1,10 @@
-"""Stored calls per second, and how long one waits for its start, beside DBOS and Restate.
+"""Job throughput and start latency, compared with DBOS and Restate.
 
-`python bench/stored_calls.py PYTHON POSTGRES RESTATE [CALLS]`: PYTHON is an interpreter that has
-the packages `dbos`, `restate_sdk` and `hypercorn`; POSTGRES the folder of `initdb` and `postgres`;
-RESTATE the program `restate-server`. All store each call on disk before the client has its answer.
-
-CPU time is that of all processes of a system together, its database included and clients that are
-no part of it left out: other programs on the machine hardly change it.
+`python bench/stored_calls.py PYTHON POSTGRES RESTATE [CALLS]`: PYTHON is an interpreter with the
+packages `dbos`, `restate_sdk` and `hypercorn`, POSTGRES is the directory of `initdb` and
+`postgres`, and RESTATE is the `restate-server` executable. All three systems store each job on disk
+before responding. CPU time is summed over a system's processes, including its database but not
+external clients, and is barely affected by other load on the machine.
 """
 
 from __future__ import annotations
@@ -29,13 +28,12 @@ from serving import PEERS, free_port, over
 PROGRAM = Path(__file__).with_name("steps.cell")
 CLIENTS = 32
 ROUNDS = 3
-ALONE = 100  # calls of one client, one after the other, to see how long each waits
+ALONE = 100  # sequential jobs from one client, to measure start latency
 START_SECONDS = 60
 
 
 class Measured(NamedTuple):
-    """One system: calls per second, each round; the CPU time of a call, in µs; and the
-    milliseconds that calls have waited."""
+    """One system's jobs per second by round, CPU time per job in µs, and start latencies in ms."""
 
     rates: list[float]
     cpu: float
@@ -43,7 +41,7 @@ class Measured(NamedTuple):
 
 
 def asked(url: str, body: object = None) -> Any:
-    """The JSON that a server answers."""
+    """Send a request and return the decoded JSON response."""
     data = None if body is None else json.dumps(body).encode()
     request = urllib.request.Request(url, data, {"Content-Type": "application/json"})
     with urllib.request.urlopen(request, timeout=30) as answer:
@@ -51,7 +49,7 @@ def asked(url: str, body: object = None) -> Any:
 
 
 def until(ready: Callable[[], bool]) -> None:
-    """Waits for a server, or for all calls to have been carried out."""
+    """Poll until a server is ready or all jobs have run."""
     deadline = time.monotonic() + START_SECONDS
     while True:
         try:
@@ -65,11 +63,11 @@ def until(ready: Callable[[], bool]) -> None:
 
 
 def cpu_seconds(*roots: int) -> float:
-    """What processes and all that they have started have computed so far."""
+    """Return the CPU seconds used so far by the given processes and their descendants."""
     parents: dict[int, int] = {}
     spent: dict[int, int] = {}
     for entry in Path("/proc").glob("[0-9]*/stat"):
-        with suppress(OSError):  # it has just ended
+        with suppress(OSError):  # it has just exited
             fields = entry.read_text().rpartition(")")[2].split()
             parents[int(entry.parent.name)] = int(fields[1])
             spent[int(entry.parent.name)] = sum(map(int, fields[11:15]))
@@ -81,7 +79,7 @@ def cpu_seconds(*roots: int) -> float:
 
 @contextmanager
 def started(command: list[str], **options: Any) -> Iterator[int]:
-    """A server for the time of the measurement; it is ended by its own process id."""
+    """Run a server for the duration of the block, then stop it by process id."""
     quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
     process = subprocess.Popen(command, **quiet, **options)
     try:
@@ -92,8 +90,10 @@ def started(command: list[str], **options: Any) -> Iterator[int]:
 
 
 def by_http(port: int, path: str, url: str, calls: int, *servers: int) -> Measured:
-    """Rounds of many clients, then one client alone, at `servers` (process ids) that take calls by
-    HTTP. `url` says how many were carried out, and how long each had waited."""
+    """Measure a system that accepts jobs over HTTP: first many clients, then a single one.
+
+    `servers` are its process ids. `url` reports how many jobs have run and how long each waited.
+    """
 
     def done() -> int:
         return int(asked(f"{url}/done")["result"])
@@ -114,7 +114,7 @@ def by_http(port: int, path: str, url: str, calls: int, *servers: int) -> Measur
 
 
 def soma(folder: Path, calls: int) -> Measured:
-    """`later` in a handler."""
+    """Measure `later` in a handler."""
     port = free_port()
     command = [sys.executable, "-m", "somac", "serve", str(PROGRAM), "-p", str(port), "--quiet"]
     url = f"http://127.0.0.1:{port}"
@@ -124,7 +124,7 @@ def soma(folder: Path, calls: int) -> Measured:
 
 
 def restate(folder: Path, python: str, server: str, calls: int) -> Measured:
-    """A one-way call of a handler, which Restate keeps in its log."""
+    """Measure one-way handler calls, which Restate stores in its log."""
     service, ingress, admin, bus = (free_port() for _ in range(4))
     settings = {
         "RESTATE_INGRESS__BIND_ADDRESS": f"127.0.0.1:{ingress}",
@@ -146,11 +146,11 @@ def restate(folder: Path, python: str, server: str, calls: int) -> Measured:
 
 
 def dbos(folder: Path, python: str, postgres: Path, calls: int) -> Measured:
-    """A workflow of DBOS Transact, whose clients are threads of its own process."""
+    """Measure DBOS Transact workflows, started by threads in the same process."""
     port, data = free_port(), folder / "postgres"
     data.mkdir()
     user: dict[str, Any] = {}
-    if os.geteuid() == 0:  # it refuses to run as root
+    if os.geteuid() == 0:  # PostgreSQL cannot run as root
         user = {"user": "nobody"}
         folder.chmod(0o755)
         data.chmod(0o777)
@@ -178,7 +178,7 @@ def dbos(folder: Path, python: str, postgres: Path, calls: int) -> Measured:
 
 
 def figures(python: str, postgres: str, server: str, calls: int = 3200) -> list[Figure]:
-    """All three, one after the other, each alone on the machine."""
+    """Measure the three systems one at a time."""
     found: dict[str, Measured] = {}
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))

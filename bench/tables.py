@@ -1,10 +1,11 @@
-"""What a slot costs by its size: calls of a job queue (`jobs.cell`) beside SQLite used by hand,
-and as a service beside FastAPI over PostgreSQL.
+"""Slot performance by size, using the job queue in `jobs.cell`.
 
-Prints what a call takes in microseconds, the median of rounds in which all sides take turns, and
-what a start takes: by the clock, and of CPU time. The system has the files of all sides in its
-cache. Without the folder of PostgreSQL's programs there is no web service. The data
-take 1.2 GB for each million rows: in the current folder meanwhile, or for later runs in `--data`.
+It is compared in-process with hand-written SQLite, and as a service with FastAPI on PostgreSQL.
+Prints microseconds per call (the median of alternating rounds) and startup time, as wall-clock and
+CPU time. All data files are in the page cache. The service comparison requires `--postgres`, the
+directory of PostgreSQL's executables. The data takes 1.2 GB per million rows, and is stored
+temporarily in the current directory, or in `--data` for reuse.
+
 Usage: python bench/tables.py [--postgres FOLDER] [--data FOLDER] [ROWS …]
 """
 
@@ -35,17 +36,18 @@ ROUNDS = 15
 CALLS = 64
 CLIENTS = 16
 UNTIMED = {"get": 2_400, "set": 1_200}
-"""Calls before the others: until SQLite's cache is full, each page that it reads takes new memory,
-and until a write-ahead log has its full length, each sync stores its size, too."""
+"""Warm-up calls. Until SQLite's cache is full, every page read allocates memory; until the
+write-ahead log reaches its full length, every sync also stores its size.
+"""
 Calls = list[dict[str, Any]]
 Side = tuple[Callable[[str, Calls], list[Any]], Callable[[], int]]
-"""What makes calls and gives their answers, and its CPU time in nanoseconds."""
+"""One function that makes calls and returns their results, and one that returns CPU nanoseconds."""
 Times = dict[str, list[float]]
-"""By question: ours and theirs by the clock, then the same of CPU time."""
+"""For each query: Soma's and the peer's wall-clock times, then their CPU times."""
 
 
 def main(sizes: list[int], postgres: Path | None, kept: Path | None) -> None:
-    """A table for each number of rows."""
+    """Print a table for each row count."""
     jobs.as_installed()
     for rows in sizes:
         with jobs.place(kept, rows) as folder:
@@ -60,12 +62,12 @@ def main(sizes: list[int], postgres: Path | None, kept: Path | None) -> None:
 
 
 def pair(ours: float, theirs: float) -> str:
-    """Both, and how many times as quick ours is."""
+    """Format both times and Soma's speedup."""
     return f"{ours:9.0f}{theirs:9.0f}{theirs / ours:7.2f}x"
 
 
 def fill(folder: Path, postgres: Path | None, rows: int) -> None:
-    """Makes the stores that are not there."""
+    """Create any missing stores."""
     if not (folder / "data").exists():
         jobs.fill_ours(folder / "data", rows)
     if not (folder / "by-hand.db").exists():
@@ -75,12 +77,12 @@ def fill(folder: Path, postgres: Path | None, rows: int) -> None:
 
 
 def clocks() -> tuple[float, float]:
-    """The time, and that of the CPU, in microseconds."""
+    """Return the wall-clock time and the CPU time in microseconds."""
     return time.perf_counter_ns() / 1000, time.process_time_ns() / 1000
 
 
 def measure(folder: Path, rows: int) -> Times:
-    """Calls in this process, beside SQLite in this process. A start ends with the first answer."""
+    """Compare in-process calls with in-process SQLite. Startup lasts until the first result."""
     program, clock, used = jobs.program(), time.process_time_ns, folder / "used"
     fresh, stores = not used.exists(), [folder / "data", folder / "by-hand.db"]
     begin = clocks()
@@ -91,7 +93,7 @@ def measure(folder: Path, rows: int) -> Times:
         by_hand = jobs.ByHand(folder)
         by_hand.get("000000000")
         start = [t for a, b, c in zip(begin, middle, clocks(), strict=True) for t in (b - a, c - b)]
-        while app.engine.index_some():  # what a node does beside its first requests
+        while app.engine.index_some():  # a node does this in the background after startup
             pass
 
         def here(name: str, calls: Calls) -> list[Any]:
@@ -101,7 +103,7 @@ def measure(folder: Path, rows: int) -> Times:
             return [getattr(by_hand, name)(**data) for data in calls]
 
         used.touch()
-        with tuned_gc():  # as in a node, for both
+        with tuned_gc():  # as in a node, for both sides
             sides = [(here, clock), (there, clock)]
             found = {q: take_turns(q, sides, stores, rows, fresh) for q in jobs.QUESTIONS}
         by_hand.sql.close()
@@ -109,7 +111,7 @@ def measure(folder: Path, rows: int) -> Times:
 
 
 def serve(folder: Path, postgres: Path, rows: int) -> Times:
-    """The same over HTTP: the CPU time of all processes of a service."""
+    """Compare the services over HTTP, counting the CPU time of all their processes."""
     with ExitStack() as stack:
         begin = time.perf_counter()
         node = stack.enter_context(jobs.node(folder))
@@ -133,12 +135,14 @@ def serve(folder: Path, postgres: Path, rows: int) -> Times:
 
 
 def service(clients: int, *processes: Server) -> Side:
-    """So many clients ask the first of these processes at a time, each on its own connection. They
-    leave the answers as they come: to read them would be timed as the service's work."""
+    """Return a side whose `clients` call the first process concurrently, on separate connections.
+
+    Responses are not parsed, because that would be counted as the service's time.
+    """
     lines: list[jobs.Line] = []
 
     def ask(name: str, calls: Calls) -> list[Any]:
-        if not lines:  # not before: a server closes connections that are silent
+        if not lines:  # connect lazily: servers close idle connections
             lines.extend(jobs.Line(processes[0].port) for _ in range(clients))
         answers = []
         for first in range(0, len(calls), clients):
@@ -153,9 +157,11 @@ def service(clients: int, *processes: Server) -> Side:
 def take_turns(
     question: str, sides: list[Side], stores: list[Path], rows: int, same: bool
 ) -> list[float]:
-    """The medians of a call on each side; see `Times`. `same`: they have the same data, and must
-    give the same answers."""
-    chance = random.Random()  # a later run must not write what is there already
+    """Return each side's median times per call; see `Times`.
+
+    With `same`, the sides hold the same data and must return the same results.
+    """
+    chance = random.Random()  # unseeded, so that a later run writes different values
     for store in stores:
         jobs.recache(store)
     first = [jobs.arguments(question, chance, rows) for _ in range(UNTIMED.get(question, 0))]
@@ -178,7 +184,7 @@ def take_turns(
 
 
 if __name__ == "__main__":
-    if sys.argv[1:2] == ["--measure"]:  # a process of its own, so that its memory is its own
+    if sys.argv[1:2] == ["--measure"]:  # a separate process, to isolate its memory use
         print(json.dumps(measure(Path(sys.argv[2]), int(sys.argv[3]))))
     else:
         parser = argparse.ArgumentParser(description=__doc__)

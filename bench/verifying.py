@@ -1,12 +1,12 @@
-"""How long proofs take: machines as programs have them, and chains far beyond that.
+"""Verification time for typical state machines and for very long chains.
 
-Run it alone or with `make bench`. pyModelChecking and Spin (Debian: `spin`, `gcc`), if
-they are installed, decide the same formula on the same graph.
-Chains are measured in processor time, the rest by the clock.
+Run it directly or with `make bench`. If installed, pyModelChecking and Spin (Debian: `spin`, `gcc`)
+check the same formula on the same graph. Chains are measured in CPU time, the rest in wall-clock
+time.
 
-With `--commands` it measures `soma verify` itself, as whole processes, on a pipe and on a terminal,
-where it also tries calls: the examples without a cache and again unchanged, and twenty cells
-against one.
+With `--commands` it measures whole `soma verify` processes, on a pipe and on a terminal (where the
+command also explores calls): the examples with a cold and a warm cache, and twenty cells compared
+with one.
 """
 
 from __future__ import annotations
@@ -51,12 +51,12 @@ from somac.verify.state_space import explore
 from somac.verify.witness_paths import TraceFinder
 
 ROUNDS = 5
-WIDEST_PEER = 100  # states; the peer's time grows faster than ours
+WIDEST_PEER = 100  # states; the peer's time grows faster than Soma's
 RING_FOR_SPIN = 1000  # states; gcc's time grows with the model
 
 
 def milliseconds(work: Callable[[], object], rounds: int = ROUNDS) -> float:
-    """The median time of some work."""
+    """Return the median wall-clock time of `work`."""
     times = []
     for _ in range(rounds):
         started = time.perf_counter()
@@ -66,8 +66,7 @@ def milliseconds(work: Callable[[], object], rounds: int = ROUNDS) -> float:
 
 
 def own(work: Callable[[], object], rounds: int = ROUNDS) -> float:
-    """The least processor time of some work of this process, in milliseconds: other processes of
-    the machine lengthen it little."""
+    """Return the minimum CPU milliseconds of `work`, which other processes barely affect."""
     times = []
     for _ in range(rounds):
         gc.collect()
@@ -78,7 +77,7 @@ def own(work: Callable[[], object], rounds: int = ROUNDS) -> float:
 
 
 def command_line(size: int) -> float:
-    """The processor time of `somac verify` on a chain, in milliseconds, all included."""
+    """Return the total CPU milliseconds of `somac verify` on a chain."""
     with tempfile.TemporaryDirectory() as folder:
         arrows = "\n".join(f"s{i} -> s{i + 1}" for i in range(size))
         (Path(folder) / "app.cell").write_text(f"cell A {{ state m {{\n{arrows}\n}} }}", "utf-8")
@@ -103,7 +102,7 @@ CELL = """cell C{0} {{
 
 
 def command(path: Path, cache: Path, terminal: bool = False) -> float:
-    """The processor time of `soma verify` on a file, in milliseconds, all included."""
+    """Return the total CPU milliseconds of `soma verify` on a file."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     words = [sys.executable, "-m", "somac", "verify", str(path)]
     environment = {k: v for k, v in os.environ.items() if k != "PYTHONDONTWRITEBYTECODE"}
@@ -123,14 +122,14 @@ def command(path: Path, cache: Path, terminal: bool = False) -> float:
 
 
 def on_terminal(words: list[str], folder: Path, environment: dict[str, str]) -> bytes:
-    """What a command shows to a person."""
+    """Run a command on a pseudo-terminal and return its output."""
     ours, theirs = pty.openpty()
     with subprocess.Popen(
         words, cwd=folder, env=environment, stdin=theirs, stdout=theirs, stderr=theirs
     ):
         os.close(theirs)
         said = b""
-        with contextlib.suppress(OSError):  # nobody writes to it any more
+        with contextlib.suppress(OSError):  # the child has closed the terminal
             while more := os.read(ours, 65536):
                 said += more
     os.close(ours)
@@ -138,7 +137,7 @@ def on_terminal(words: list[str], folder: Path, environment: dict[str, str]) -> 
 
 
 def measured(path: Path, folder: Path, terminal: bool = False) -> tuple[float, float]:
-    """The least times without a cache, and for a program that has not changed."""
+    """Return the minimum times with a cold cache and for an unchanged program."""
     name = f"{path.parent.name}-{path.stem}-{terminal}"
     caches = [folder / f"{name}-{number}" for number in range(3)]
     cold = min(command(path, cache, terminal) for cache in caches)
@@ -146,7 +145,7 @@ def measured(path: Path, folder: Path, terminal: bool = False) -> tuple[float, f
 
 
 def commands() -> None:
-    """`soma verify` as people and pipelines call it."""
+    """Measure `soma verify` on a terminal and on a pipe."""
     root = Path(__file__).resolve().parents[1] / "examples"
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
@@ -176,7 +175,7 @@ def programme(arrows: list[tuple[str, str]]) -> Program:
 
 
 def ordinary() -> Callable[[], object]:
-    """15 states, 30 transitions, one property of each kind."""
+    """Return a workload with 15 states, 30 transitions and one property of each kind."""
     arrows = [(f"s{i}", f"s{(i + 1) % 15}") for i in range(15)]
     arrows += [(f"s{i}", f"s{(i * 7 + 3) % 14}") for i in range(15)]
     demands = {
@@ -191,7 +190,7 @@ def ordinary() -> Callable[[], object]:
 
 
 def chain(size: int) -> Callable[[], object]:
-    """A chain whose last state is forbidden, and one that must be reached, each with its trace."""
+    """Return a workload that finds a safety and a liveness counterexample on a chain."""
     names = [f"s{i}" for i in range(size)]
     last = size - 1
 
@@ -209,7 +208,7 @@ def chain(size: int) -> Callable[[], object]:
 
 
 def ring(size: int) -> tuple[list[str], list[list[int]]]:
-    """States and successors of a ring in which every seventh state also leads to itself."""
+    """Return the states and successors of a ring in which every seventh state has a self-loop."""
     loops = set(range(0, size, 7))
     successors = [[(i + 1) % size, *([i] if i in loops else [])] for i in range(size)]
     return [f"s{i}" for i in range(size)], successors
@@ -221,7 +220,7 @@ def decide(size: int) -> bool:
 
 
 def against_pymodelchecking() -> None:
-    """The same formula on the same ring by a model checker in Python."""
+    """Check the same formula on the same ring with pyModelChecking."""
     try:
         peer = importlib.import_module("pyModelChecking")
         ctl = importlib.import_module("pyModelChecking.CTL")
@@ -241,7 +240,7 @@ def against_pymodelchecking() -> None:
 
 
 def promela(size: int) -> str:
-    """The ring as a model for Spin."""
+    """Return the ring as a Promela model for Spin."""
     _, successors = ring(size)
     steps = [
         f"  :: d_step {{ s == {source} -> s = {target} }}"
@@ -253,7 +252,7 @@ def promela(size: int) -> str:
 
 
 def against_spin() -> None:
-    """The same formula on the same ring by Spin: its run alone, and with what makes it."""
+    """Check the same formula on the same ring with Spin, timed with and without compilation."""
     if shutil.which("spin") is None or shutil.which("gcc") is None:
         print("spin and gcc are not both installed: no comparison")
         return
@@ -280,14 +279,14 @@ def against_spin() -> None:
 
 
 def scaled(replicas: int) -> Callable[[], object]:
-    """The arithmetic of a scale section."""
+    """Return a workload that checks the arithmetic of a `scale` section."""
     scale = n.Scale((n.ScaleEntry("replicas", replicas), n.ScaleEntry("tolerance", 2)))
     cell = n.Cell("cell", "A", (scale,))
     return lambda: [distribution_block(cell, lambda _: False) for _ in range(1000)]
 
 
 def grid(size: int) -> Callable[[], object]:
-    """The states of three counters that go up one at a time."""
+    """Return a workload that explores three counters, incremented one at a time."""
 
     def steps(state: tuple[int, int, int]) -> Iterator[tuple[str, tuple[int, int, int]]]:
         a, b, c = state
@@ -307,8 +306,7 @@ def grid(size: int) -> Callable[[], object]:
 
 
 def replicated(level: str, setting: ModelBounds) -> None:
-    """The states of two or three replicas of a lifecycle of 8 states and 12 arrows, with a property
-    that is watched."""
+    """Explore two or three replicas of a machine with 8 states, 12 transitions and one property."""
     ring = [[1], [2], [3], [4, 1], [5, 7], [6, 2], [7], [0, 4]]
     graph = Kripke([f"s{i}" for i in range(8)], ring)
 
@@ -361,7 +359,7 @@ def main() -> None:
     against_spin()
     few, many = milliseconds(scaled(50)), milliseconds(scaled(5_000))
     row("1,000 scale sections, 5,000 against 50 replicas", many, few)
-    if large:  # the peak of the process is a bound for what this takes
+    if large:  # the process's peak memory is an upper bound for this workload
         row("chain of 1,000,000 with counter-examples", own(chain(1_000_000), 1))
         mebibytes = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
         row("memory for it, in MiB", mebibytes)

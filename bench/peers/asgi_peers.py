@@ -22,13 +22,13 @@ class Pair(BaseModel):
 
 
 async def add(request: Request) -> JSONResponse:
-    """The sum of two numbers, by Starlette."""
+    """Add two numbers, in Starlette."""
     body = await request.json()
     return JSONResponse({"sum": body["a"] + body["b"]})
 
 
 def application(name: str) -> Any:
-    """The application of that name."""
+    """Return the application for the named framework."""
     if name == "starlette":
         return Starlette(routes=[Route("/add", add, methods=["POST"])])
     fast = FastAPI()

@@ -1,6 +1,6 @@
 """DBOS Transact: `dbos_steps.py DATABASE_URL N CLIENTS` prints seconds, CPU time and waits as JSON.
 
-The clients are threads of the same process, which is the quickest way to store a workflow there.
+The clients are threads in the same process, which is the fastest way to start DBOS workflows.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ waits: list[int] = []
 
 @DBOS.workflow()
 def step(at: int) -> None:
-    """Notes how long it has waited."""
+    """Record the delay between enqueuing and starting."""
     waits.append(int(time.time() * 1000) - at)
 
 
 def store(_: int) -> Any:
-    """Stores a workflow, which is on disk on return."""
+    """Start a workflow, which is durable on return."""
     return DBOS.start_workflow(step, int(time.time() * 1000))
 
 
 def main(url: str, times: int, clients: int) -> None:
-    """One measurement."""
+    """Run one measurement."""
     logging.disable(logging.WARNING)
     DBOS(config={"name": "bench", "system_database_url": url, "run_admin_server": False})
     DBOS.launch()

@@ -1,4 +1,4 @@
-"""What one would write by hand: Starlette handlers over etcd. `etcd_service.py PORT ETCD_PORT`."""
+"""A hand-written Starlette service backed by etcd: `etcd_service.py PORT ETCD_PORT`."""
 
 from __future__ import annotations
 
@@ -25,20 +25,20 @@ async def connected(_: Starlette) -> AsyncIterator[None]:
 
 
 async def put(request: Request) -> JSONResponse:
-    """Stores a value."""
+    """Store a value."""
     body = await request.json()
     await ETCD.put(body["k"].encode(), body["v"].encode())
     return JSONResponse(True)
 
 
 async def read(request: Request) -> JSONResponse:
-    """A linearizable read."""
+    """Perform a linearizable read."""
     found = await ETCD.get((await request.json())["k"].encode())
     return JSONResponse(None if found is None else found.value.decode())
 
 
 async def add(request: Request) -> JSONResponse:
-    """Adds to a number, by compare and set, until nobody was quicker."""
+    """Add to a counter with compare-and-set, retrying on conflict."""
     body = await request.json()
     key = b"count/" + body["k"].encode()
     for _ in range(ATTEMPTS):

@@ -1,5 +1,7 @@
-"""The jobs of `tables.py` as a web service: FastAPI over PostgreSQL, one statement for each
-question. `postgres_service.py PORT POSTGRES_PORT`."""
+"""The job queue of `tables.py` as a FastAPI service on PostgreSQL, one statement per query.
+
+Usage: `postgres_service.py PORT POSTGRES_PORT`
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Restate's Python SDK: `restate_steps.py PORT` serves the handler `Steps/step`.
 
-`GET /done` and `GET /waited` are answered beside it, as `steps.cell` does.
+Like `steps.cell`, it also serves `GET /done` and `GET /waited`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ waits: list[int] = []
 
 @steps.handler()
 async def step(_: restate.Context, given: dict[str, int]) -> None:
-    """Notes how long it has waited."""
+    """Record the delay between enqueuing and starting."""
     waits.append(int(time.time() * 1000) - given["at"])
 
 
@@ -29,7 +29,7 @@ service: Any = restate.app([steps])
 
 
 async def app(scope: Any, receive: Any, send: Any) -> None:
-    """The service, and what it has noted."""
+    """Serve the Restate service and the recorded results."""
     shown = {"/done": {"result": len(waits)}, "/waited": waits}
     if scope["type"] != "http" or scope["path"] not in shown:
         await service(scope, receive, send)

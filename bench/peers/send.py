@@ -1,6 +1,6 @@
-"""Sends `{"at": now}` to a path, N times by several clients that each wait for their answers.
+"""Closed-loop clients that post `{"at": now}` to a path N times in total.
 
-`send.py PORT PATH N CLIENTS` ends when all are answered; an answer of 400 or more is an error.
+`send.py PORT PATH N CLIENTS` exits after the last response. A status of 400 or more is an error.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from http.client import HTTPConnection
 
 
 def send(port: int, path: str, times: int) -> None:
-    """One client after the other's answer, on one connection."""
+    """Send requests sequentially on one connection."""
     connection = HTTPConnection("127.0.0.1", port, timeout=60)
     headers = {"Content-Type": "application/json"}
     for _ in range(times):
@@ -26,7 +26,7 @@ def send(port: int, path: str, times: int) -> None:
 
 
 def main(port: int, path: str, times: int, clients: int) -> None:
-    """All clients at once."""
+    """Run all clients concurrently."""
     threads = [
         threading.Thread(target=send, args=(port, path, times // clients)) for _ in range(clients)
     ]

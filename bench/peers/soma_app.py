@@ -1,6 +1,8 @@
-"""The programs under test, as the compiler would write them; `ungrouped` commits one by one,
-`moves` and `forgets` move entities along their lifecycle, with and without a history; with
-`eventual-` or `strong-` before it they are those of a cluster."""
+"""The programs under test, written as the compiler would generate them.
+
+`ungrouped` disables group commit. `moves` and `forgets` make transitions with and without history;
+the prefix `eventual-` or `strong-` selects their cluster variants.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,7 @@ from somart.txn.transaction import Transaction
 
 
 class Ungrouped(StandaloneEngine):
-    """One SQLite transaction and one fsync per request, on the event loop at once."""
+    """An engine that commits and syncs each request separately, directly on the event loop."""
 
     def commit(self, transaction: Transaction) -> int:
         ticket = super().commit(transaction)
@@ -42,7 +44,7 @@ class Ungrouped(StandaloneEngine):
 
 
 class UngroupedApp(App):
-    """The same app on that engine."""
+    """An app that uses the `Ungrouped` engine."""
 
     def __init__(self, spec: ProgramSpec, engine: StandaloneEngine) -> None:
         super().__init__(spec, Ungrouped(engine.data_dir or Path(".soma_data")))
@@ -93,6 +95,6 @@ if __name__ == "__main__":
     if KIND in ("moves", "forgets"):
         manifest = ManifestSpec(history={"keep": 0} if KIND == "forgets" else {})
         program = ProgramSpec("bench", (Lamps,), manifest=manifest)
-    if os.environ.get("COUNTED"):  # under valgrind a few calls take minutes, and any disk is slow
+    if os.environ.get("COUNTED"):  # under valgrind, calls take minutes and the disk seems slow
         limits.INLINE_COMMIT_SECONDS = limits.SWEEP_SECONDS = math.inf
     sys.exit(main(program, sys.argv[2:]))

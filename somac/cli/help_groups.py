@@ -14,17 +14,18 @@ SECTIONS = {
     "Operations": "top show calls cluster bus recover",
     "Tooling": "parse tokens ast describe",
 }
-"""Names in the order in which they are shown. Those of commands that do not exist are passed
-over; a test asks each command for its place."""
+"""Command names in display order. Unknown names are skipped; a test checks that every command is
+listed.
+"""
 
 
 class GroupedCommands(TyperGroup):
-    """The commands of `soma` under headings."""
+    """A command group that lists its commands under headings."""
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
-        """Writes the list into the help text."""
+        """Write the grouped command list to the help output."""
         width = max(len(name) for name in self.commands)
-        formatter.write("\nCommands:\n")  # programs that read this text look for it
+        formatter.write("\nCommands:\n")  # scripts that parse the help look for this heading
         for title, names in SECTIONS.items():
             shown = [self.commands[name] for name in names.split() if name in self.commands]
             rows = [

@@ -1,1 +1,1 @@
-"""Pages for people: a program's from its source (`soma doc`), and a site of Markdown files."""
+"""HTML documentation, generated from a program (`soma doc`) or from Markdown files."""

@@ -1,4 +1,4 @@
-"""Makes a site of Markdown files: `python -m somac.docgen README.md docs --out site`."""
+"""Static site generator: `python -m somac.docgen README.md docs --out site`."""
 
 from __future__ import annotations
 

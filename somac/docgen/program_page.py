@@ -1,4 +1,4 @@
-"""A program as a page: its types, and its cells with what they hold. Comments are Markdown."""
+"""The documentation page of a program: its types and cells. Comments are rendered as Markdown."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _MARKUP = re.compile(r"([\\`*_\[\]<>#|])")
 
 
 def program_page(program: Program, title: str) -> SitePage:
-    """The page of a program. Private handlers are left out, test cells too."""
+    """Build a program's documentation page, omitting private handlers and test cells."""
     machines = [machine for cell in program.live for machine in sections(cell, n.Machine)]
     blocks = [f"# {_escape_markdown(title)}", _head(program)]
     for cell in program.live:
@@ -32,7 +32,7 @@ def program_page(program: Program, title: str) -> SitePage:
 
 
 def _head(program: Program) -> str:
-    """The comment with which the main file begins."""
+    """Return the comment at the top of the main file."""
     lines = []
     for line in program.source.text.split("\n"):
         if not line.startswith("//"):
@@ -70,7 +70,7 @@ def _cell(program: Program, cell: n.Cell, machines: list[n.Machine]) -> Iterator
 
 
 def _in_cell(node: n.Node) -> str:
-    """The comment above something that begins a line, or behind it, for one line of the page."""
+    """Return a node's trailing or preceding comment on one line, if the node starts its line."""
     text = node.span.source.text
     if text[: node.span.start].rpartition("\n")[2].strip():
         return ""
@@ -99,7 +99,7 @@ def _machine(machine: n.Machine, number: int) -> Iterator[str]:
 
 
 def _table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """A table without the columns in which nothing stands."""
+    """Render a Markdown table, omitting empty columns."""
     filled = [k for k in range(len(heads)) if any(row[k] for row in rows)]
     lines = [heads, ["---"] * len(heads), *rows] if rows else []
     return "\n".join(f"| {' | '.join(line[k] for k in filled)} |" for line in lines)
@@ -129,5 +129,4 @@ def _handler(program: Program, cell: n.Cell, handler: n.Handler) -> Iterator[str
 
 
 def _escape_markdown(text: str) -> str:
-    """Words of a program, which are no Markdown."""
     return _MARKUP.sub(r"\\\1", text)

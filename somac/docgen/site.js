@@ -1,4 +1,4 @@
-// The search: `sections` holds [address, headings, text] of each section of the site.
+// Site search. `sections` holds [URL, headings, text] for every section of the site.
 const field = document.querySelector("input");
 const found = document.querySelector("#found");
 const pages = document.querySelector("#pages");
@@ -12,7 +12,7 @@ function rank(section, words) {
   return words.every((word) => all.includes(word)) ? 1 : 0;
 }
 
-// The words around the first that was found, as a hint at what a section is about.
+// Return an excerpt around the first match.
 function excerpt(text, words) {
   const small = text.toLowerCase();
   const places = words.map((word) => small.indexOf(word)).filter((place) => place >= 0);
@@ -44,7 +44,7 @@ field.addEventListener("input", () => {
   if (!hits.length) found.textContent = "Nothing found.";
 });
 
-// The list of pages is long: it shows the part with this one.
+// The navigation is long, so scroll it to the current page.
 const here = pages.querySelector("[aria-current]");
 const list = pages.scrollHeight > pages.clientHeight ? pages : pages.parentElement;
 if (here) list.scrollTop = here.offsetTop - list.offsetTop - list.clientHeight / 2;

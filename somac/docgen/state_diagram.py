@@ -1,5 +1,8 @@
-"""A lifecycle as SVG. Its states stand one below the other, so no arrow crosses a state: those
-that skip some go round on the right, and those that lead back on the left."""
+"""SVG diagrams of state machines.
+
+States are stacked vertically so that no edge crosses a state. Edges that skip states curve to the
+right, and back edges to the left.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +10,8 @@ from html import escape
 
 from ..frontend import nodes as n
 
-_ROW, _HEIGHT, _LETTER = 64, 30, 9  # pixels: from state to state, of a state, of a letter
-_BEND = 26  # how much further out an arrow goes for each state that it passes
+_ROW, _HEIGHT, _LETTER = 64, 30, 9  # in pixels: row spacing, state height, character width
+_BEND = 26  # extra pixels of curvature for each state that an edge passes
 _HEAD = (
     '<defs><marker id="head" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7"'
     ' orient="auto"><path d="M0 0 8 4 0 8"/></marker></defs>'
@@ -16,7 +19,7 @@ _HEAD = (
 
 
 def render_diagram(machine: n.Machine) -> str:
-    """The first state has a thick border; an arrow with a guard is dashed."""
+    """Render the SVG. The initial state has a thick border, and guarded transitions are dashed."""
     rows = {state: row for row, state in enumerate(_in_order(machine))}
     half = max(map(len, rows)) * _LETTER // 2 + 14
     steps = [(rows[a.source], rows[a.target], a.guard is not None) for a in machine.transitions]
@@ -34,7 +37,7 @@ def render_diagram(machine: n.Machine) -> str:
 
 
 def _in_order(machine: n.Machine) -> list[str]:
-    """The states along their arrows from the first one; then `*`, and what only it leads to."""
+    """Return the states depth-first from the initial one, then `*` and the remaining states."""
     found, waiting = dict[str, None](), [a.source for a in reversed(machine.transitions)]
     waiting.append(machine.initial)
     while waiting:

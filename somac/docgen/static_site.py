@@ -1,5 +1,7 @@
-"""Markdown files as a site that needs no server and no network: each page has the list of all
-pages and of its own sections, and a search over all sections."""
+"""A static site built from Markdown files, usable offline and without a server.
+
+Each page has site navigation, a table of contents and a search over all sections.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ from markdown_it.token import Token
 
 HERE = files(__package__)
 _ANCHOR = re.compile(r"&lt;a id=&quot;([\w-]+)&quot;&gt;&lt;/a&gt;")
-"""The one element that Markdown has no form for: a place in the text that links lead to."""
+"""An escaped link anchor, the only raw HTML that is allowed: Markdown has no syntax for it."""
 
 
 _PICTURE = re.compile(r"!\[[^\]]*\]\(([^):]+)\)")
@@ -29,10 +31,12 @@ _GROUP = re.compile(r"^\| \*\*(.+?)\*\* \|", re.MULTILINE)
 
 @dataclass(frozen=True)
 class SitePage:
-    """A page to be: `name` is that of its file, without an ending. One whose text comes from others
-    shows no `images`, which would be fetched from wherever they say. `folder` is that of its file,
-    and `group` the heading under which the list of pages has it. `drawings` are SVG: each takes the
-    place of a paragraph that says `drawing` and its number."""
+    """The source of one page.
+
+    `name` is the file name without its extension, `folder` the source directory, and `group` the
+    page's heading in the navigation. Disable `images` for untrusted text, which could load them
+    from any URL. Each SVG in `drawings` replaces the paragraph `drawing N`, where N is its index.
+    """
 
     name: str
     title: str
@@ -44,7 +48,7 @@ class SitePage:
 
 
 def write_site(pages: Sequence[SitePage], out: Path) -> None:
-    """Writes an HTML file for each page, and what the search reads. Raises OSError."""
+    """Write an HTML file for each page, the search index and the stylesheet. Raises OSError."""
     out.mkdir(parents=True, exist_ok=True)
     sections: list[tuple[str, str, str]] = []
     names = {page.name for page in pages}
@@ -60,7 +64,7 @@ def write_site(pages: Sequence[SitePage], out: Path) -> None:
 
 
 def _copy_images(page: SitePage, out: Path) -> None:
-    """Puts the pictures of a page where it looks for them."""
+    """Copy a page's local images to the output directory."""
     for name in _PICTURE.findall(page.markdown) if page.folder else ():
         if (source := page.folder / name).is_file() and out.resolve() in (
             target := (out / name).resolve()
@@ -70,19 +74,19 @@ def _copy_images(page: SitePage, out: Path) -> None:
 
 
 def _render(page: SitePage, names: set[str]) -> tuple[str, list[tuple[str, str, str]]]:
-    """The body of a page, and its sections: address, headings and text."""
+    """Return a page's HTML body and its sections as (URL, headings, text)."""
     markdown = MarkdownIt("commonmark", {"html": False}).enable("table")
     if not page.images:
         markdown.disable("image")
     tokens = markdown.parse(page.markdown)
     found: list[tuple[str, str, str]] = []
-    heading: list[int] | None = None  # its lines: they are no text of the section
+    heading: list[int] | None = None  # line range of the heading, which is not section text
     anchors = Counter[str]()
     for index, token in enumerate(tokens):
         if token.type == "heading_open":
             title, heading = _plain(tokens[index + 1]), token.map
             anchor = _anchor(title)
-            anchors[anchor] += 1  # two cells may have handlers of one name
+            anchors[anchor] += 1  # two cells may have handlers with the same name
             anchor += f"-{anchors[anchor] - 1}" * (anchors[anchor] > 1)
             token.attrSet("id", anchor)
             heads = page.title if title == page.title else f"{page.title}: {title}"
@@ -98,7 +102,7 @@ def _render(page: SitePage, names: set[str]) -> tuple[str, list[tuple[str, str, 
 
 
 def _rewrite_links(tokens: Iterable[Token], names: set[str]) -> None:
-    """Links between files lead to pages; those to what the site does not have are plain text."""
+    """Point links between Markdown files at their pages, and turn dead links into plain text."""
     element = "a"
     for token in tokens:
         if token.type == "link_open":
@@ -116,12 +120,12 @@ def _plain(token: Token) -> str:
 
 
 def _anchor(title: str) -> str:
-    """As forges make them: small letters, digits and hyphens."""
+    """Return a heading's anchor in the style of GitHub: lowercase letters, digits and hyphens."""
     return re.sub(r"[^\w\- ]", "", title.lower()).strip().replace(" ", "-")
 
 
 def _target(link: str, names: set[str]) -> str:
-    """A link to a page of the site; others stay as they are."""
+    """Map a link to a Markdown file to its page on the site; leave other links unchanged."""
     path, hash_, anchor = link.partition("#")
     name = Path(path).stem
     if name == "README":
@@ -149,7 +153,7 @@ def _html_document(page: SitePage, pages: Sequence[SitePage], body: str) -> str:
 
 
 def _contents(body: str) -> str:
-    """Links to the sections of a page, for wide screens."""
+    """Render a page's table of contents, which is shown on wide screens."""
     parts = _SECTION.findall(body)
     links = "".join(f'<a class=h{depth} href="#{to}">{title}</a>' for depth, to, title in parts)
     heading = "<h2>On this page</h2>"
@@ -193,7 +197,7 @@ def _position(page: SitePage, contents: str, listed: dict[str, tuple[int, str]])
 
 
 def _page_positions(readme: str) -> dict[str, tuple[int, str]]:
-    """For each page that a table of the README names: its place there, and the group above it."""
+    """Map each page listed in the README's tables to its position and group."""
     found: dict[str, tuple[int, str]] = {}
     group = ""
     for row in re.findall(r"^\| .*$", readme, re.MULTILINE):

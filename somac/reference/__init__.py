@@ -1,1 +1,1 @@
-"""The manual of the builtins: an entry for each name that somac/frontend/builtins.py has."""
+"""Reference documentation for every builtin in somac/frontend/builtins.py."""

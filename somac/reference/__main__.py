@@ -1,4 +1,4 @@
-"""Writes docs/reference/builtins.md below the current directory: `python -m somac.reference`."""
+"""`python -m somac.reference` writes docs/reference/builtins.md in the current directory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reads the entries of builtins.txt, whose head says how they are written."""
+"""Parser for builtins.txt. The format is described at the top of that file."""
 
 from __future__ import annotations
 
@@ -13,21 +13,21 @@ _EXAMPLE = "> "
 
 
 class BuiltinDoc(NamedTuple):
-    """What the manual says of one builtin."""
+    """The documentation of one builtin."""
 
     name: str
     signature: str
-    """As in a handler: `split(text: String, separator: String) -> List`."""
+    """In handler syntax: `split(text: String, separator: String) -> List`."""
     text: str
     example: str
-    """The body of a handler."""
+    """A handler body that uses the builtin."""
     result: str
-    """What the example prints, if anything, and its value as JSON, unless that is `()`."""
+    """The example's output, if any, followed by its value as JSON unless that is `()`."""
 
 
 @cache
 def entries() -> dict[str, BuiltinDoc]:
-    """All entries, by the name of the builtin."""
+    """Return all entries, keyed by builtin name."""
     text = files(__package__).joinpath("builtins.txt").read_text("utf-8")
     found = [_entry(block) for block in text.split("\n\n") if not block.startswith("#")]
     return {entry.name: entry for entry in found}
@@ -47,6 +47,6 @@ def _entry(block: str) -> BuiltinDoc:
 
 
 def documented() -> Iterator[Builtin]:
-    """The builtins that need an entry, as the catalogue has them."""
+    """Yield the builtins that need an entry, in catalog order."""
     yield from (builtin for builtin in BUILTINS.values() if builtin.supported)
     yield from NATIVE.values()

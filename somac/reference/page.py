@@ -1,4 +1,4 @@
-"""docs/reference/builtins.md, in the order of the catalogue."""
+"""Generator of docs/reference/builtins.md, in catalog order."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ ROWS = """\
 let rows = list(map("item", "pen", "kind", "desk", "price", 3),
     map("item", "cup", "kind", "tea", "price", 5),
     map("item", "pot", "kind", "tea", "price", 9))"""
-"""What the examples find around them."""
+"""The cell and the variable that the examples can use."""
 
 _HEAD = """\
 # Builtins
@@ -41,7 +41,7 @@ _TITLES = {
 
 
 def page() -> str:
-    """The text of docs/reference/builtins.md."""
+    """Return the contents of docs/reference/builtins.md."""
     families: dict[str, list[Builtin]] = {}
     for builtin in documented():
         families.setdefault(builtin.family, []).append(builtin)
@@ -55,19 +55,19 @@ def page() -> str:
 
 
 def _row(entry: BuiltinDoc) -> str:
-    """One builtin: how it is called, then what it does and an example."""
+    """Render a builtin's table row: signature, description and example."""
     result = " ".join(entry.result.split("\n")) or "null"
     shown = f"{entry.text}<br>{_code(entry.example)} → {_code(result)}"
     return f"| {_code(entry.signature)} | {shown} |"
 
 
 def _code(text: str) -> str:
-    """A span of code in a table, where a bar would begin the next column."""
+    """Render a code span for a table cell, escaping `|`, which would start a new column."""
     fence = "``" if "`" in text else "`"
     return f"{fence}{text}{fence}".replace("|", "\\|")
 
 
 def format_entry(entry: BuiltinDoc) -> str:
-    """An entry for the terminal."""
+    """Format an entry for the terminal."""
     result = (entry.result or "null").replace("\n", "\n    ")
     return f"{entry.signature}\n\n{entry.text}\n\nExample:\n\n    {entry.example}\n    {result}"

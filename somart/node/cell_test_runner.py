@@ -1,4 +1,4 @@
-"""Test cells: assertions and property tests, with the report of core §4.3."""
+"""The runner for test cells: assertions, property tests and their report."""
 
 from __future__ import annotations
 
@@ -31,15 +31,18 @@ _COMPARE: dict[str, Callable[[Value, Value], Value]] = {
     ">=": ops.ge,
 }
 FAILED = "FAILED"
-SEEDS = 1_000_000_000  # a seed is typed in again by hand
+SEEDS = 1_000_000_000  # short enough to retype by hand
 DETAIL = " " * 9
 NO_TESTS = "no test cells found (use `cell test MyTests { ... }`)"
 
 
 @dataclass(frozen=True, slots=True)
 class CheckOutcome:
-    """One check of a test cell. `failure` is empty when it passed; `details` are the lines below
-    it. `text` is the check as it is written in `line` of `file`; 0 if that is not known."""
+    """The result of one check in a test cell.
+
+    `failure` is empty if it passed, and `details` are the lines printed below it. `text` is its
+    source at `line` of `file`; `line` is 0 if the location is unknown.
+    """
 
     cell: str
     text: str
@@ -52,7 +55,7 @@ class CheckOutcome:
 
 @dataclass(frozen=True, slots=True)
 class TestResult:
-    """How many checks there were, how many of them failed, and what each gave."""
+    """The number of checks and of failures, and the outcome of each check."""
 
     __test__ = False
 
@@ -68,12 +71,13 @@ class TestResult:
 def run_tests(
     program: ProgramSpec, out: TextIO, err: TextIO, seed: int | None = None, only: str = ""
 ) -> TestResult | None:
-    """Runs the test cells on fresh in-memory slots, those alone that have `only` in their names;
-    None, and a line on `err`, without any.
+    """Run the test cells whose names contain `only`, on fresh in-memory slots.
 
-    State persists from one check to the next; each check is a transaction. `seed` fixes the
-    samples of property tests, on every version of Python, and what the program draws by `random`;
-    without one each run has its own, and tells it where a result rests on samples.
+    If there are none, write a message to `err` and return None.
+
+    Each check is a transaction, and state persists between checks. `seed` determines the samples of
+    property tests, on every Python version, and the results of `random`. By default each run picks
+    its own seed, and prints it for results that depend on sampling.
     """
     if not program.tests:
         err.write(NO_TESTS + "\n")
@@ -94,7 +98,7 @@ def run_tests(
     outcomes = tuple(runner.outcomes)
     failed = sum(bool(outcome.failure) for outcome in outcomes)
     out.write(f"\n{len(outcomes)} tests: {len(outcomes) - failed} passed, {failed} failed\n")
-    for outcome in outcomes:  # the lines of the report leave out what is called
+    for outcome in outcomes:  # the report's lines omit the called expression
         if outcome.failure and outcome.line:
             err.write(f"{outcome.file}:{outcome.line}: {outcome.text}\n")
     return TestResult(len(outcomes), failed, outcomes)
@@ -166,14 +170,14 @@ class _TestRunner:
     # --- property --------------------------------------------------------------------------------
 
     def _check_property(self, cell: Cell, check: TestProperty, label: str) -> None:
-        """A range that is small is tried whole; of others samples are, which the seed repeats."""
+        """Test a small range exhaustively, and a large one with samples derived from the seed."""
         if (fault := _fault(check)) is not None:
             self._report(label, f"ERROR: {fault}")
             return
         samples = min(check.count, limits.PROPERTY_SAMPLES)
         size = check.high - check.low
         whole = size <= max(samples, limits.PROPERTY_CASES)
-        if whole:  # and again from the start, until there were as many as were asked for
+        if whole:  # repeat the range until the requested count is reached
             cases = islice(cycle(range(check.low, check.high)), max(size, samples))
         else:
             cases = islice(_samples(check, self._seed), samples)
@@ -185,7 +189,7 @@ class _TestRunner:
             self._detail(f"{tried}again with: soma test --seed {self._seed}")
 
     def _run_cases(self, cell: Cell, check: TestProperty, label: str, cases: Iterator[int]) -> bool:
-        """Reports the first case that fails, or that all passed."""
+        """Report the first failing case, or success, and return whether all cases passed."""
         for value in cases:
             try:
                 holds = ops.truthy(self._call(cell, check.method, value))
@@ -202,7 +206,7 @@ class _TestRunner:
 
 
 def _fault(check: TestProperty) -> SomaError | None:
-    """Why there is nothing to try."""
+    """Return an error if the property's variable type or range is invalid."""
     if check.type_name != "Int":
         return type_error(f"forall needs a variable of type Int, got {check.type_name}")
     if check.low >= check.high:
@@ -211,12 +215,13 @@ def _fault(check: TestProperty) -> SomaError | None:
 
 
 def _samples(check: TestProperty, seed: int) -> Iterator[int]:
-    """Values of the range without end, the same ones for the same seed for ever.
+    """Yield an endless sequence of values in the range, determined only by the seed and the name.
 
-    Python promises that only of `random.random()`, which cannot reach each of many values.
+    Python guarantees stability across versions only for `random.random()`, which cannot reach every
+    value of a large range.
     """
     size = check.high - check.low
-    width = size.bit_length() // 8 + 9  # 64 bits more than needed: no value is likelier than others
+    width = size.bit_length() // 8 + 9  # 64 extra bits make the modulo bias negligible
     number = 0
     while True:
         drawn = shake_256(f"{seed} {number} {check.name}".encode()).digest(width)
@@ -225,7 +230,7 @@ def _samples(check: TestProperty, seed: int) -> Iterator[int]:
 
 
 def _compares(op: str, left: Value, right: Value) -> bool:
-    """A comparison that would be an error counts as failed."""
+    """Evaluate a comparison, treating an error as false."""
     try:
         return _COMPARE[op](left, right) is True
     except SomaError:

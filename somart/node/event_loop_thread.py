@@ -1,7 +1,7 @@
-"""An event loop in a thread of its own, for callers of any kind: threads, asyncio, trio.
+"""An event loop in a dedicated thread, callable from other threads, asyncio and trio.
 
-Whoever calls waits for the result and for nothing else, and gets an error where waiting would never
-end: in the thread of the loop itself, after its end, and in a process that was forked.
+A caller waits only for its own result. A call that could never finish raises an error instead: one
+from the loop's own thread, after shutdown, or in a forked process.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ T = TypeVar("T")
 
 
 class LoopPortal(Generic[T]):
-    """Runs async functions beside `life`, which holds what they use (`value`) until `close`.
+    """Runs async functions inside the context manager `life`, whose result is `value`.
 
-    Calls under way when it closes may go on for `grace` seconds. Raises what `life` raises when it
-    begins.
+    The context stays open until `close`, which gives in-flight calls `grace` seconds to finish. The
+    constructor raises any error from entering `life`.
     """
 
     value: T
@@ -43,29 +43,29 @@ class LoopPortal(Generic[T]):
         self._token: trio.lowlevel.TrioToken
         self._stop: trio.Event
         self._context: Context
-        # A thread that nobody waits for: a program that ends without `close` shall end.
+        # A daemon thread, so that a program that never calls `close` can still exit.
         self._thread = threading.Thread(target=self._run, name=f"soma {name}", daemon=True)
         start_deep(self._thread)
         try:
             self._begun.result()
-        except KeyboardInterrupt:  # it may take long to read all data
+        except KeyboardInterrupt:  # loading the data can take a long time
             self._begun.add_done_callback(lambda _: self._request_stop())
             raise
         atexit.register(self.close)
 
-    # --- for callers -----------------------------------------------------------------------------
+    # --- caller side ------------------------------------------------------------------------------
 
     def call(self, body: Callable[..., Awaitable[Any]], *args: Any) -> Any:
-        """Runs an async function and waits for it, in any thread but that of the loop."""
+        """Run an async function and block until it returns. Not for use in the loop's thread."""
         call = self._begin(body, args)
         try:
             return call.future.result()
-        except BaseException:  # such as KeyboardInterrupt, which nobody else would tell it
+        except BaseException:  # the loop's thread would not see a KeyboardInterrupt
             self._cancel_call(call)
             raise
 
     async def acall(self, body: Callable[..., Awaitable[Any]], *args: Any) -> Any:
-        """The same for tasks of asyncio and trio. A task that is cancelled cancels the call."""
+        """Run an async function from an asyncio or trio task. Cancelling the task cancels it."""
         call = self._begin(body, args)
         try:
             return await await_future(call.future)
@@ -74,9 +74,9 @@ class LoopPortal(Generic[T]):
             raise
 
     def close(self) -> None:
-        """Ends `life` when the calls under way have ended, and waits for that."""
+        """Let in-flight calls finish, exit `life`, and wait for the thread to end."""
         if self._process != os.getpid():
-            return  # it belongs to the process that this one was forked from
+            return  # the thread belongs to the parent of this forked process
         if threading.current_thread() is self._thread:
             raise self._unavailable_error("cannot be closed by one of its own handlers")
         self._request_stop()
@@ -84,7 +84,7 @@ class LoopPortal(Generic[T]):
         self._thread.join()
 
     async def aclose(self) -> None:
-        """The same for tasks of asyncio and trio."""
+        """Close the portal from an asyncio or trio task."""
         if self._process == os.getpid():
             self._request_stop()
             await await_future(self._ended)
@@ -125,7 +125,7 @@ class LoopPortal(Generic[T]):
     def _unavailable_error(self, why: str) -> SomaError:
         return SomaError(f"app '{self._name}' {why}", UNAVAILABLE)
 
-    # --- in the thread of the loop ---------------------------------------------------------------
+    # --- event loop side --------------------------------------------------------------------------
 
     def _run(self) -> None:
         failure: BaseException | None = None
@@ -133,7 +133,7 @@ class LoopPortal(Generic[T]):
             trio.run(self._main)
         except BaseException as error:
             failure = error
-        for call in list(self._calls):  # nobody is left to answer them
+        for call in list(self._calls):  # nothing else can complete them now
             call.end(failure=self._interrupted_error())
         if not self._begun.done():
             self._begun.set_exception(failure or self._closed_error())
@@ -148,12 +148,12 @@ class LoopPortal(Generic[T]):
         self._stop = trio.Event()
         async with self._life as self.value, trio.open_nursery() as self._nursery:
             scope = self._nursery.cancel_scope
-            self._context = copy_context()  # what `life` has set holds for all calls
+            self._context = copy_context()  # calls inherit the context variables set by `life`
             self._begun.set_result(None)
             try:
                 await self._stop.wait()
             finally:
-                self._nursery = None  # nobody else may come in
+                self._nursery = None  # reject new calls
             scope.deadline = trio.current_time() + self._grace
 
     def _start(self, call: _PortalCall) -> None:
@@ -169,7 +169,7 @@ class LoopPortal(Generic[T]):
         except Exception as error:
             self._complete(call, failure=error)
         finally:
-            self._complete(call, failure=self._interrupted_error())  # unless it has an answer
+            self._complete(call, failure=self._interrupted_error())  # no-op if already complete
 
     def _complete(
         self, call: _PortalCall, result: Any = None, failure: Exception | None = None
@@ -179,7 +179,7 @@ class LoopPortal(Generic[T]):
 
 
 class _PortalCall:
-    """A function to run, and where its outcome goes."""
+    """A pending call, with its cancel scope and the future for its result."""
 
     __slots__ = ("args", "body", "future", "scope")
 
@@ -190,7 +190,7 @@ class _PortalCall:
         self.future = _uncancelled()
 
     def end(self, result: Any = None, failure: Exception | None = None) -> None:
-        """The first outcome counts."""
+        """Set the result or the exception, unless the call is already complete."""
         if self.future.done():
             return
         if failure is None:
@@ -200,16 +200,16 @@ class _PortalCall:
 
 
 def _uncancelled() -> Future[Any]:
-    """A future that always gets an outcome: who waits for it may go away, but not undo it."""
+    """Return a future that waiters cannot cancel, so that it can always be completed."""
     future: Future[Any] = Future()
     future.set_running_or_notify_cancel()
     return future
 
 
 async def await_future(future: Future[T]) -> T:
-    """Waits for a future of another thread, in a task of asyncio or trio."""
+    """Await another thread's future from an asyncio or trio task."""
     if not trio.lowlevel.in_trio_run():
-        import asyncio  # whoever gets here has it
+        import asyncio  # already loaded by the caller
 
         return await asyncio.wrap_future(future)
     done, token = trio.Event(), trio.lowlevel.current_trio_token()

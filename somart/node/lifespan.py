@@ -1,4 +1,4 @@
-"""A program that runs inside another one: from opening its data to giving them up."""
+"""Startup and shutdown of a program that is embedded in another application."""
 
 from __future__ import annotations
 
@@ -24,15 +24,17 @@ if TYPE_CHECKING:
     from ..model.program_spec import ProgramSpec
 
 LOG = logging.getLogger("soma")
-"""Gets what a node writes to stderr: here the program around it decides where that goes."""
+"""Receives the messages that a node would write to stderr; the host application routes them."""
 
 
 @asynccontextmanager
 async def app_lifespan(
     spec: ProgramSpec, engine: StandaloneEngine, timers: bool
 ) -> AsyncIterator[App]:
-    """Starts as a node does: reads what is stored, calls `on init`, and runs `timers` if they are
-    wanted. Raises SomaError when the data cannot be used."""
+    """Start an app as a node would: load its data, call `on init`, and optionally run timers.
+
+    Raises SomaError if the data cannot be used.
+    """
     if spec.manifest.etcd is not None and engine.data_dir is not None:
         raise SomaError(
             "the memory of this program lies in etcd: start it as a node, and call that"
@@ -58,7 +60,7 @@ async def app_lifespan(
 
 @asynccontextmanager
 async def _run_jobs(app: App, wanted: bool) -> AsyncIterator[None]:
-    """Carries out what handlers store, to the end of the block; what runs then may end."""
+    """Run jobs for the duration of the block, then give running jobs time to finish."""
     if not (wanted and app.outboxes):
         yield
         return
@@ -71,7 +73,7 @@ async def _run_jobs(app: App, wanted: bool) -> AsyncIterator[None]:
 
 
 def _check_certificate(spec: ProgramSpec) -> None:
-    """A built package starts only as it was verified, here as on the command line."""
+    """Reject a built package that does not match its certificate, as the command line does."""
     wrong = None if spec.folder is None else mismatch(spec.folder)
     if wrong is None:
         return
@@ -81,7 +83,7 @@ def _check_certificate(spec: ProgramSpec) -> None:
 
 
 async def _initialise(app: App) -> None:
-    """An error of `on init` is told and changes nothing, as on a node."""
+    """Call the start hook. As on a node, an error is logged and does not prevent startup."""
     cell = served_cell(app.spec)
     name = None if cell is None else start_hook(cell.soma_handlers)
     if cell is None or name is None:

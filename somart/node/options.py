@@ -1,4 +1,4 @@
-"""The options of a served node, for `soma serve` and for generated packages alike."""
+"""Server options, shared by `soma serve` and generated packages."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ NODE_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}")
 
 @dataclass(frozen=True, slots=True)
 class ServeOptions:
-    """How a node serves. Port 0 means any free one; `static_root` is the folder `static/`."""
+    """A node's settings. Port 0 picks a free port; `static_root` is the `static/` directory."""
 
     port: int = DEFAULT_PORT
     host: str = DEFAULT_HOST
@@ -66,7 +66,7 @@ def _cache(word: str) -> int:
 
 
 def make_parser(prog: str | None = None, description: str | None = None) -> argparse.ArgumentParser:
-    """The parser; a caller may add arguments of its own before it parses."""
+    """Return the argument parser, to which the caller may add arguments."""
     parser = argparse.ArgumentParser(prog=prog, description=description, allow_abbrev=False)
     add = parser.add_argument
     add(
@@ -126,9 +126,9 @@ def options_of(
     static_root: Path | None = None,
     manifest: ManifestSpec | None = None,
 ) -> ServeOptions:
-    """The options behind parsed arguments; where they say nothing, what the manifest says.
+    """Build the options from parsed arguments, with defaults from the manifest.
 
-    Leaves the process with code 2 on misuse.
+    Exits with status 2 on a usage error.
     """
     manifest = manifest or ManifestSpec()
     defaults, seeds, node_id = manifest.serve, manifest.seeds, manifest.node_id
@@ -174,7 +174,7 @@ def _first(given: T | None, declared: T | None, default: T) -> T:
 
 
 def limits_of(declared: ServeSpec) -> ServeLimits:
-    """What one client may cost: the limits of the manifest, and the usual ones."""
+    """Return the default server limits, overridden by those in the manifest."""
     found = DEFAULT_LIMITS
     if declared.max_body is not None:
         found = replace(found, body_bytes=declared.max_body)

@@ -1,7 +1,7 @@
-"""Traces and metrics for OpenTelemetry, by its own SDK (the extra `otel`).
+"""Export of traces and metrics through the OpenTelemetry SDK (the `otel` extra).
 
-On when the environment names a collector, as the standard has it. The numbers are those of
-`/__soma/metrics`: nothing is counted a second time.
+It is enabled when the standard environment variables name a collector. The metrics are those of
+`/__soma/metrics`; nothing is counted separately.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ _MISSING = "warning: OpenTelemetry is asked for, and its SDK is not installed (t
 
 
 def is_configured(environment: Mapping[str, str]) -> bool:
-    """Whether somebody has said where traces and metrics go."""
+    """Return whether the environment names a collector and does not disable the SDK."""
     off = environment.get("OTEL_SDK_DISABLED", "").lower() == "true"
     return not off and any(environment.get(name) for name in _ENDPOINTS)
 
 
 def telemetry_of(spec: ProgramSpec, node: str, log: Callable[[str], None]) -> Telemetry | None:
-    """What sends the traces and metrics of a node, if that is asked for."""
+    """Return the node's exporter, or None if export is not configured or the SDK is missing."""
     if not is_configured(os.environ):
         return None
     try:
@@ -49,7 +49,7 @@ def telemetry_of(spec: ProgramSpec, node: str, log: Callable[[str], None]) -> Te
 
 
 class Telemetry(SpanRecorder):
-    """Sends what a node does to a collector. Raises ImportError without the SDK."""
+    """Exports a node's traces and metrics to a collector. Raises ImportError without the SDK."""
 
     def __init__(self, service: str, version: str, node: str, log: Callable[[str], None]) -> None:
         from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExporter
@@ -66,15 +66,17 @@ class Telemetry(SpanRecorder):
         self._began = time.time_ns()
 
     def begin(self, kind: str, parent: TraceContext | None) -> TraceSpan:
-        """A piece of work, as a span."""
+        """Start a span."""
         from opentelemetry import trace
 
         context = trace.set_span_in_context(trace.NonRecordingSpan(_context(parent)))
         return _RecordedSpan(self._tracer.start_span(kind, context, trace.SpanKind[kind.upper()]))
 
     async def run(self, families: Callable[[], Iterable[MetricFamily]]) -> None:
-        """Sends the metrics every minute, or as often as the environment says, until cancelled;
-        then what is left, if the collector takes it soon."""
+        """Export metrics periodically until cancelled, then flush with a short timeout.
+
+        The interval is one minute unless the environment overrides it.
+        """
         import trio
 
         trace_context.recorder = self
@@ -89,7 +91,7 @@ class Telemetry(SpanRecorder):
                 await self._send(self._close, families())
 
     async def _send(self, take: Callable[[Any], object], families: Iterable[MetricFamily]) -> None:
-        """Whatever is wrong with a collector, or with what is sent there, ends no node."""
+        """Export in a worker thread. Errors are only logged, so that they cannot stop the node."""
         import trio
 
         try:
@@ -143,7 +145,7 @@ def _context(parent: TraceContext | None) -> Any:
 
 
 def _resource(service: str, version: str, node: str) -> Resource:
-    """Who speaks. A name that the environment gives comes first."""
+    """Describe this node. A service name from the environment takes precedence."""
     from opentelemetry.sdk.resources import Resource
 
     own = {"service.version": version, "service.instance.id": node}
@@ -159,7 +161,7 @@ def _metric(family: MetricFamily, began: int, now: int) -> Any:
     unit = "s" if family.name.endswith("_seconds") else "1"
     if family.kind in (COUNTER, GAUGE):
         points = [
-            export.NumberDataPoint(dict(one.labels), began, now, +one.value)  # no Bool is sent
+            export.NumberDataPoint(dict(one.labels), began, now, +one.value)  # bool to int
             for one in family.samples
         ]
         if family.kind == GAUGE:
@@ -174,7 +176,7 @@ def _metric(family: MetricFamily, began: int, now: int) -> Any:
 
 
 def _groups(samples: Iterable[MetricSample]) -> Iterable[list[MetricSample]]:
-    """The samples of each histogram: they end with its sum."""
+    """Split the samples into histograms, each of which ends with its `_sum`."""
     group: list[MetricSample] = []
     for sample in samples:
         group.append(sample)

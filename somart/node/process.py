@@ -1,4 +1,4 @@
-"""A served node: what the command of a generated package and `soma serve` start (spec 3 §8.1)."""
+"""The server process that `soma serve` and generated packages start."""
 
 from __future__ import annotations
 
@@ -66,10 +66,10 @@ if TYPE_CHECKING:
     from ..model.program_spec import ProgramSpec
 
 ROOM_SECONDS = 1.0
-"""Between two looks whether a full disk has room again."""
+"""Interval between checks for free space on a full disk."""
 
 _CLUSTER = "cluster: "
-"""Begins lines about the cluster."""
+"""Prefix of log lines about the cluster."""
 
 Listeners = list[trio.SocketListener]
 
@@ -78,7 +78,7 @@ UNVERIFIED_HELP = "start although the package is not what its certificate says"
 
 
 class StartupError(Exception):
-    """The node cannot start; the text is for the terminal."""
+    """The node cannot start. The message is shown to the user."""
 
 
 def main(
@@ -89,10 +89,10 @@ def main(
     static_root: Path | None = None,
     built: bool = False,
 ) -> int:
-    """The command line of a generated package. Gives the exit code: 0, 1, or 2 for misuse.
+    """Run a generated package's command line. Return 0, 1 on failure, or 2 on a usage error.
 
-    `static_root` is the folder `static/` of a program that is no package on disk. A package that
-    was `built` starts only while it fits its certificate, or with `--unverified`.
+    `static_root` is the `static/` directory of a program that is not a package on disk. A `built`
+    package starts only if it matches its certificate, or with `--unverified`.
     """
     replace_closed_streams()
     parser = make_parser(prog or spec.package or spec.name, spec.manifest.description or None)
@@ -103,7 +103,7 @@ def main(
         root = static_root or (spec.folder and spec.folder / "static")
         found = parser.parse_args(argv)
         options = options_of(parser, found, root, spec.manifest)
-    except SystemExit as leaving:  # argparse has said why
+    except SystemExit as leaving:  # argparse has already printed the reason
         return leaving.code if isinstance(leaving.code, int) else 2
     if built and not _matches_certificate(spec, options, found.unverified):
         return 1
@@ -111,7 +111,7 @@ def main(
 
 
 def _matches_certificate(spec: ProgramSpec, options: ServeOptions, unverified: bool) -> bool:
-    """Whether a built package may start; says what is wrong with it, if anything."""
+    """Return whether a built package may start, and log any mismatch with its certificate."""
     folder = spec.folder
     wrong = f"package '{spec.package}' is not loaded" if folder is None else mismatch(folder)
     if wrong is None:
@@ -128,10 +128,10 @@ def _matches_certificate(spec: ProgramSpec, options: ServeOptions, unverified: b
 
 
 def serve_program(spec: ProgramSpec, options: ServeOptions) -> int:
-    """Serves until SIGTERM or SIGINT, which let requests in flight finish; gives the exit code.
+    """Serve until SIGTERM or SIGINT, finish in-flight requests, and return the exit code.
 
-    The event loop runs in a thread with a deep stack; the calling thread waits for signals. A
-    second signal ends the grace.
+    The event loop runs in a thread with a large stack while the calling thread waits for signals. A
+    second signal ends the grace period.
     """
     log = _log_of(options)
     if log is None:
@@ -150,7 +150,7 @@ def serve_program(spec: ProgramSpec, options: ServeOptions) -> int:
         except BaseException as error:
             failure.append(error)
         finally:
-            sys.setrecursionlimit(limit)  # it counts for all threads, and theirs are shallow
+            sys.setrecursionlimit(limit)  # the limit is global; other stacks are smaller
 
     signals = SignalHandlers(stopper, log.reopen, options.log_file is not None)
     with signals, redirect_stdout(log.output(sys.stdout)):
@@ -171,7 +171,7 @@ def _allow_open_files(connections: int) -> None:
 
 
 def _log_of(options: ServeOptions) -> ServerLog | None:
-    """The log that the options ask for; None, after a line that says so, without its file."""
+    """Open the configured log. If its file cannot be opened, print an error and return None."""
     file = options.log_file
     try:
         stream = None if file is None else LogFile(file)
@@ -198,7 +198,7 @@ async def _run_node(
 
 
 class ServerNode:
-    """A program with its engine, timers and servers. Raises StartFailure from `run`."""
+    """A program with its storage engine, timers and servers. `run` may raise StartupError."""
 
     def __init__(self, spec: ProgramSpec, options: ServeOptions, log: ServerLog) -> None:
         cell = served_cell(spec)
@@ -220,31 +220,34 @@ class ServerNode:
         self._ask_member: Ask
 
     def _join(self, stopper: ShutdownController) -> ClusterNode | None:
-        """What makes this process a node of a cluster, if it is to be one."""
+        """Create this process's cluster node, or return None if it runs standalone."""
         if not in_cluster(self._spec, self._options):
             return None
-        from ..cluster.backup import BackupError  # a node alone starts sooner without these
+        from ..cluster.backup import BackupError  # lazy, for faster standalone startup
         from ..cluster.bootstrap import ClusterNode
         from ..cluster.join_checks import BootError, validate_program
         from ..cluster.quorum_loss_recovery import restore_recovery_backup
 
         try:
             restore_recovery_backup(self._options.data, self._log.line)
-            if self._options.cluster.join:  # a package without `scale` has no ClusterNode
+            if self._options.cluster.join:  # reject `--join` for a program without `scale`
                 validate_program(self._spec, self._options)
             return ClusterNode(self._spec, self._options, self._on_cluster_event, stopper.request)
         except (BootError, BackupError, OSError) as error:
             raise StartupError(str(error)) from error
 
     def _on_cluster_event(self, line: str) -> None:
-        """A line of the cluster: who comes and goes is news, too."""
+        """Log a cluster message, and record membership changes as node events."""
         self._log.line(line)
         if self._app is not None and line.startswith(_CLUSTER):
             self._app.news.tell(line.removeprefix(_CLUSTER))
 
     def successor(self, stopper: ShutdownController) -> ServerNode | None:
-        """The node that this one goes on as, now that it has stopped: a founder that lost its disk
-        joins those who miss it, and brings along what it was told meanwhile."""
+        """Return the node that replaces this stopped one in the same process, if any.
+
+        After recovery from quorum loss, it founds a new cluster. A founder that lost its disk
+        rejoins its old cluster and merges the writes that it accepted in the meantime.
+        """
         if self._begins_anew and stopper.withdraw():
             alone = replace(self._options.cluster, join=())
             options = replace(self._options, port=self.http_port, cluster=alone)
@@ -259,7 +262,7 @@ class ServerNode:
         return ServerNode(self._spec, options, self._log)
 
     async def run(self, stopper: ShutdownController) -> None:
-        """Starts in the order of spec 3 §8.1, serves, and stops without losing an answer."""
+        """Start the node, serve, and shut down without dropping a response."""
         http_listeners = await self._listen(self._options.port)
         self.http_port = _port_of(http_listeners)
         self._member = self._join(stopper)
@@ -284,7 +287,7 @@ class ServerNode:
             app.close()
 
     async def _open_app(self, engine: Engine, stopper: ShutdownController) -> App:
-        """Nodes that have to write when they start wait for room on a full disk."""
+        """Create the app. If that needs a write and the disk is full, wait for free space."""
         told = False
         while True:
             try:
@@ -319,7 +322,7 @@ class ServerNode:
             if telemetry is not None:
                 serving.start_soon(telemetry.run, site.metrics)
             async with trio.open_nursery() as servers:
-                async with trio.open_nursery() as clients:  # they need the bus to the end
+                async with trio.open_nursery() as clients:  # the bus must outlive the clients
                     clients.start_soon(server.serve, http_listeners)
                     await self._load()
                     servers.start_soon(bus.run, bus_listeners)
@@ -346,8 +349,11 @@ class ServerNode:
             serving.cancel_scope.cancel()
 
     async def _load(self) -> None:
-        """Reads what is stored while probes are answered already. A node alone does without what is
-        damaged; others would send to a member what it cannot take."""
+        """Load the stored data while health probes are already being served.
+
+        A standalone node runs without its damaged data. A cluster member must not start, because
+        its peers would send it writes that it cannot apply.
+        """
         try:
             await self._engine.load()
         except MemoryError:
@@ -357,7 +363,7 @@ class ServerNode:
             raise StartupError(f"this node cannot be a member of its cluster: {trouble}")
 
     async def _open(self, app: App, site: Site, stopper: ShutdownController) -> None:
-        """Timers run and requests are answered until the node is to stop."""
+        """Run timers and accept requests until shutdown is requested."""
         async with trio.open_nursery() as timers:
             gate = None if self._member is None else self._member.gate()
             timers.start_soon(run_timers, app, self._log.line, gate)
@@ -366,7 +372,7 @@ class ServerNode:
             timers.cancel_scope.cancel()
 
     def _start_jobs(self, app: App, nursery: trio.Nursery) -> Callable[[], None]:
-        """Runs stored calls, if the program stores any, until what it gives is called."""
+        """Start the job dispatcher if the program has jobs, and return a function to stop it."""
         if not app.outboxes:
             return _noop_stop
         job_owner = None if self._member is None else self._member.job_ownership()
@@ -377,7 +383,7 @@ class ServerNode:
         return calls.stop
 
     def _credentials(self) -> Credentials:
-        """What callers are checked with; nodes of a cluster know each other's sessions."""
+        """Load the credentials for authentication. Sessions are valid across a cluster."""
         try:
             return credentials_of(
                 self._spec, self._options.data, self._options.cluster.secret, log=self._log.line
@@ -402,7 +408,7 @@ class ServerNode:
         return StandaloneStatus(self._name(), addresses, self._engine.health_problem)
 
     def _name(self) -> str:
-        """The name of this node, in its log and for others."""
+        """Return the name that identifies this node in its log and to its peers."""
         if self._member is not None:
             return self._member.id
         addresses = self._addresses(self.bus_port is not None)
@@ -413,8 +419,8 @@ class ServerNode:
         scope.cancel()
 
     async def _initialise(self, app: App) -> None:
-        """`on init()`, or else `on start()`; an error is told and changes nothing."""
-        with suppress(SomaError):  # without room on the disk it is no news
+        """Call `on init()`, or else `on start()`. An error is logged and startup continues."""
+        with suppress(SomaError):  # skip the startup event if the disk is full
             await app.run(app.top_level[0], False, app.news.begin)
         name = start_hook(self._cell.soma_handlers)
         if name is None:
@@ -437,7 +443,7 @@ class ServerNode:
             if error.errno == errno.EADDRINUSE:
                 reason = f"{reason} (another port: -p {port + 10}, any free one: -p 0)"
             raise StartupError(f"cannot start server on {host}:{port}: {reason}") from error
-        if port == 0:  # each address of a name has got a port of its own: keep one
+        if port == 0:  # each address of the host got a different port, so keep only one
             for listener in listeners[1:]:
                 await listener.aclose()
             del listeners[1:]
@@ -455,7 +461,7 @@ class ServerNode:
         return listeners
 
     async def _listen_for_bus(self) -> tuple[Listeners, str]:
-        """The bus and its line of the banner. A node that is no cluster's can do without it."""
+        """Return the bus listeners and their banner line. A standalone node can run without."""
         cluster, needed = self._options.cluster, self._member is not None
         port = 0 if self._options.port == 0 else self.http_port + BUS_OFFSET
         if port > MAX_PORT:
@@ -515,7 +521,7 @@ class ServerNode:
         return bus
 
     async def _backup(self, node: str) -> Iterator[bytes]:
-        """Requests go on while its modules are read for the first time."""
+        """Take an online backup. Its modules load in a thread, so requests are not blocked."""
         await trio.to_thread.run_sync(import_module, "..cluster.online_backup", __package__)
         from ..cluster.online_backup import member_backup, standalone_backup
 
@@ -524,7 +530,7 @@ class ServerNode:
         return await member_backup(self._spec, self._member)
 
     async def _run_admin_command(self, app: App, wanted: Command) -> Done | Status:
-        """Carries out the command of an operator."""
+        """Execute an operator's command."""
         if wanted.name == TROUBLES:
             return Status(self._dashboard.troubles())
         if wanted.name == LIST:
@@ -547,8 +553,10 @@ class ServerNode:
         return await self._member.command(wanted)
 
     async def _recover(self, member: ClusterNode, lost: str) -> Done:
-        """Begins anew without a majority, by the word of an operator: see
-        `cluster/quorum_loss_recovery.py`."""
+        """Restart without a quorum at an operator's request.
+
+        See `cluster/quorum_loss_recovery.py`.
+        """
         from ..cluster.online_backup import recovery_backup
         from ..cluster.quorum_loss_recovery import recovery_rejection_reason, write_recovery_backup
 
@@ -566,7 +574,7 @@ class ServerNode:
         return Done(f"'{member.id}' begins anew without {lost}; see /__soma/ready and its log")
 
     def _addresses(self, with_bus: bool) -> NodeAddresses:
-        """Where others find this node."""
+        """Return the addresses that this node advertises."""
         host = self._options.cluster.advertise or display_host(self._options.host).strip("[]")
         if host in ("0.0.0.0", "::"):
             host = socket.gethostname()
@@ -576,7 +584,7 @@ class ServerNode:
     async def _start_sockets(
         self, site: Site, nursery: trio.Nursery, listeners: Listeners
     ) -> Callable[[], None]:
-        """Starts the WebSocket server if there is one; gives what stops it."""
+        """Start the WebSocket server, if any, and return a function to stop it."""
         if not listeners:
             return lambda: None
         from ..http.websocket import SocketServer
@@ -589,7 +597,7 @@ class ServerNode:
 
 
 def _noop_stop() -> None:
-    """Stops what was not started."""
+    """Stand in for the stop function of a service that was not started."""
 
 
 def _always_false(_table: str) -> bool:
@@ -597,7 +605,7 @@ def _always_false(_table: str) -> bool:
 
 
 def _start_failure(group: BaseExceptionGroup[BaseException]) -> StartupError | None:
-    """The one that has ended all tasks of a node, if it is alone."""
+    """Return the StartupError in an exception group, if it is the group's only exception."""
     error: BaseException = group
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]

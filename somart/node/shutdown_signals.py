@@ -1,4 +1,4 @@
-"""How a served process ends: signals, their way to the event loop, and the thread it runs in."""
+"""Signal handling and graceful shutdown, and the thread that runs the event loop."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from ..base.thread_stacks import start_deep
 
 
 def run_on_deep_stack(body: Callable[[], None]) -> None:
-    """Runs it to its end in a thread with a deep stack; handlers of signals run meanwhile."""
+    """Run `body` in a thread with a large stack, and handle signals until it returns."""
     sys.set_int_max_str_digits(0)
     ended = threading.Event()
     with _wakeup_socketpair() as (waker, woken):
@@ -26,7 +26,7 @@ def run_on_deep_stack(body: Callable[[], None]) -> None:
                 body()
             finally:
                 ended.set()
-                with suppress(BlockingIOError):  # full: then there is something to wake up from
+                with suppress(BlockingIOError):  # a full buffer already wakes the reader
                     waker.send(b"\0")
 
         thread = threading.Thread(target=whole, name="soma")
@@ -38,12 +38,12 @@ def run_on_deep_stack(body: Callable[[], None]) -> None:
 
 @contextmanager
 def _wakeup_socketpair() -> Iterator[tuple[socket.socket, socket.socket]]:
-    """Two ends of a line on which each signal writes a byte.
+    """Yield a socket pair to which every signal writes a byte.
 
-    Python runs the handlers of signals in the main thread alone, but the kernel may give a signal
-    to any thread. One that arrives elsewhere, or just before the main thread begins to wait for a
-    lock, would not wake it up, and the node would not hear that it is to stop. A read from this
-    line ends in each of these cases.
+    Python runs signal handlers only in the main thread, but the kernel may deliver a signal to any
+    thread. A signal that goes to another thread, or arrives just before the main thread blocks on a
+    lock, would not wake it, and the node would miss the shutdown request. A read from this socket
+    returns in both cases.
     """
     woken, waker = socket.socketpair()
     waker.setblocking(False)
@@ -59,7 +59,7 @@ def _wakeup_socketpair() -> Iterator[tuple[socket.socket, socket.socket]]:
 
 
 class ShutdownController:
-    """Carries the wish to stop from a signal handler, in any thread, to the event loop."""
+    """Passes shutdown requests from a signal handler, in any thread, to the event loop."""
 
     def __init__(self) -> None:
         self.requests = 0
@@ -67,7 +67,7 @@ class ShutdownController:
         self._changed: trio.Event | None = None
 
     def request(self) -> None:
-        """Stop; the second time, at once."""
+        """Request a graceful shutdown; a second request forces an immediate one."""
         self.requests += 1
         if self._token is not None:
             try:
@@ -76,7 +76,7 @@ class ShutdownController:
                 return
 
     def withdraw(self) -> bool:
-        """Takes the node's own wish to stop back; False when somebody else wants it, too."""
+        """Withdraw the node's own shutdown request. Return False if another is still pending."""
         self.requests -= 1
         return self.requests == 0
 
@@ -86,7 +86,7 @@ class ShutdownController:
         self._changed = trio.Event()
 
     async def wait(self, times: int) -> None:
-        """Until stopping was asked for that many times."""
+        """Wait until shutdown has been requested `times` times."""
         if self._changed is None:
             self._changed = trio.Event()
             self._token = trio.lowlevel.current_trio_token()
@@ -95,11 +95,11 @@ class ShutdownController:
 
 
 class SignalHandlers:
-    """SIGTERM and SIGINT ask to stop while this context lasts; only in the main thread.
+    """A context in which SIGTERM and SIGINT request shutdown. A no-op outside the main thread.
 
-    SIGHUP and SIGUSR1 are what tools like logrotate send when they have moved a log file away:
-    `reopen` is called. Without a log file SIGHUP is the end of the terminal, which stops the node,
-    unless it was to be outlived (nohup).
+    SIGHUP and SIGUSR1, which tools such as logrotate send after moving a log file, call `reopen`.
+    Without a log file, SIGHUP means that the terminal was closed and stops the node, unless the
+    signal is ignored (nohup).
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""The first lines in the log of a served node (spec 3 §8.1)."""
+"""The banner that a node logs at startup."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ VERSION = "0.2.0"
 
 
 def display_host(host: str) -> str:
-    """The host that a node listens on, as it stands in a URL."""
+    """Format the listening host for use in a URL."""
     if host in ("127.0.0.1", "::1", "localhost"):
         return "localhost"
     return f"[{host}]" if ":" in host else host
 
 
 def banner(log: ServerLog, app: App, cell: type[Cell], options: ServeOptions, port: int) -> None:
-    """Says what is served and where, and warns of what may surprise."""
+    """Log what is served and where, and warn about risky settings."""
     line, host = partial(log.record, INFO), display_host(options.host)
     line(f"soma serve v{VERSION}")
     line(f"cell: {cell.soma_name}")

@@ -1,4 +1,4 @@
-"""docs/reference/builtins.md has an entry for each builtin, and its examples give what it says."""
+"""docs/reference/builtins.md documents every builtin, and its examples give the stated results."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_the_page_is_up_to_date() -> None:
 
 @pytest.mark.parametrize("entry", entries().values(), ids=lambda entry: entry.name)
 def test_a_signature_says_what_the_catalog_does(entry: BuiltinDoc) -> None:
-    """As many parameters as are taken, and the kind of the result where that is fixed."""
+    """The parameter count matches, as does the result type where it is fixed."""
     builtin = BUILTINS.get(entry.name) or NATIVE[entry.name]
     found = re.fullmatch(r"\w+\((.*)\) -> (\w+)\??", entry.signature)
     assert found is not None
@@ -47,7 +47,7 @@ def test_a_signature_says_what_the_catalog_does(entry: BuiltinDoc) -> None:
     assert len(needed) >= builtin.min_args
     if builtin.max_args is not None:
         assert "…" not in params
-        assert len(params) == builtin.max_args - (entry.name == "join")  # with three: inner_join
+        assert len(params) == builtin.max_args - (entry.name == "join")  # three: inner_join
     if builtin.result is not None:
         assert found[2] == builtin.result
 
@@ -60,7 +60,7 @@ def test_explain_shows_an_entry(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def program(examples: list[BuiltinDoc]) -> str:
-    """A handler for each example, and one that shows the result of each."""
+    """Return a program with a handler for each example, and one that prints all the results."""
     handlers, shows = [], []
     for number, entry in enumerate(examples):
         native = entry.name in NATIVE

@@ -1,12 +1,11 @@
-"""Runs the commands that the documentation shows and compares what they print.
+"""Runs the commands in the documentation and checks their output.
 
-In Markdown, a block ```soma NAME.cell``` or ```python NAME.py``` is written to a file, and a block
-```console``` holds commands after `$ ` with all that they print, where `…` stands for anything. A
-command that ends in ` &` is a server: it runs until the page ends, or until `kill [-9] %1`
-ends it by its job number. `cd` and `export` hold for the commands after them. A block
-```terminal``` is the same on a terminal of 80 columns, where some commands say less.
-
-The ports in `SHOWN_PORTS` become free ones, in files too, and so do the two that follow each.
+In Markdown, a block ```soma NAME.cell``` or ```python NAME.py``` is written to a file. A
+```console``` block contains commands after `$ ` and their full output, in which `…` matches
+anything. A command that ends in ` &` is a server; it runs until the end of the page, or until `kill
+[-9] %1` stops it by job number. `cd` and `export` apply to later commands. A ```terminal``` block
+works the same way on an 80-column terminal, where some commands print less. The ports in
+`SHOWN_PORTS`, and the two after each, are replaced with free ones, also in files.
 """
 
 from __future__ import annotations
@@ -61,7 +60,7 @@ def fences(page: Path) -> list[Fence]:
 
 
 def pattern(expected: str) -> re.Pattern[str]:
-    """The expected text with `…` for anything within a line; a line of `…` for any lines."""
+    """Compile expected output: `…` matches within a line, and a line of `…` matches any lines."""
     lines = [
         ".*" if line == "…" else re.escape(line).replace("…", r"[^\n]*")
         for line in expected.rstrip("\n").split("\n")
@@ -70,7 +69,7 @@ def pattern(expected: str) -> re.Pattern[str]:
 
 
 def free_port() -> int:
-    """A port whose two neighbours (WebSocket, bus) are free as well."""
+    """Return a free port whose next two (WebSocket, bus) are also free."""
     while True:
         with ExitStack() as stack:
             first = stack.enter_context(socket.socket())
@@ -87,7 +86,7 @@ def free_port() -> int:
 
 @dataclass
 class Shell:
-    """Runs the commands of one page in a folder that has the examples."""
+    """Runs the commands of one page in a directory that contains the examples."""
 
     folder: Path
     ports: dict[int, int] = field(default_factory=lambda: {n: free_port() for n in SHOWN_PORTS})
@@ -138,11 +137,11 @@ class Shell:
         return done.stdout.decode()
 
     def serve(self, command: str) -> None:
-        job = max(self.servers, default=0) + 1  # as a shell numbers them
+        job = max(self.servers, default=0) + 1  # numbered like shell jobs
         log = (self.folder / f"server-{job}.log").open("wb")
         with log:
             server = subprocess.Popen(
-                ["bash", "-c", f"exec env {command}"],  # which takes NAME=VALUE before it
+                ["bash", "-c", f"exec env {command}"],  # `env` accepts leading NAME=VALUE
                 cwd=self.folder / self.place,
                 env=self.environment,
                 stdout=log,
@@ -169,7 +168,7 @@ PROGRESS = re.compile(r"\r[^\n]*?\x1b\[K")
 
 
 def on_terminal(command: str, folder: Path, environment: dict[str, str]) -> str:
-    """What a command shows a person, without colours and without what it wipes away again."""
+    """Run a command on a pseudo-terminal and return its output, without colors or erased text."""
     master, slave = pty.openpty()
     fcntl.ioctl(slave, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 80, 0, 0))
     with subprocess.Popen(
@@ -182,7 +181,7 @@ def on_terminal(command: str, folder: Path, environment: dict[str, str]) -> str:
     ) as process:
         os.close(slave)
         shown = b""
-        with suppress(OSError):  # on Linux the end of a terminal is an error
+        with suppress(OSError):  # on Linux, reading a closed terminal raises an error
             while piece := os.read(master, 65_536):
                 shown += piece
         process.wait(COMMAND_SECONDS)
@@ -191,7 +190,7 @@ def on_terminal(command: str, folder: Path, environment: dict[str, str]) -> str:
 
 
 def steps(body: str) -> Iterator[tuple[str, str]]:
-    """The commands of a console block, each with its output. `> ` continues a command."""
+    """Yield the commands of a console block with their output. `> ` continues a command."""
     command, output = "", ""
     for line in body.splitlines(keepends=True):
         if line.startswith("$ "):

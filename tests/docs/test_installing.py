@@ -1,4 +1,4 @@
-"""The commands that install `soma` from a clone give the command `soma`."""
+"""The documented commands for installing from a clone provide a working `soma`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ CLONED = ("somac", "somart", "templates", "pyproject.toml", "README.md", "LICENS
 
 
 def blocks(page: Path) -> dict[str, Fence]:
-    """The blocks ```sh install```, by the program that installs; pip's is that without a name."""
+    """Return the ```sh install``` blocks, keyed by installer; pip's key is empty."""
     found = [f for f in fences(page) if f.kind == "sh" and f.title.startswith("install")]
     return {fence.title.removeprefix("install").strip(): fence for fence in found}
 
@@ -30,7 +30,7 @@ def test_the_front_page_says_the_same() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("installer", blocks(PAGE), ids=lambda name: name or "pip")
 def test_a_clone_is_installed(installer: str, tmp_path: Path) -> None:
-    """With the programs of the machine, and none of the environment in which the tests run."""
+    """Uses the system's tools, not those of the environment that runs the tests."""
     own = str(Path(sys.executable).parent)
     path = [folder for folder in os.environ["PATH"].split(os.pathsep) if folder != own]
     if installer and shutil.which(installer, path=os.pathsep.join(path)) is None:
@@ -42,7 +42,7 @@ def test_a_clone_is_installed(installer: str, tmp_path: Path) -> None:
     environment = {
         **{name: value for name, value in os.environ.items() if name != "VIRTUAL_ENV"},
         "PATH": os.pathsep.join([str(programs), *path]),
-        "PIP_NO_COMPILE": "0",  # which means yes: compiling takes half of the time
+        "PIP_NO_COMPILE": "0",  # "0" disables compiling, which takes half the time
         "PIPX_HOME": str(tmp_path / "pipx"),
         "PIPX_BIN_DIR": str(programs),
         "UV_TOOL_DIR": str(tmp_path / "uv"),

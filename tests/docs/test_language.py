@@ -1,4 +1,4 @@
-"""Every example of the language prints what its page says."""
+"""Every example in the language documentation prints the documented output."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ EXAMPLE = re.compile(r"```soma\n(.*?)```\n```output\n(.*?)```", re.S)
 
 
 def program(text: str) -> str:
-    """A block is a whole program, or the body of a handler `run`."""
+    """Return a block as a complete program, wrapping it in a handler `run` if necessary."""
     if text.startswith("cell"):
         return text
     return f"cell Page {{ on run() {{\n{text}\n}} }}\n"
@@ -39,7 +39,7 @@ EXAMPLES = [
 
 @pytest.mark.parametrize("page", PAGES)
 def test_every_soma_block_has_an_output(page: str) -> None:
-    """Those with a name are files, for the commands of the page."""
+    """Named blocks are exempt: they are files for the page's commands."""
     text = (DOCS / page).read_text(encoding="utf-8")
     assert len(examples(page)) == text.count("```soma\n") > 0
 

@@ -31,7 +31,7 @@ TOPICS = {
     "replica lag": "Soma-Token",
     "isolation": "serializable",
 }
-"""What users search for, and something that a section about it must mention."""
+"""Search terms, each with a word that the section on that topic must mention."""
 
 
 @pytest.mark.parametrize("topic", TOPICS)

@@ -1,4 +1,4 @@
-"""`soma doc` and the site of the manual: they open from a folder, and their search finds things."""
+"""The output of `soma doc` and the manual's site open from a directory and can be searched."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def test_a_program_has_a_page(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_the_manual_is_a_site(tmp_path: Path) -> None:
-    """Links between pages lead to pages, and to headings that are there."""
+    """Every link between pages resolves to an existing page and heading."""
     write_site(read_pages([ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "docs"]), tmp_path)
     pages = {path.name: path.read_text("utf-8") for path in tmp_path.glob("*.html")}
     assert {"index.html", "operations.html", "language.html"} <= set(pages)

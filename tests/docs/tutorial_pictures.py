@@ -1,11 +1,10 @@
-"""Types the tutorial as a reader does, and makes its pictures anew where a person sees a page.
+"""Runs the tutorial and regenerates its screenshots.
 
     python tests/docs/tutorial_pictures.py [OUT]
 
-In `docs/tutorial/getting-started.md` a picture is a link to the page that it shows, and shows it as
-it is at
-that point of the tutorial, once the words that its description quotes are there.
-`OUT` is the folder for the pictures, else the one in which they lie.
+In `docs/tutorial/getting-started.md`, each screenshot links to the page that it shows. It is taken
+at that point of the tutorial, once the words quoted in its alt text have appeared. `OUT` is the
+output directory, by default the one that holds the screenshots.
 """
 
 from __future__ import annotations
@@ -29,13 +28,13 @@ LARGEST = 60_000  # bytes
 
 
 def picture(browser: Browser, shell: Shell, about: str, address: str, file: Path) -> None:
-    """A page as it is now, with the ports that the tutorial names."""
+    """Take a screenshot of a page, showing the tutorial's port numbers."""
     page = browser.new_page(viewport=SIZE)  # type: ignore[arg-type]
     page.goto(shell.ported(address), wait_until="load")
     page.get_by_role("heading").first.wait_for()
     for words in re.findall(r'"([^"]+)"', about):
         page.get_by_text(words).first.wait_for()
-    for shown, real in shell.ports.items():  # a reader has the ports of the tutorial
+    for shown, real in shell.ports.items():  # show the ports that the reader sees
         page.evaluate(
             "([real, shown]) => { const walk = document.createTreeWalker(document.body, 4);"
             " while (walk.nextNode()) walk.currentNode.data ="

@@ -1,5 +1,7 @@
-"""The page under `/__soma/` (spec 3 §8.5): one document with all that it needs. What the program is
-stands in it; how it does, `pages/page.js` draws."""
+"""The self-contained HTML page at `/__soma/`.
+
+The program's structure is rendered here; `assets/page.js` renders the live state.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +28,11 @@ def _part(name: str) -> str:
 
 
 def dashboard_page(spec: ProgramSpec, served: str, state: str) -> Response:
-    """The page, with the state (JSON) that it shows first. The browser runs and paints only what
-    the policy has the digest of, loads nothing, and asks this server alone."""
+    """Return the dashboard page with `state` (JSON) embedded as its initial state.
+
+    The Content Security Policy allows only the hashed inline script and style, no external
+    resources, and connections to this server only.
+    """
     style, script = _part("page.css"), _part("page.js")
     version = spec.manifest.version
     values = {

@@ -1,4 +1,4 @@
-"""What the other nodes of a cluster report. They are asked only while somebody looks."""
+"""Reports from the other nodes of a cluster, fetched only while the dashboard is in use."""
 
 from __future__ import annotations
 
@@ -11,26 +11,28 @@ import trio
 from ...executor.admin.error_stats import NodeReport, decode_report
 
 Ask = Callable[[str, str], Awaitable[str | None]]
-"""From the id and the address of a member: its report as text, None if it gives none."""
+"""Fetches a member's encoded report, given its id and address; returns None on failure."""
 
 _FRESH_SECONDS = 2.0
-"""So long a report is shown before its node is asked again."""
+"""How long reports are cached."""
 _HURRIED_SECONDS, _PATIENT_SECONDS = 0.1, 1.0
-"""So long others are waited for before the page is shown, and before a later state is."""
+"""Timeouts for fetching reports: for the initial page load, and for later updates."""
 
 
 class PeerReports:
-    """`reports` has each member that has been asked; None for one that has not answered."""
+    """A cache of reports by member. A member that did not respond maps to None."""
 
     def __init__(self) -> None:
         self.ask: Ask | None = None
-        """None on a node that has no others."""
+        """None on a standalone node."""
         self.reports: dict[str, NodeReport | None] = {}
         self._asked = -_FRESH_SECONDS
 
     async def hear(self, cluster: Callable[[], Mapping[str, Any]], hurried: bool = False) -> bool:
-        """Asks the living members, unless that has just been done, and gives whether they were
-        asked. Who is `hurried` makes do with what the slow ones said before."""
+        """Fetch reports from the live members unless the cache is fresh; return whether it did.
+
+        With `hurried`, use the short timeout and keep the previous reports of slow members.
+        """
         if self.ask is None or monotonic() - self._asked < _FRESH_SECONDS:
             return False
         self._asked, status = monotonic(), cluster()

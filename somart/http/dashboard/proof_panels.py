@@ -1,7 +1,7 @@
-"""The parts of the dashboard that tell what is proven (spec 3 §8.5): badges, budget, drawings.
+"""The dashboard's verification panels: badges, memory budget and state diagrams.
 
-What the checker knows comes with the program (`ProgramSpec.evidence`) when it is served from its
-source. A built package has its certificate instead: its pages show what the classes tell.
+A program served from source carries the checker's results in `ProgramSpec.evidence`. A built
+package has a certificate instead, so its panels show only what its classes declare.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _PARTS = {
 
 
 def proofs(cell: type[Cell], evidence: CellEvidence | None) -> tuple[str, str]:
-    """The badge of a cell and what stands below it: budget, peaks of handlers, results."""
+    """Return the HTML of a cell's badge and of its panels: budget, handler peaks and results."""
     if evidence is None:
         return "", _results(cell, evidence)
     kind = evidence.badge
@@ -35,8 +35,10 @@ def proofs(cell: type[Cell], evidence: CellEvidence | None) -> tuple[str, str]:
 
 
 def proofs_line(spec: ProgramSpec) -> dict[str, str]:
-    """What is proven of the program that runs, in one line (`level`, `text`). A build has been
-    verified, and its certificate says what was found; a program served from its source has not."""
+    """Summarize the program's verification results as `level` and `text`.
+
+    The results come from a build's certificate. A program served from source has none.
+    """
     path = None if spec.folder is None else spec.folder / CERTIFICATE
     try:
         found = {} if path is None else json.loads(path.read_bytes())["verify"]
@@ -55,7 +57,7 @@ def proofs_line(spec: ProgramSpec) -> dict[str, str]:
 
 
 def format_size(size: int) -> str:
-    """Bytes as `check` prints them (spec 3 §5.7)."""
+    """Format a byte count as `soma check` does."""
     for unit, power in (("GiB", 3), ("MiB", 2), ("KiB", 1)):
         if size >= 1024**power:
             return f"{size / 1024**power:.2f} {unit}"
@@ -110,14 +112,17 @@ def _budget_verdict(evidence: CellEvidence) -> str:
     )
 
 
-# --- machines ------------------------------------------------------------------------------------
+# --- state machines -------------------------------------------------------------------------------
 
 _MIDDLE, _RADIUS, _STATE = 150, 110, 24
 
 
 def machine_svg(machine: MachineDecl) -> str:
-    """A machine as SVG: its states on a circle, the initial one with a thick border, guarded
-    transitions dashed, those from any state (`*`) from the middle and in another colour."""
+    """Render a state machine as SVG, with its states on a circle.
+
+    The initial state has a thick border and guarded transitions are dashed. Wildcard (`*`)
+    transitions start at the center and have a different color.
+    """
     places = {"*": (float(_MIDDLE), float(_MIDDLE))}
     for index, state in enumerate(machine.states):
         angle = 2 * pi * index / len(machine.states) - pi / 2
@@ -154,7 +159,7 @@ def _arrow(arrow: Arrow, places: dict[str, tuple[float, float]]) -> str:
     kinds = ["wildcard"] * (arrow.source == "*") + ["guarded"] * (arrow.guard is not None)
     (x1, y1), (x2, y2) = places[arrow.source], places[arrow.target]
     length = ((x2 - x1) ** 2 + (y2 - y1) ** 2) ** 0.5
-    if length == 0:  # a loop, to the upper right
+    if length == 0:  # self-loop, drawn at the upper right
         path = f"M{x1 + 8:.0f} {y1 - 22:.0f} c10 -26 36 -8 16 14"
     else:
         dx, dy = (x2 - x1) / length * _STATE, (y2 - y1) / length * _STATE
@@ -163,11 +168,11 @@ def _arrow(arrow: Arrow, places: dict[str, tuple[float, float]]) -> str:
     return f'<path class="{" ".join(kinds)}" d="{path}"/>'
 
 
-# --- data ----------------------------------------------------------------------------------------
+# --- machine-readable data ------------------------------------------------------------------------
 
 
 def data_block(spec: ProgramSpec) -> str:
-    """All that the page shows of the cells as one JSON array, for programs that read it."""
+    """Return a script element with the displayed cell data as a JSON array, for use by tools."""
     text = json.dumps([_data(spec, cell) for cell in spec.live], ensure_ascii=False)
     quoted = text.replace("<", "\\u003c")
     return f'<script type="application/json" id="soma-cells">{quoted}</script>'

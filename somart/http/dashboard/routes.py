@@ -1,8 +1,7 @@
-"""What people and programs ask of a running node below `/__soma/`: its page, the state behind it,
-one entity, a stream of states, and what an operator does.
+"""The dashboard's routes under `/__soma/`: page, state, entities, event stream and actions.
 
-Looking is for this machine, and for operators from anywhere. Steering is for operators alone: a
-proxy on this machine makes every caller a local one.
+Local clients and authenticated operators may view the dashboard. Actions always require an
+operator, because a proxy on this machine makes every client appear local.
 """
 
 from __future__ import annotations
@@ -42,20 +41,23 @@ Json = dict[str, Any]
 
 PAGE, STATE, EVENTS, ENTITY, ACT = "", "state", "events", "entity/", "act"
 OPERATOR = "operator"
-"""The role that steers."""
+"""The role required for operator actions."""
 
 _STEERS = HandlerInfo("steer", (), "", access=AccessPolicy(roles=(OPERATOR,)))
 _SAME_HOST = CorsPolicy(())
 _SECONDS = 1.0
-"""Between two states of a stream."""
+"""Interval between state updates on an event stream."""
 _WATCHERS = 32
-"""Streams at once: each costs some work in every second."""
+"""Maximum number of concurrent event streams; each one costs some work every second."""
 _NO_STORE = (("Cache-Control", "no-store"),)
 
 
 class Dashboard:
-    """Answers for one site. `cluster` gives what `/__soma/cluster` shows, `unready` why the node is
-    not ready (None: it is), `serves` whether it goes on."""
+    """The dashboard of one site.
+
+    `cluster` returns the status shown at `/__soma/cluster`. `unready` returns the reason why the
+    node is not ready, or None if it is.
+    """
 
     def __init__(
         self,
@@ -80,12 +82,11 @@ class Dashboard:
         self.stopping = False
 
     def prepare(self) -> None:
-        """The first look sorts the entities that were loaded by their ages: better now than while
-        requests wait."""
+        """Sort the loaded entities by age now, so that the first view does not block requests."""
         machine_summaries(self._app, starting=True)
 
     async def respond(self, name: str, request: Request, local: bool, sender: str) -> Response:
-        """The answer to one of these routes. Raises Refused."""
+        """Handle a request to the route `name`. Raises RequestRejected."""
         if name == ACT:
             return await self._handle_action(request, sender)
         self._authorize(name, request, local, sender)
@@ -101,7 +102,7 @@ class Dashboard:
         return dashboard_page(self._app.spec, self._served, self.state())
 
     def state(self) -> str:
-        """The state of the node as JSON, made anew twice a second at most."""
+        """Return the node's state as JSON, cached for half a second."""
         now = monotonic()
         if now - self._latest[0] > _SECONDS / 2:
             others = self.neighbors.reports
@@ -111,17 +112,17 @@ class Dashboard:
         return self._latest[1]
 
     def troubles(self) -> str:
-        """What this node reports to the page of another one."""
+        """Return this node's encoded report for another node's dashboard."""
         return encode_report(report_of(self._app, self._build, self._unready()))
 
     async def _refresh_peers(self, hurried: bool = False) -> None:
         if await self.neighbors.hear(self._cluster, hurried):
             self._latest = (0.0, "")
 
-    # --- who may look ----------------------------------------------------------------------------
+    # --- authorization ----------------------------------------------------------------------------
 
     def _authorize(self, name: str, request: Request, local: bool, sender: str) -> None:
-        """Raises Refused for those who may not look, and for pages of elsewhere."""
+        """Raise RequestRejected for unauthorized viewers and cross-origin data requests."""
         if name != PAGE and _SAME_HOST.is_cross_origin(request):
             raise RequestRejected(
                 403, "cross-origin requests to the dashboard are forbidden", closes=False
@@ -137,7 +138,7 @@ class Dashboard:
         except RequestRejected:
             return NOBODY
 
-    # --- the stream ------------------------------------------------------------------------------
+    # --- event stream -----------------------------------------------------------------------------
 
     def _events(self) -> Response:
         if self._watchers >= _WATCHERS:
@@ -145,8 +146,10 @@ class Dashboard:
         return Response(application=self._stream(self.state()))
 
     def _stream(self, first: str) -> Any:
-        """States, one a second. On other event loops than ours one only: the browser comes back for
-        the next."""
+        """Return an ASGI application that sends the state once a second.
+
+        On event loops other than trio it sends one state, and the browser reconnects for the next.
+        """
 
         async def application(_scope: Any, _receive: Any, send: Any) -> None:
             kinds = {"content-type": "text/event-stream", "cache-control": "no-store"}
@@ -167,10 +170,10 @@ class Dashboard:
 
         return application
 
-    # --- steering --------------------------------------------------------------------------------
+    # --- operator actions -------------------------------------------------------------------------
 
     async def _handle_action(self, request: Request, sender: str) -> Response:
-        """Does what an operator asks for. Raises Refused for everybody else."""
+        """Perform an operator action. Raises RequestRejected unless the caller is an operator."""
         if _SAME_HOST.is_cross_origin(request):
             raise RequestRejected(403, "cross-origin operator actions are forbidden", closes=False)
         caller = self._gate.admit(_STEERS, request, sender)
@@ -191,7 +194,10 @@ class Dashboard:
         return _json_response(to_json({"done": done}))
 
     async def _apply_action(self, action: Json, by: str) -> str:
-        """Raises KeyError for what is not there, SomaError for what is refused."""
+        """Apply an action and return a confirmation message.
+
+        Raises KeyError for a missing field or an unknown target, and SomaError if it is rejected.
+        """
         app, what = self._app, action["do"]
         if what in ("retry", "drop"):
             return await self._review_job(action["key"], what == "retry", by)
@@ -208,7 +214,7 @@ class Dashboard:
         return f"{name} of {cell.soma_path} {'goes on' if what == 'resume' else 'is paused'}."
 
     async def _review_job(self, key: str, again: bool, by: str) -> str:
-        """Has one stored call tried again, or takes it away."""
+        """Retry or drop one job in the dead-letter queue."""
         change, state = (retry_jobs, AGAIN) if again else (drop, DROPPED)
         if not key or not await change(self._app, key, by):
             return "No such call waits for a person."
@@ -216,21 +222,24 @@ class Dashboard:
 
 
 def _check(app: App, cell: Cell, kind: str, name: str) -> None:
-    """Raises KeyError for a timer or a queue that the cell does not have."""
+    """Raise KeyError unless the cell has the named timer or job queue."""
     timers = {info.title for info in cell.soma_timers}
     handlers = {f"{c.soma_path}.{one}" for c in app.cells.values() for one in c.soma_handlers}
     met = (
         cell.soma_path,
         name,
-    ) in app.operator_actions.queues()  # an earlier build may have stored them
+    ) in app.operator_actions.queues()  # an earlier build may have enqueued these jobs
     queue = cell in app.outboxes and (met or name in handlers)
     if not ((kind == TIMER and name in timers) or (kind == QUEUE and queue)):
         raise KeyError(name)
 
 
 def _is_local_host(request: Request) -> bool:
-    """Whether the name that was asked for is no public one: a page of elsewhere can make its own
-    name lead to this machine, and would then count as one of ours."""
+    """Return whether the Host header is an IP address or a non-public name.
+
+    This prevents DNS rebinding, in which another site resolves its own name to this machine to
+    become same-origin.
+    """
     host = request.headers.get(b"host", b"localhost").decode("latin-1")
     try:
         name = (urlsplit(f"//{host}").hostname or "").rstrip(".")

@@ -1,16 +1,16 @@
 "use strict";
-// The page of a node: it draws what `state` says, again and again, and changes only what is new.
-// Everything that comes from users is put in as text, never as markup.
+// The dashboard: renders each new `state` and updates only the DOM nodes that have changed.
+// User data is always inserted as text, never as HTML.
 
 const $ = id => document.getElementById(id);
 const SIGNS = { ok: "✔", warn: "▲", bad: "✖" };
 let state = JSON.parse($("soma-state").textContent);
-let heard = Date.now();       // when the node was heard last
+let heard = Date.now();       // when the last update arrived
 let held = false;
-let waits = null;             // a state that came while text was marked, or the page was held
-let entity = null;            // what is known of the entity that is shown
+let waits = null;             // an update deferred while text is selected or the page is frozen
+let entity = null;            // details of the displayed entity
 let asked = "";
-let fading = 0;               // the timer that takes away what steering has answered
+let fading = 0;               // the timer that clears the result of an operator action
 
 // --- elements -----------------------------------------------------------------------------------
 
@@ -27,8 +27,8 @@ function h(name, attributes, ...children) {
   return made;
 }
 
-// Makes `old` look like `fresh` and leaves alone what is the same, so that marks, focus and places
-// of scrolling stay.
+// Patch `old` to match `fresh`. Unchanged nodes are left alone, which preserves the selection, focus
+// and scroll positions.
 function match(old, fresh) {
   const mine = [...old.childNodes], theirs = [...fresh.childNodes];
   theirs.forEach((node, at) => {
@@ -50,7 +50,7 @@ function match(old, fresh) {
 
 function put(id, ...children) { match($(id), h("div", null, ...children)); }
 
-// --- words --------------------------------------------------------------------------------------
+// --- formatting ----------------------------------------------------------------------------------
 
 function span(ms) {
   const seconds = Math.max(0, Math.round(ms / 1000));
@@ -77,7 +77,7 @@ const code = text => h("code", null, String(text));
 const dim = (...text) => h("span", { class: "dim" }, ...text);
 const link = id => h("button", { class: "link", type: "button", on: () => show(id) }, String(id));
 
-// --- steering -----------------------------------------------------------------------------------
+// --- operator actions ----------------------------------------------------------------------------
 
 async function steer(deed, question) {
   if (!confirm(question)) return;
@@ -98,7 +98,7 @@ async function steer(deed, question) {
 const button = (word, deed, question) =>
   h("button", { class: "small", type: "button", on: () => steer(deed, question) }, word);
 
-// The button that pauses a timer, or the stored calls of a handler, or lets them go on.
+// Return the button that pauses or resumes a timer or a handler's jobs.
 function brake(cell, kind, what) {
   const name = kind === "timer" ? `${title(what)} of ${cell}` : `the jobs of ${what}`;
   return isPaused(cell, kind, what) ? button("Resume", { do: "resume", cell, kind, what }, `Resume ${name}?`)
@@ -107,7 +107,7 @@ function brake(cell, kind, what) {
 
 const isPaused = (cell, kind, what) => state.paused.some(p => p.cell === cell && p.kind === kind && p.what === what);
 
-// --- parts --------------------------------------------------------------------------------------
+// --- components ----------------------------------------------------------------------------------
 
 function problem(one) {
   const place = one.at ? [", ", code(one.at)] : "";
@@ -146,7 +146,7 @@ function problem(one) {
   dim(one.count === 1 ? since.replace("since", "at") : `${number(one.count)} times ${since}`)];
 }
 
-// States stand in columns, by how many arrows lead to them from the first one.
+// Draw a state machine, with its states in columns by distance from the initial state.
 function drawing(life) {
   const depth = { [life.initial]: 0 }, rows = {}, places = {};
   for (let more = true; more;) {
@@ -243,7 +243,7 @@ function portrait(one) {
   Object.entries(one.data || {}).map(([name, value]) => [h("h3", null, name), h("pre", null, value)]));
 }
 
-// --- the whole ----------------------------------------------------------------------------------
+// --- page ----------------------------------------------------------------------------------------
 
 function draw() {
   const { verdict, attention } = state, count = attention.length;
@@ -273,10 +273,10 @@ function draw() {
   if (entity) put("entity", entity.length ? entity.map(portrait) : h("p", null, "No entity has the id ", code(asked), "."));
 }
 
-// Shows an entity. `moves`: the reader is taken there. `live`: nobody has asked, it is only kept fresh.
+// Show an entity. `moves` scrolls it into view; `live` marks a background refresh.
 async function show(id, moves = true, live = false) {
   asked = id;
-  if (moves || !entity) $("find").value = id;  // somebody may be typing the next one
+  if (moves || !entity) $("find").value = id;  // otherwise the user may be typing another id
   const headers = {}, key = $("key").value;
   if (key) headers.Authorization = `Bearer ${key}`;
   try {
@@ -318,7 +318,7 @@ function listen() {
     waits = JSON.parse(event.data);
     take();
   };
-  feed.onerror = () => {  // the browser comes back by itself, but not after a refusal
+  feed.onerror = () => {  // the browser reconnects by itself, except after an error response
     if (feed.readyState !== EventSource.CLOSED) return;
     feed.close();
     setTimeout(listen, 1000);
