@@ -1,6 +1,5 @@
-"""Many processes as one: membership, the bus, the ring, replication (docs/decisions/012).
+"""Clustering: membership, the bus, the hash ring and replication (decision 012).
 
-Begin with `core.py`, which decides, and `cluster/bus/server.py`, which moves bytes. What this
-folder means by life, batch, segment, aside and others stands in docs/architecture.md, "Words of
-`somart/cluster`".
+Start with `replication/core.py` for the protocol logic and `bus/server.py` for the transport.
+docs/internals/cluster-internals.md defines the terms, such as epoch, batch and segment.
 """

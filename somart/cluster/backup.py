@@ -1,15 +1,16 @@
-"""Backups of a running node: its memory at one commit, and a data directory made of them again.
+"""The backup file format: snapshotting a running node and restoring a data directory.
 
-A file has a line of JSON for each thing: the header (program, revision, types of slots, tables), a
-row of a table each, and a trailer with the number of rows and a SHA-256 over all lines before it,
-so that a file that is cut or changed is known. Entries in memory are only ever replaced, never
-changed: what is copied at one moment is the state of one revision, and is written out while the
-node goes on. Tables on disk are read page by page; what others change meanwhile is remembered.
-Strong tables are those of the applied index, eventual ones carry their versions; what of a sharded
-slot lies on other nodes only, these are asked for.
+A backup is a JSON Lines file: a header (program, revision, slot types, tables), one line per row,
+and a trailer with the row count and a SHA-256 of all preceding lines, which detects truncation and
+corruption.
 
-What is restored founds a cluster of its own: a directory without a node's id or a log, which the
-first node to open it takes as what it brings with it; others join, as many as there shall be.
+In-memory entries are immutable, so a shallow copy is a snapshot of one revision and can be written
+while the node keeps serving. Disk tables are read page by page, with concurrent changes tracked.
+Strong tables are copied at the applied index and eventual tables with their versions. Sharded
+entries that this node does not own are fetched from their owners.
+
+A restore bootstraps a new cluster. The directory has no node id and no Raft log; the first node to
+open it adopts the data, and any number of others can join.
 """
 
 from __future__ import annotations
@@ -47,59 +48,59 @@ if TYPE_CHECKING:
 
 FORMAT = 1
 CHUNK_BYTES = 32 * 1024
-"""What is made and sent at once: some milliseconds, in which the node does nothing else."""
+"""The size of a chunk. Producing one blocks the node for a few milliseconds."""
 
 BATCH_ROWS = 5_000
-"""Rows that are restored in one transaction."""
+"""The number of rows restored per transaction."""
 
 NEXT_ID = "next_id"
 _COUNTER = ".#next_id"
 _IDS, _TICKS = f"{SYSTEM}{ID_TABLE}", f"{SYSTEM}{RESTORED_TICKS}"
 _DURABLE = SlotRules(persistent=True)
 _EMPTY = ("lost+found", RESTORING)
-"""What may lie in a folder that something is restored into: the first comes with a new volume."""
+"""Files allowed in a restore target. A new volume comes with `lost+found`."""
 
 
 class BackupError(Exception):
-    """The file is no complete backup, or cannot be restored there; the text is for the terminal."""
+    """The backup is incomplete or cannot be restored to the target. The message is for the user."""
 
 
 @dataclass(frozen=True, slots=True)
 class RestoreSummary:
-    """What was in a backup."""
+    """A summary of a backup's contents."""
 
     program: str
     node: str
     revision: int
     rows: int
     sealed: bool
-    """Whether some of it can only be read with the key of that node."""
+    """Whether some values are encrypted with the key of the source node."""
     stale: bool = False
-    """Whether no quorum confirmed that the node had all acknowledged writes to strong memory."""
+    """True if no quorum confirmed that the node had all acknowledged writes to strong memory."""
 
 
-# --- writing -------------------------------------------------------------------------------------
+# --- writing --------------------------------------------------------------------------------------
 
 
 @dataclass(slots=True)
 class TableBackup:
-    """What is copied of one table."""
+    """The snapshot of one table."""
 
     table: Table
     entries: dict[Key, TableEntry]
-    """Where there are `rows`, only those of other nodes."""
+    """The entries in memory. If `rows` is set, only those fetched from other nodes."""
     versions: VersionSnapshot | None
-    """With the keys that were deleted; None if there are none."""
+    """The versions, including tombstones, or None if there are none."""
     rows: Iterator[tuple[Key, TableEntry]] | None = None
-    """Of a table that lies on disk: its entries, read page by page."""
+    """For a disk table, its entries, read page by page."""
     fetched: dict[str, VersionInfo] = field(default_factory=dict)
-    """The versions that have come from other nodes, in the place of those here."""
+    """Versions fetched from other nodes, which override the local ones."""
 
     def _version_info(self, key: str) -> VersionInfo | None:
         return self.fetched.get(key) or (None if self.versions is None else self.versions.get(key))
 
     def take(self, writes: Iterable[Write]) -> None:
-        """Adds what other nodes hold, where it is newer. Raises SomaError for unreadable values."""
+        """Merge newer writes from other nodes. Raises SomaError if a value cannot be decoded."""
         for write in writes:
             version = from_wire(write.version)
             known = self._version_info(write.key)
@@ -113,13 +114,13 @@ class TableBackup:
                 self.entries.pop(write.key, None)
 
     def present(self) -> Iterator[tuple[Key, TableEntry, VersionInfo | None]]:
-        """Each entry once, with its version if it has one."""
+        """Yield each live entry once, with its version if it has one."""
         own = (row for row in self.rows or () if row[0] not in self.fetched)
         for key, entry in chain(own, self.entries.items()):
             yield key, entry, self._version_info(key)
 
     def absent(self) -> Iterator[tuple[str, VersionInfo]]:
-        """The keys that have a version and no entry."""
+        """Yield the tombstones: keys that have a version but no entry."""
         for key, held in () if self.versions is None else self.versions.items():
             has_entry = key in self.entries if self.rows is None else held.present
             if not has_entry and key not in self.fetched:
@@ -128,8 +129,10 @@ class TableBackup:
 
 
 class BackupSnapshot:
-    """All durable memory of an open engine, as it is when this object is made. A node of a cluster
-    has versions in `shared`, and the `revision` of its strong memory."""
+    """A snapshot of an open engine's durable memory, taken on construction.
+
+    A cluster node also passes its versions in `shared` and the `revision` of its strong memory.
+    """
 
     def __init__(
         self,
@@ -143,11 +146,11 @@ class BackupSnapshot:
         self.parts = _table_backups(engine, shared)
         self.counters = [p.table.name for p in self.parts if p.table.name.endswith(_COUNTER)]
         self.ticket = engine.last_ticket
-        """What must be durable before any of it may be told."""
+        """The commit that must be durable before any of the snapshot is sent."""
         self.ids: dict[str, int] = {}
-        """The highest id that any node may have used, where it is known to the caller."""
+        """Per counter, the highest id that any node may have used, if the caller knows it."""
         self.ticks: dict[str, int] | None = None
-        """By schedule of a strong cell, the last due time whose run this copy contains."""
+        """Per schedule of a strong cell, the due time of the last run in this snapshot."""
         self.stale = False
         """See `RestoreSummary.stale`."""
         self.revision = engine.revision if revision is None else revision
@@ -169,7 +172,10 @@ class BackupSnapshot:
         }
 
     def chunks(self) -> Iterator[bytes]:
-        """The file, in pieces of about CHUNK_BYTES. Raises SomaError for what cannot be stored."""
+        """Yield the file in chunks of about CHUNK_BYTES.
+
+        Raises SomaError if a value cannot be stored.
+        """
         digest = hashlib.sha256()
         rows, buffer = 0, bytearray()
         for line in self._lines():
@@ -200,7 +206,10 @@ class BackupSnapshot:
 
 
 def _table_backups(engine: StandaloneEngine, shared: ReplicatedStore | None) -> list[TableBackup]:
-    """All tables by name. Histories are copied as their shelves will be, without pages."""
+    """Snapshot all tables, sorted by name.
+
+    Histories are copied in their final history store layout, without buffered pages.
+    """
     tables = list(engine.stored())
     parts = [_backup_table(table, shared) for table in tables]
     for beside in (table.beside for table in tables if table.beside is not None):
@@ -222,7 +231,7 @@ def _json_line(what: Any) -> bytes:
 
 
 def _encode_value(value: str | bytes) -> str | list[str]:
-    """Sealed values are bytes: they stand in a list."""
+    """Encode a value for JSON. Encrypted values are bytes and become a list of one base64 string."""
     return value if isinstance(value, str) else [b64encode(value).decode()]
 
 
@@ -234,7 +243,7 @@ def _to_base64(value: bytes | None) -> str | None:
 
 
 class BackupReader:
-    """The lines of a backup, checked as they come. Raises BackupError."""
+    """An iterator that validates a backup's lines as it reads them. Raises BackupError."""
 
     def __init__(self, lines: Iterable[bytes], name: str) -> None:
         self._lines = iter(lines)
@@ -259,7 +268,7 @@ class BackupReader:
         return found
 
     def __iter__(self) -> Iterator[list[Any]]:
-        """The rows; the last of them is only given when all was as it was written."""
+        """Yield the rows, holding back the last one until the checksum has been verified."""
         held: list[Any] | None = None
         for line in self._lines:
             try:
@@ -291,7 +300,7 @@ class BackupReader:
 
 
 def verify(file: Path) -> RestoreSummary:
-    """Reads a whole backup. Raises BackupError when it is not complete, OSError."""
+    """Read and verify a whole backup. Raises BackupError if it is invalid, or OSError."""
     with file.open("rb") as lines:
         reader = BackupReader(lines, str(file))
         for _ in reader:
@@ -309,27 +318,27 @@ def verify(file: Path) -> RestoreSummary:
 
 
 def restore(file: Path, data: Path, anew: bool = False) -> RestoreSummary:
-    """Makes a data directory of a backup, all of it or nothing; an empty folder may be there, also
-    one that a volume is mounted on.
+    """Atomically restore a backup into the directory `data`.
 
-    `anew`: what a node keeps beside its database (its id, its key) may be there, and stays.
+    The directory may already exist if it is empty, for example as a mount point. With `anew`, it
+    may also contain node files other than the database (id, key), which are preserved.
 
-    The database gets its name when it is whole. Until then a folder beside it says what is going
-    on: nodes refuse to start there, and after a crash the same command begins anew.
+    The database is renamed into place once complete. Until then a work directory marks the restore
+    as in progress: nodes will not start there, and after a crash the same command starts over.
 
-    Raises BackupError when the file is not complete or the directory is in use, SomaError and
-    OSError when it cannot be written.
+    Raises BackupError if the file is incomplete or the directory is in use, and SomaError or
+    OSError if writing fails.
     """
     if data.exists() and (
         not data.is_dir()
         or any(map(_is_database_file if anew else _is_unexpected_file, data.iterdir()))
     ):
         raise BackupError(f"'{data}' is not empty: choose a fresh folder with --data")
-    found = verify(file)  # what its checksum does not cover is never interpreted
+    found = verify(file)  # never interpret data before its checksum is verified
     fresh, work = not data.exists(), data / RESTORING
     make_folder(data)
     try:
-        shutil.rmtree(work, ignore_errors=True)  # of a restore that was killed
+        shutil.rmtree(work, ignore_errors=True)  # left by an interrupted restore
         make_folder(work)
         with file.open("rb") as lines:
             _write(BackupReader(lines, str(file)), work)
@@ -349,7 +358,7 @@ def _is_unexpected_file(path: Path) -> bool:
 
 
 def _is_database_file(path: Path) -> bool:
-    """Whether it is a database, or a part of one."""
+    """Return whether `path` is the database or one of its auxiliary files."""
     return path.name.startswith(DATABASE)
 
 
@@ -363,18 +372,18 @@ def _write(reader: BackupReader, folder: Path) -> None:
     finally:
         database.close()
     if any(one.name != DATABASE for one in folder.iterdir()):
-        raise BackupError("the disk did not take all of it")  # SQLite keeps its log beside it then
+        raise BackupError("the disk did not take all of it")  # SQLite left its WAL behind
 
 
 class _RestoreWriter:
-    """Rows of a backup on their way into a database."""
+    """Writes the rows of a backup to a database in batches."""
 
     def __init__(self, header: Mapping[str, Any], database: Database) -> None:
         self._database = database
         self._changes: Changes = {}
         self._header = header
         self._highest: dict[str, int] = dict(header["ids"])
-        """By counter, the highest id that the backup knows of."""
+        """Per counter, the highest id recorded in the backup."""
         self._names: list[str] = []
         tables = []
         for name, log, textual, versioned in header["tables"]:
@@ -406,7 +415,7 @@ class _RestoreWriter:
             self._store()
 
     def end(self) -> None:
-        """Store where ids and schedules go on."""
+        """Store the positions from which ids and schedules resume."""
         self._advance_ids()
         ticks = self._header.get("ticks")
         served = {BACKUP_TIME: self._header["time"]} if ticks is None else ticks
@@ -423,7 +432,7 @@ class _RestoreWriter:
         for name in self._header.get("counters", stored):
             first = first_id_after_restore(now, self._highest.get(name, 0), rng)
             self._put_string(_IDS, f"frontier/{name}", str(first))
-            # Older versions overlook such a frontier; this keeps them from counting from 1 again.
+            # Older versions ignore such a frontier; this stops them from restarting at 1.
             self._put_string(_IDS, f"passed/{name}", str(REGION_FIRST - 1))
             if name in stored:
                 self._changes[name, NEXT_ID] = (NEXT_ID, str(first - 1), "int", 0, 0)

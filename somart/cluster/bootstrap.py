@@ -1,4 +1,4 @@
-"""How a process becomes a node of a cluster: its id, its data, its parts put together."""
+"""Starts a process as a cluster node: loads its id and data and assembles its components."""
 
 from __future__ import annotations
 
@@ -50,16 +50,17 @@ if TYPE_CHECKING:
 READY_POLL_SECONDS = 0.02
 
 SCRUB_PAUSE = 19
-"""The scrub pauses so many times as long as it has worked: it takes 5 % of the event loop."""
+"""The ratio of sleep to work during a scrub, which limits it to 5% of the event loop."""
 SCRUB_INTERVAL_SECONDS = 24 * 60 * 60
 
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 
 
 def node_id(data: Path, given: str | None, clock: Clock) -> str:
-    """The id of the node, kept in its data directory. Raises BootError when another one is given.
+    """Return the node id stored in the data directory, creating it on first use.
 
-    Made-up ids order by the time of their making, so that the founder leads.
+    Generated ids sort by creation time, so that the founder leads. Raises BootError if `given`
+    differs from the stored id.
     """
     file = data / ID_FILE
     try:
@@ -93,9 +94,11 @@ def _base36(number: int) -> str:
 
 
 class ClusterNode:
-    """A process as the host of a node. `engine` goes to the App; `attach` follows once that has
-    opened it. `stop` ends the process: when it has left for good, when another one has its id now,
-    or to begin anew."""
+    """Hosts a cluster node in a real process.
+
+    Pass `engine` to the App, then call `attach` once the App has opened it. `stop` ends the process
+    after a decommission, when another process has taken over the id, or for a restart.
+    """
 
     def __init__(
         self,
@@ -136,7 +139,7 @@ class ClusterNode:
         self._running = trio.CancelScope()
 
     def _create_coordinator(self, spec: ProgramSpec) -> EtcdBackend | None:
-        """That of `[cluster] engine = "etcd"`. Raises BootError when it cannot be used."""
+        """Create the etcd backend if `[cluster] engine = "etcd"`. Raises BootError on failure."""
         options = self._options
         if options.etcd is None:
             return None
@@ -148,7 +151,7 @@ class ClusterNode:
             raise BootError(f"[cluster] in soma.toml: TLS files of etcd: {error}") from error
 
     def attach(self, addresses: NodeAddresses, hub: EventHub) -> None:
-        """Puts the node together; `hub` has the events of its program. Raises SomaError."""
+        """Assemble and start the node. `hub` carries the program's events. Raises SomaError."""
         cluster = self._options.cluster
         setting = NodeSettings(addresses, cluster.join, cluster.config, self.clock, self.rng)
         self._parts = parts = NodeComponents(self._spec, self.engine, hub, setting, self)
@@ -160,12 +163,12 @@ class ClusterNode:
 
     @property
     def cluster_identity(self) -> ClusterIdentity:
-        """To which cluster it belongs, for the bus."""
+        """The identity of this node's cluster, used in bus handshakes."""
         assert self.core is not None
         return self.core.membership.cluster_identity
 
     def _cluster_view(self) -> tuple[int, str] | None:
-        """How many live members there are, and who leads; None while this node is not one."""
+        """Return the live member count and the leader, or None if this node is not a member."""
         if self.core is None or self.core.membership.leaving:
             return None
         membership, service = self.core.membership, self.engine.log.service
@@ -178,27 +181,27 @@ class ClusterNode:
         leader = service.raft.leader
         return len(membership.live()), member_of(leader) if leader else ""
 
-    # --- what the parts tell (`hosts.Host`) ------------------------------------------------------
+    # --- callbacks from the components (`NodeHost`) -----------------------------------------------
 
     def wake(self) -> None:
-        """The bus is to look for outputs, in the next turn."""
+        """Make the bus collect pending outputs on the next event loop iteration."""
         self._kicked.set()
 
     def send_immediately(self, messages: list[tuple[str, ServiceMessage]]) -> None:
-        """Sends at once."""
+        """Send consensus messages without waiting for the next pump."""
         if self._bus is not None:
             self._bus.say(Send(member_of(to), message) for to, message in messages)
 
     def divergence_reason(self) -> str:
-        """Why its strong memory is not that of the cluster which misses it."""
+        """Return why the local strong memory differs from that of this node's former cluster."""
         return self.returning.unready()
 
     def on_leader_change(self, leader: str) -> None:
-        """That is worth a line in the log."""
+        """Log the new leader."""
         self._announcer.log_cluster_view()
 
     def changed(self, change: Change) -> None:
-        """Likewise; and a process ends whose id another one has now."""
+        """Log a membership change, and stop if another process has taken over this node's id."""
         self._announcer.changed(change)
         if isinstance(change, Superseded):
             self.stop()
@@ -208,20 +211,20 @@ class ClusterNode:
         return self.returning.missed(peer)
 
     def is_called_on(self) -> bool:
-        """Whether a handshake is under way."""
+        """Return whether a handshake is in progress."""
         return self._bus is not None and self._bus.pending > 0
 
-    # --- life ------------------------------------------------------------------------------------
+    # --- lifecycle --------------------------------------------------------------------------------
 
     def run_with(self, bus: Bus) -> None:
-        """Lets the bus carry what the parts have to say."""
+        """Use `bus` as the transport for the node's messages."""
         assert self.driver is not None
         self._bus = bus
         self._leaving = Decommission(self.driver, bus.pump, self._log)
         self.wake()
 
     async def run(self) -> None:
-        """Carries on what nobody waits for, until `leave`."""
+        """Run the node's background tasks until `leave` is called."""
         self._announcer.begin()
         with self._running:
             async with trio.open_nursery() as nursery:
@@ -236,7 +239,7 @@ class ClusterNode:
                     nursery.start_soon(self._etcd.run)
 
     async def _pump(self) -> None:
-        """One turn later, so that what has been proposed meanwhile shares an entry."""
+        """Pump the bus one iteration after a wake-up, so concurrent proposals share an entry."""
         while True:
             await self._kicked.wait()
             self._kicked = trio.Event()
@@ -276,13 +279,13 @@ class ClusterNode:
                     self._log(printable(line))
 
     async def leave(self) -> None:
-        """Says good-bye, and gives others the time to hear it."""
+        """Announce the shutdown and give peers time to receive the announcement."""
         if self._leaving is not None:
             await self._leaving.announce_shutdown()
         self._running.cancel()
 
     def hello(self, addresses: NodeAddresses) -> Hello:
-        """How the node introduces itself on the bus."""
+        """Return this node's handshake message."""
         assert self.core is not None
         me = self.core.membership.me
         return Hello(
@@ -295,29 +298,29 @@ class ClusterNode:
         )
 
     def gate(self) -> TimerLeadership:
-        """Who runs the timers. To be asked once the parts are put together."""
+        """Return the component that decides which node runs timers. Requires `attach`."""
         assert self._parts is not None
         return self._parts.gate()
 
     def job_ownership(self) -> ClusterJobOwnership:
-        """Which stored calls it carries out. To be asked once the parts are put together."""
+        """Return the component that decides which jobs this node runs. Requires `attach`."""
         assert self._parts is not None
         return self._parts.job_ownership()
 
     def is_redacted(self, table: str) -> bool:
-        """Whether `bus tail` must not show the values of a table."""
+        """Return whether `bus tail` must hide the values of `table`."""
         found = self.engine.shared.replicated(table)
         return found is not None and found[0].rules.encrypted
 
     def missing_data(self) -> str:
-        """Why this node lacks a part of its cluster's data; empty if it has its share."""
+        """Return why this node lacks some of its share of the data, or "" if it has all of it."""
         assert self.driver is not None
         return self.returning.unready() or self.outside() or self.driver.missing_data()
 
-    # --- what operators order --------------------------------------------------------------------
+    # --- operator commands ------------------------------------------------------------------------
 
     async def command(self, wanted: Command) -> Done:
-        """Carries out what `somac cluster` asks for; answers when it has come to its end."""
+        """Execute a `soma cluster` command and respond when it has finished."""
         assert self.core is not None
         assert self._leaving is not None
         if wanted.name == "remove":
@@ -331,17 +334,19 @@ class ClusterNode:
             return Done(problem or f"'{self.id}' has left for good", bool(problem))
         return Done(f"this node knows no command '{wanted.name}'", True)
 
-    # --- what the HTTP server asks (`serve.site.Standing`) ---------------------------------------
+    # --- status for the HTTP server ---------------------------------------------------------------
 
     @property
     def causal(self) -> bool:
-        """Whether clients carry tokens."""
+        """Whether clients carry causality tokens."""
         return self.core is not None and self.core.context.causal
 
     def outside(self) -> str:
-        """Why no handler may run here: the node was told to join, and nobody has let it in; or its
-        cluster misses it, which it has yet to join again; or it runs on a copy of the data of a
-        member that is there. Empty once it is a member, whoever of the others can be reached."""
+        """Return why no handler may run on this node, or "" if handlers may run.
+
+        The node may be waiting to be admitted, may have to rejoin its former cluster, or may be
+        running on a copy of a live member's data. A member gets "" even if no peer is reachable.
+        """
         if self.returning.begun:
             return "it has lost its data, and joins the members that miss it"
         outside = self.core is not None and self.core.membership.outside
@@ -349,12 +354,11 @@ class ClusterNode:
 
     @property
     def _rejection_reason(self) -> str:
-        """Who has refused this node, and why; empty while there is a link with anybody."""
+        """Which peer rejected this node and why, or "" while any peer is connected."""
         return "" if self._bus is None or self._bus.peers else self._bus.refused_by
 
     def unready(self) -> str:
-        """Why the node should get no requests, or the next node must not be stopped yet; empty if
-        it is ready."""
+        """Return why the node should get no requests or a rolling restart must wait, else ""."""
         return self._unable_to_serve() or (
             "" if self._parts is None else self._parts.redundancy.waits_for
         )
@@ -389,7 +393,7 @@ class ClusterNode:
         return "" if self._etcd is None else self._etcd.unready()
 
     def _describe_rejection(self) -> str:
-        """Who has refused this node, or could not trust it, why, and what helps."""
+        """Describe which peer rejected or distrusted this node, why, and how to fix it."""
         refusal = self._rejection_reason
         if is_duplicate_id(refusal):
             return f"{refusal}: stop that one, or give this one an empty folder and another id"
@@ -400,12 +404,12 @@ class ClusterNode:
         return self._bus.distrust
 
     def _members_without_data(self) -> list[str]:
-        """Members that do not vote any more, as they have lost their data."""
+        """Return the members that no longer vote because they lost their data."""
         voting = None if self.driver is None else self.driver.voting
         return [] if voting is None else voting.without_data()
 
     def _no_leader_reason(self, core: ClusterCore, service: ConsensusService) -> str:
-        """Why there is no leader, as far as this node knows, and what helps."""
+        """Explain why this node knows no leader, and how to fix it."""
         lost, voters = self._members_without_data(), len(service.raft.configuration.voters)
         if 2 * (voters - len(lost)) <= voters and lost:
             names = ", ".join(f"'{name}'" for name in lost)
@@ -418,17 +422,17 @@ class ClusterNode:
         return f"too few members can be reached{self._rejoin_hint(core)}"
 
     def _rejoin_hint(self, core: ClusterCore) -> str:
-        """What helps a node that finds nobody, or strangers, where the others were."""
+        """Return advice for a node that finds no peer, or another cluster, at known addresses."""
         others = [id for id in core.membership.ring.ids if id != core.me]
         if not others or any(core.membership.is_linked(id) for id in others):
             return ""
         refused = f"; {found}" if (found := self._describe_rejection()) else ""
         if refused and not is_cluster_mismatch(refused):
-            return refused  # they are there, and it says what keeps this node out
+            return refused  # the peers are reachable, and the rejection gives the cause
         return f"{refused}; if all have new addresses, start this node with --join and one of these"
 
     def _has_dialled_all(self) -> bool:
-        """Whether all members have been dialled, who may know of another process with this id."""
+        """Return whether every member has been dialled. Any of them may report a duplicate id."""
         core, bus = self.core, self._bus
         assert core is not None
         assert bus is not None
@@ -439,8 +443,10 @@ class ClusterNode:
         )
 
     async def wait_ready(self, seconds: float, given_up: Callable[[], bool]) -> None:
-        """Returns when the node has joined its cluster, and nobody has told it that its id is in
-        use; or when that time is over, if it is a member at least."""
+        """Wait until the node has joined its cluster and no peer has reported a duplicate id.
+
+        The timeout of `seconds` runs only while the node is a member.
+        """
         with trio.CancelScope() as patience:
             while True:
                 if (self._has_dialled_all() and not self._unable_to_serve()) or given_up():
@@ -452,11 +458,11 @@ class ClusterNode:
                 await trio.sleep(READY_POLL_SECONDS)
 
     def token(self) -> str:
-        """What this node has seen, for a client."""
+        """Return a causality token for everything this node has seen."""
         return "" if self.core is None else self.core.token()
 
     async def seen(self, token: str) -> None:
-        """Returns when this node has seen as much. Raises SomaError."""
+        """Wait until this node has seen everything that `token` covers. Raises SomaError."""
         assert self.core is not None
         answered = trio.Event()
         failure: SomaError | None = None
@@ -472,7 +478,7 @@ class ClusterNode:
             raise failure
 
     def status(self) -> dict[str, object]:
-        """What `/__soma/cluster` shows: without members that are out of the cluster."""
+        """Return the body of `/__soma/cluster`, omitting removed members."""
         assert self.core is not None
         core = self.core
         service = self.engine.log.service

@@ -1,1 +1,1 @@
-"""The connections of a node under trio: with other nodes, programs and operators."""
+"""The trio transport that connects a node to other nodes, linked programs and operators."""

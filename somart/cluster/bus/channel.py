@@ -1,5 +1,4 @@
-"""An authenticated connection under trio. Messages leave through a bounded queue, and arrive in
-batches."""
+"""An authenticated trio connection with a bounded send queue and batched delivery."""
 
 from __future__ import annotations
 
@@ -29,10 +28,10 @@ from ...protocols.wire.transport_security import BusSecurity
 
 RECEIVE_BYTES = 64 * 1024
 BATCH_BYTES = 256 * 1024
-"""How many bytes of small frames are joined to one write."""
+"""Small frames are coalesced into writes of about this many bytes."""
 
 FAREWELL_SECONDS = 1.0
-"""How long a link that is closed in good order may take to send what is queued."""
+"""How long a graceful close may take to send the queued messages."""
 
 HUNG_UP = "it hung up during the handshake"
 _NO_TLS = "no TLS that both sides accept"
@@ -40,7 +39,7 @@ _OPTIONS = (
     ("TCP_KEEPIDLE", 10),
     ("TCP_KEEPINTVL", 5),
     ("TCP_KEEPCNT", 4),
-    ("TCP_NOTSENT_LOWAT", 128 * 1024),  # what is queued by the system can't be overtaken
+    ("TCP_NOTSENT_LOWAT", 128 * 1024),  # data queued in the kernel cannot be overtaken
 )
 _LOST = (trio.BrokenResourceError, trio.ClosedResourceError)
 
@@ -48,7 +47,7 @@ Receive = Callable[[Sequence[Received]], Awaitable[None]]
 
 
 class LinkError(Exception):
-    """No link could be made; the text says why. `speaks_http`: a web server answered."""
+    """A connection attempt failed. `speaks_http` is set if the peer is a web server."""
 
     def __init__(self, reason: str, speaks_http: bool = False) -> None:
         super().__init__(reason)
@@ -56,9 +55,9 @@ class LinkError(Exception):
 
 
 class Channel:
-    """A link with a peer that has proved itself. `dialled`: by this side.
+    """A link to an authenticated peer. `dialled` is true if this side opened it.
 
-    Sending never waits: a peer that reads too slowly loses the link, and memory stays bounded.
+    Sending never blocks. A peer that reads too slowly is disconnected, which bounds memory use.
     """
 
     def __init__(
@@ -97,13 +96,13 @@ class Channel:
 
     @property
     def backlog(self) -> tuple[int, int]:
-        """Frames and bytes that wait to be sent."""
+        """The number of frames and bytes waiting to be sent."""
         return len(self._frames) + len(self._held.bodies), self._waiting + self._held.waiting
 
     def send(self, message: Message) -> int:
-        """Queues a message; gives its size, 0 when the link is closed or was closed for being full.
+        """Queue a message and return its size, or 0 if the link is closed or has overflowed.
 
-        Raises ValueError for what cannot travel.
+        Raises ValueError if the message cannot be encoded.
         """
         size = self.post(message)
         if self._more is not None:
@@ -111,8 +110,7 @@ class Channel:
         return size
 
     def post(self, message: Message) -> int:
-        """Queues a message as `send` does, but leaves it to the caller to call `flush` after the
-        last one."""
+        """Queue a message like `send`, but leave it to the caller to call `flush` afterwards."""
         if self._finishing or self._closed:
             return 0
         frames, waiting = self._frames, self._waiting
@@ -133,7 +131,7 @@ class Channel:
         return len(data)
 
     def _is_full(self, waiting: int) -> bool:
-        """Closes the link if more waits for it than may."""
+        """Return whether the send queue is at its limit, and close the link if so."""
         count = len(self._frames) + len(self._held.bodies)
         if count < self._most_frames and waiting < self._most_bytes:
             return False
@@ -141,17 +139,20 @@ class Channel:
         return True
 
     def flush(self) -> None:
-        """Sends what was posted, at once if nothing is on its way and the system takes it: that
-        spares the turns of the event loop until the writer has woken up."""
+        """Send the posted messages.
+
+        If the writer task is idle, write directly to the socket, which saves the event loop
+        iterations needed to wake it.
+        """
         if self._more is None or not self._frames:
             if self._more is not None and self._held.bodies:
                 self._more.set()
-            return  # the writer is at it
+            return  # the writer task sends the rest
         if self._descriptor is not None:
             batch = self._batch()
             try:
                 sent = os.write(self._descriptor, batch)
-            except OSError:  # full, or broken: the writer will see
+            except OSError:  # full or broken; the writer task handles both
                 sent = 0
             if sent < len(batch):
                 self._frames.appendleft(batch[sent:])
@@ -161,7 +162,7 @@ class Channel:
         self._more.set()
 
     def close(self, reason: str) -> None:
-        """Ends the link at once; what is queued is lost."""
+        """Close the link immediately, discarding queued messages."""
         if self.reason is None:
             self.reason = reason
         self._closed = True
@@ -169,15 +170,16 @@ class Channel:
         self._scope.cancel()
 
     def finish(self) -> None:
-        """Ends the link when all that is queued has been sent, or after `FAREWELL_SECONDS`."""
+        """Close the link once the queue is sent, waiting `FAREWELL_SECONDS` for the peer."""
         self._finishing = True
         if self._more is not None:
             self._more.set()
 
     async def run(self, receive: Receive) -> None:
-        """Hands over what arrives until the link ends; `reason` then says why, None: in good order.
+        """Pass incoming messages to `receive` until the link closes.
 
-        Errors of `receive` are the caller's.
+        Afterwards `reason` holds the cause, or None for a graceful close. Exceptions from `receive`
+        propagate.
         """
         try:
             with self._scope:
@@ -208,8 +210,7 @@ class Channel:
             self._on_broken()
 
     async def _receive_some(self) -> bytes | bytearray:
-        """Waits for data before it reads: mostly nothing has come yet, and the first read would be
-        in vain."""
+        """Wait for readability before reading, since an immediate read usually finds no data."""
         if self._descriptor is None:
             return await self._stream.receive_some(RECEIVE_BYTES)
         while True:
@@ -222,7 +223,7 @@ class Channel:
                 raise trio.BrokenResourceError from error
 
     def _on_broken(self) -> None:
-        if self._finishing:  # the other side need not hear the last of it
+        if self._finishing:  # losing the last messages of a closing link is not an error
             self._scope.cancel()
         else:
             self.close("the connection broke")
@@ -246,8 +247,7 @@ class Channel:
             self._on_broken()
 
     async def _close_gracefully(self, link: trio.CancelScope) -> None:
-        """Lets the other side read to the end: if the socket were closed at once, data that it has
-        not read yet could be lost."""
+        """Let the peer read to the end. Closing the socket at once could discard unread data."""
         if isinstance(self._stream, trio.SocketStream):
             await self._stream.send_eof()
             link.deadline = trio.current_time() + FAREWELL_SECONDS
@@ -266,7 +266,7 @@ class Channel:
 
 
 async def _close(stream: trio.abc.Stream) -> None:
-    """Closes the stream in good order if that is quick, else at once."""
+    """Close the stream gracefully, or forcefully after `FAREWELL_SECONDS`."""
     with trio.CancelScope(shield=True, deadline=trio.current_time() + FAREWELL_SECONDS):
         try:
             await stream.aclose()
@@ -274,13 +274,13 @@ async def _close(stream: trio.abc.Stream) -> None:
             return
 
 
-# --- making channels -----------------------------------------------------------------------------
+# --- opening channels -----------------------------------------------------------------------------
 
 
 async def dial(
     address: str, me: Hello, protection: BusSecurity, config: ClusterConfig, judge: Judge
 ) -> Channel:
-    """Makes a link with the bus at `host:port`. Raises LinkError."""
+    """Connect to the bus at `host:port`. Raises LinkError."""
     found = split_address(address)
     if found is None:
         raise LinkError(f"'{address}' is no address")
@@ -302,7 +302,7 @@ async def perform_handshake(
     judge: Judge,
     dials: bool,
 ) -> Channel:
-    """Makes a connection a link; closes it, and raises LinkError, when the handshake fails."""
+    """Authenticate a connection and return its channel. On failure, close it and raise LinkError."""
     keep_alive(stream, config.send_ms)
     secured: trio.abc.Stream = stream
     nonce = secrets.token_bytes(NONCE_BYTES)
@@ -373,13 +373,12 @@ def _failure_reason(error: BaseException, protection: BusSecurity, http: bool) -
 
 
 def is_certificate_failure(reason: str) -> bool:
-    """Whether a link has failed for certificates, or because one side has none."""
+    """Return whether a link failed because a certificate was invalid or missing."""
     return reason.startswith(_NO_TLS)
 
 
 def keep_alive(stream: trio.SocketStream, unanswered_ms: int) -> None:
-    """Has the operating system find out when the other side has vanished, also while data is on its
-    way to it. Small frames are sent at once (no Nagle delay)."""
+    """Make the kernel detect a vanished peer, even with data in flight, and disable Nagle."""
     try:
         stream.setsockopt(trio.socket.IPPROTO_TCP, trio.socket.TCP_NODELAY, 1)
         stream.setsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_KEEPALIVE, 1)
@@ -388,18 +387,18 @@ def keep_alive(stream: trio.SocketStream, unanswered_ms: int) -> None:
             if option is not None:
                 stream.setsockopt(trio.socket.IPPROTO_TCP, option, value)
     except OSError:
-        return  # it has vanished already, as the next read will tell
+        return  # already disconnected, which the next read reports
 
 
 def innermost_error(error: BaseException) -> BaseException:
-    """The error that was raised, without the exception groups that nurseries put around it."""
+    """Unwrap the exception groups that nurseries put around a single error."""
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
     return error
 
 
 def reason_of(error: BaseException) -> str:
-    """The innermost cause: trio wraps the errors of all addresses that it tried."""
+    """Describe the root cause of `error`. trio wraps the errors of all addresses that it tried."""
     while True:
         inner = error.exceptions if isinstance(error, BaseExceptionGroup) else ()
         cause = inner[0] if inner else error.__cause__

@@ -1,11 +1,9 @@
-"""Links between programs: from `link("host:port")`, from `[peers]`, and from other programs that
-dial this one (spec 3 §8.6).
+"""Links between programs, opened by `link("host:port")`, by `[peers]` or by the other program.
 
-A program sends what it emits over all its links. A signal that arrives calls the handler of its
-name, never a private one, with its list of arguments. If that handler emits the same signal again,
-it is passed on with its origin and number: so no program handles it twice, whichever way it comes,
-and it does not go back where it came from. Signals that cause each other over links end after
-`config.hops` of them.
+A program sends each emitted signal over all its links. An incoming signal calls the public handler
+of the same name. If that handler emits the same signal again, it is forwarded with its original
+origin and number, so no program handles it twice and it is not sent back over the link it came
+from. A chain of signals that trigger each other ends after `config.hops` links.
 """
 
 from __future__ import annotations
@@ -40,17 +38,15 @@ if TYPE_CHECKING:
     from ...values import Value
 
 ANSWER_EVERY = 64
-"""After so many handled signals an answer is sent even if the commits of others are still on their
-way to disk."""
+"""Acknowledge after this many handled signals, even if later commits are not yet durable."""
 
 Log = Callable[[str], None]
 Observe = Callable[[str, str, Message, int], None]
-"""Called with direction, peer, message and its size in bytes, for `bus tail`."""
+"""A `bus tail` callback that takes the direction, peer, message and size in bytes."""
 
 
 class SignalDeduplicator:
-    """Remembers which signals have come: the last `memory` numbers of the last `origins`
-    origins."""
+    """Tracks the last `memory` signal numbers of each of the last `origins` origins."""
 
     def __init__(self, memory: int = 8_192, origins: int = 1_024) -> None:
         self._memory = memory
@@ -58,7 +54,7 @@ class SignalDeduplicator:
         self._seen: OrderedDict[str, tuple[set[int], deque[int]]] = OrderedDict()
 
     def is_new(self, origin: str, number: int) -> bool:
-        """Whether a signal has not come before. From now on it has."""
+        """Record a signal and return whether it is new."""
         found = self._seen.get(origin)
         if found is None:
             found = self._seen[origin] = (set(), deque())
@@ -85,14 +81,14 @@ class _SignalContext(NamedTuple):
 
 
 _CAUSE: ContextVar[_SignalContext | None] = ContextVar("somart_cause", default=None)
-"""Set by hand: a context manager would cost a tenth of a signal."""
+"""Set and reset manually, because a context manager would add 10% to the cost of a signal."""
 
 
 class Links:
-    """The links of an app. `me` is whom they introduce; `log` gets a line per trouble.
+    """An app's links to other programs. `me` is the handshake message; `log` receives errors.
 
-    Attached to the app's events, it sends on what handlers emit. `run` makes and mends the links
-    that this side dials; those that others make are given to `serve`.
+    Subscribes to the app's events and forwards emitted signals. `run` opens and reconnects outgoing
+    links. Incoming links are passed to `serve`.
     """
 
     def __init__(
@@ -128,19 +124,18 @@ class Links:
 
     @property
     def instance(self) -> str:
-        """The random name by which other programs know this process."""
+        """The random name that identifies this process to other programs."""
         return self._me.instance
 
     @property
     def open(self) -> int:
-        """How many links there are."""
+        """The number of open links."""
         return len(self._channels)
 
-    # --- what goes out ---------------------------------------------------------------------------
+    # --- outgoing signals -------------------------------------------------------------------------
 
     def offer(self, event: Event) -> bool:
-        """Sends an event of the app over all links. Always True, which keeps the feed of events
-        attached."""
+        """Send an app event over all links. Always return True, to stay subscribed."""
         if event.published or not self._channels:
             return True
         try:
@@ -160,13 +155,13 @@ class Links:
         return True
 
     def close(self) -> None:
-        """The feed of events has ended: links end when what is queued has been sent, for good."""
+        """Close all links once their queues are sent, and stop reconnecting."""
         self._closing = True
         for channel in list(self._channels):
             channel.finish()
 
     def _signal(self, event: Event) -> tuple[Signal, Channel | None]:
-        """The signal to send, and the link over which it must not go back."""
+        """Return the signal for `event` and the link, if any, that it must not be sent back over."""
         args = to_json(list(event.args))
         cause = _CAUSE.get()
         if cause is None:
@@ -190,15 +185,15 @@ class Links:
         if self.observe is not None and size:
             self.observe("out", channel.peer.id, message, size)
 
-    # --- what comes in ---------------------------------------------------------------------------
+    # --- incoming signals -------------------------------------------------------------------------
 
     async def serve(self, channel: Channel) -> None:
-        """Serves a link until its end."""
+        """Serve a link until it closes."""
         link = _Link(self, channel)
         self._channels[channel] = None
         try:
             await link.run()
-        except Exception as error:  # a fault of the runtime: it costs this link, nobody else
+        except Exception as error:  # a runtime bug must only affect this link
             self._log(f"[bus] internal error: {printable(repr(innermost_error(error)))}")
             channel.close("an internal error")
         finally:
@@ -207,9 +202,11 @@ class Links:
             self._log(f"[bus] link with {_peer_label(channel)} closed: {printable(channel.reason)}")
 
     def find(self, signal: Signal, dialled: bool) -> Cell:
-        """The cell that handles a signal. Over a link that this side has dialled it is the first
-        one with such a handler, else only the served cell may be called (spec 3 §8.6). Raises
-        SomaError if there is none."""
+        """Return the cell that handles `signal`. Raises SomaError if there is none.
+
+        On an outgoing link this is the first cell with a matching handler. On an incoming link only
+        the served cell may be called.
+        """
         if not signal.name.startswith("_"):
             served = self._served
             for cell in self._app.top_level if dialled else () if served is None else (served,):
@@ -219,13 +216,13 @@ class Links:
         raise no_handler(signal.name, "the bus")
 
     def arguments(self, cell: Cell, signal: Signal) -> list[Value]:
-        """The arguments for the handler of a signal, if the sender may call it. If the handler
-        takes a request, that one says that the call came over the bus, whatever the sender has put
-        there.
+        """Authorize the sender of `signal` and return the validated arguments for its handler.
 
-        Handlers that ask who calls take signals only on a bus with a secret or TLS: there the
-        sender has proved that it belongs here. On any other bus it could be anybody on this
-        machine. Raises InvalidJSON, Unfit and SomaError.
+        A request parameter always identifies the bus as the caller, whatever the sender supplied.
+        Handlers with access control accept signals only if the bus uses a secret or TLS, since
+        otherwise the sender could be any local process.
+
+        Raises InvalidJSON, ValidationError or SomaError.
         """
         info = cell.soma_handlers[signal.name]
         if info.access is not None and not self._protection.authenticates:
@@ -238,7 +235,7 @@ class Links:
             return contract.values(args)
         try:
             fitting = contract.values(args)
-        except ValidationError:  # it may have been sent as handlers call each other, with a request
+        except ValidationError:  # the sender may have included a request, as local calls do
             named = list(zip(info.params, args, strict=False))
             requests = [value for name, value in named if name in info.requests]
             if not info.takes(len(args)) or {*map(type, requests)} != {dict}:
@@ -247,14 +244,13 @@ class Links:
         return with_request(info, fitting, request_value(BUS))
 
     def is_new(self, signal: Signal) -> bool:
-        """Whether this process has neither sent nor handled the signal."""
+        """Return whether this process has neither sent nor handled `signal`."""
         if signal.origin == self._me.instance:
             return False
         return self._duplicates.is_new(signal.origin, signal.number)
 
     def failed(self, signal: Signal, reason: str | None) -> None:
-        """Logs that a signal was not handled, and why; `reason` None: there is no handler for
-        it."""
+        """Log why a signal was not handled. A `reason` of None means that it has no handler."""
         name = printable(signal.name)
         if reason is None:
             self._log_once(f"[bus] no handler for '{name}'")
@@ -266,22 +262,24 @@ class Links:
             self._told.add(line)
             self._log(line)
 
-    # --- links that this side makes --------------------------------------------------------------
+    # --- outgoing links ---------------------------------------------------------------------------
 
     async def connect(self, address: str) -> None:
-        """Makes a link with the bus at an address, and keeps it from then on. Raises LinkError if
-        the first attempt fails."""
+        """Connect to the bus at `address`, and reconnect whenever the link breaks.
+
+        Raises LinkError if the first attempt fails.
+        """
         if address in self._dialled:
             return
         channel = await self._dial(address)
         if address not in self._dialled:
             self._maintain_link(address, channel)
-        else:  # somebody else was quicker
+        else:  # another task connected first
             channel.finish()
             self._maintain_link("", channel)
 
     def keep(self, address: str) -> None:
-        """Makes a link with the bus at an address as soon as that answers, and keeps it."""
+        """Connect to the bus at `address` in the background, and reconnect as needed."""
         if address not in self._dialled:
             self._maintain_link(address, None)
 
@@ -289,12 +287,12 @@ class Links:
         if address:
             self._dialled[address] = channel
         if channel is not None:
-            self._channels[channel] = None  # what is emitted from now on goes there
+            self._channels[channel] = None  # receives the signals emitted from now on
         self._wanted.append((address, channel))
         self._more.set()
 
     async def run(self) -> None:
-        """Makes and serves the links that this side dials, until cancelled."""
+        """Open and serve outgoing links until cancelled."""
         self.running = True
         try:
             async with trio.open_nursery() as nursery:
@@ -343,10 +341,10 @@ class Links:
 
 
 class _Link:
-    """One link. Handlers run in the order of their signals, and are answered in that order.
+    """The receiving side of one link. Signals are handled and acknowledged in order.
 
-    A handler that need not wait runs where its signal is read. Its commit becomes durable while the
-    next handlers run, so that several commits are written to disk together.
+    A handler that does not block runs in the reader task. Its commit becomes durable while later
+    handlers run, which allows group commit.
     """
 
     def __init__(self, links: Links, channel: Channel) -> None:
@@ -408,7 +406,7 @@ class _Link:
         await self._mark_handled()
 
     async def _mark_handled(self, signal: Signal | None = None, reason: str | None = None) -> None:
-        """Counts a signal as handled, or as failed if it is given, after all signals before it."""
+        """Wait for earlier signals, then count one as handled, or as failed if `signal` is set."""
         await self._drain()
         if signal is not None:
             self._links.failed(signal, reason)
@@ -417,7 +415,7 @@ class _Link:
 
     async def _defer_completion(self, cause: _SignalContext, ended: Ended) -> None:
         try:
-            self._room.acquire_nowait()  # without a turn of the event loop
+            self._room.acquire_nowait()  # avoids yielding to the event loop
         except trio.WouldBlock:
             await self._room.acquire()
         self._running.append((cause, ended))
@@ -425,7 +423,7 @@ class _Link:
             self._more.set()
 
     async def _drain(self) -> None:
-        """Waits for the runs that are on their way to disk."""
+        """Wait until the commits of all pending runs are durable."""
         while self._running:
             self._drained = trio.Event()
             await self._drained.wait()
@@ -447,8 +445,7 @@ class _Link:
                 self._send_ack()
 
     async def _wait_durable(self, cause: _SignalContext, ended: Ended) -> None:
-        """Waits until the commit of a handler is durable. After a conflict with another transaction
-        the handler runs once more."""
+        """Wait until a handler's commit is durable. Retry the handler after a conflict."""
         lost: SomaError | None = None
         again = False
         try:
