@@ -302,7 +302,7 @@ async def perform_handshake(
     judge: Judge,
     dials: bool,
 ) -> Channel:
-    """Authenticate a connection and return its channel. On failure, close it and raise LinkError."""
+    """Authenticate a connection and return its channel, or close it and raise LinkError."""
     keep_alive(stream, config.send_ms)
     secured: trio.abc.Stream = stream
     nonce = secrets.token_bytes(NONCE_BYTES)

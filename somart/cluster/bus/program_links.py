@@ -161,7 +161,7 @@ class Links:
             channel.finish()
 
     def _signal(self, event: Event) -> tuple[Signal, Channel | None]:
-        """Return the signal for `event` and the link, if any, that it must not be sent back over."""
+        """Return the signal for `event` and the link, if any, that it must not return over."""
         args = to_json(list(event.args))
         cause = _CAUSE.get()
         if cause is None:
