@@ -1,7 +1,6 @@
-"""What a data directory brings along when its node joins a cluster.
+"""Inspects a data directory before its node joins a cluster.
 
-The directory is read before the engine opens it, so that a node that is refused leaves it as it
-was.
+This happens before the engine opens the directory, so a rejected node leaves it unchanged.
 """
 
 from __future__ import annotations
@@ -27,20 +26,23 @@ _RING = MemberState.__struct_fields__.index("ring")
 
 
 class DataPreflight:
-    """The contents of a closed data directory. Raises OSError when they cannot be read.
-    Entries are counted only with `counted`, and not those of a member: that reads all of them."""
+    """A summary of a closed data directory. Raises OSError if it cannot be read.
+
+    Counting entries scans them all, so it is done only with `counted`, and never for a member.
+    """
 
     def __init__(self, spec: ProgramSpec, folder: Path, counted: bool = True) -> None:
         self._file = folder / DATABASE
         self.member = False
-        """The directory is that of a member of a cluster with others in it. Its data belong there,
-        and nobody need be asked about them."""
+        """Whether the directory belongs to a member of a multi-node cluster. If so, its data is
+        already the cluster's, and the operator need not decide what happens to it.
+        """
         self.in_vain = False
-        """The node was told to join a cluster, and no member has ever let it in."""
+        """Whether the node tried to join a cluster but was never admitted."""
         self.entries: dict[str, int] = {}
-        """The number of entries by shared table, those of strong cells included."""
+        """The number of entries per replicated table, including those of strong cells."""
         self.strong = False
-        """Some of the entries are strong memory, which cannot be merged into that of a cluster."""
+        """Whether some entries are strong memory, which cannot be merged into a cluster."""
         if self._file.exists():
             self._inspect(spec, counted)
 
@@ -68,16 +70,18 @@ class DataPreflight:
                     self.entries[name] = count
                     self.strong |= name in strong
         except (apsw.BusyError, apsw.LockedError):
-            return  # another process has it, as the engine is about to say
+            return  # locked by another process, which the engine will report
         except apsw.Error as error:
             raise OSError(f"cannot read '{self._file}': {error}") from error
         finally:
             connection.close()
 
     def forget_cluster(self) -> None:
-        """Removes all that the directory knows of its cluster, and leaves the data. So a founder
-        that has met nobody can join another cluster as a newcomer, with ids and histories of its
-        own."""
+        """Delete the cluster metadata and keep the data.
+
+        A founder that never had peers can then join another cluster as a new node, with its own ids
+        and histories.
+        """
         if not self._file.exists():
             return
         connection = self._open()
@@ -92,8 +96,10 @@ class DataPreflight:
             connection.close()
 
     def _open(self) -> apsw.Connection:
-        """Opens the file for this connection alone. To share it SQLite would create a second file,
-        for which a full disk has no room."""
+        """Open the database exclusively.
+
+        For shared access SQLite would create a second file, which fails on a full disk.
+        """
         try:
             connection = apsw.Connection(str(self._file))
             connection.execute("PRAGMA locking_mode=EXCLUSIVE")
@@ -108,7 +114,7 @@ def _count(connection: apsw.Connection, table: str) -> int:
 
 
 def _is_joining(connection: apsw.Connection, tables: dict[str, str]) -> bool:
-    """Whether the directory is that of a node that has yet to be given its data."""
+    """Return whether the directory belongs to a node that has not yet fetched its data."""
     if MEMBERS not in tables:
         return False
     found = connection.execute(f"SELECT value FROM \"{tables[MEMBERS]}\" WHERE key = '#me'")

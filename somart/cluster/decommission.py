@@ -1,6 +1,8 @@
-"""How a node leaves its cluster for good, in an order in which nothing is lost with it. First it
-gives back its vote while it still serves, so that it can stay if the others would have no majority
-without it. Then it lets its clients go, hands its data over to the others, and says goodbye.
+"""Decommissioning: permanently removing a node from its cluster without losing data.
+
+The node first gives up its Raft vote while still serving, so that it can stay if the others would
+have no quorum without it. It then drains its clients, hands off its data and announces its
+departure.
 """
 
 from __future__ import annotations
@@ -13,29 +15,30 @@ from .driver import NodeDriver
 from .replication.decommission_drain import DepartureDrain, decommission_blocker
 
 VOTE_SECONDS = 60.0
-"""How long a node tries to give its vote back before it says that it stays."""
+"""How long a node tries to give up its vote before it aborts the decommission."""
 
 SILENT_SECONDS = 2.0
-"""After so long without its vote taken back the log says what the node waits for."""
+"""How long to wait for a vote to be removed before reporting the delay."""
 
 DRAIN_SECONDS = 60.0
-"""How long a node waits until the others have its data before it stops as a member."""
+"""How long to wait for the handoff before stopping without leaving the cluster."""
 
 FAREWELL_SECONDS = 0.1
-"""How long the last messages may take to be sent."""
+"""The time allowed for sending the final messages."""
 
 SUCCESSION_SECONDS = 1.0
-"""How long another member may take to become the leader."""
+"""The time allowed for a leadership transfer."""
 
 DROPPED_SECONDS = 10.0
-"""How long to wait for a leader of an older version, which takes a vote back only after the
-goodbye."""
+"""How long to wait for a leader of an older version, which removes a voter only after it has
+announced its departure.
+"""
 
 POLL_SECONDS = 0.02
 
 
 class Decommission:
-    """The end of one node's membership. `pump` has the bus send the messages of the driver."""
+    """Shuts down or decommissions one node. `pump` makes the bus send the driver's messages."""
 
     def __init__(
         self, driver: NodeDriver, pump: Callable[[], None], log: Callable[[str], None]
@@ -48,11 +51,13 @@ class Decommission:
         self._over = trio.Event()
         self._problem = ""
 
-    # --- while the node serves -------------------------------------------------------------------
+    # --- while the node is serving ----------------------------------------------------------------
 
     async def ask(self, stop: Callable[[], None]) -> str:
-        """Leaves for good: gives the vote back, then has the node stop. Returns when that is over:
-        an empty text if the node has left, else why it is still a member."""
+        """Decommission the node: give up its vote, then call `stop`.
+
+        Return "" once the node has left, or the reason why it is still a member.
+        """
         if self._asked:
             await self._over.wait()
             return self._problem
@@ -69,7 +74,7 @@ class Decommission:
     async def _resign_vote(self) -> str:
         voting = self._driver.voting
         if voting is None or voting.elders:
-            return ""  # leaders of older versions wait for the goodbye
+            return ""  # older leaders wait for the departure announcement
         voting.resign()
         self._pump()
         problem = ""
@@ -90,9 +95,10 @@ class Decommission:
         return problem
 
     async def removed(self, member: str) -> str:
-        """A phrase to add to the answer for an operator who has taken a member out of the ring, if
-        the vote of that member still counts: only a majority, that vote included, can take it
-        back."""
+        """Return a warning to append to the `remove` response if `member` is still a voter.
+
+        Removing a voter takes a quorum of the configuration that still includes it.
+        """
         voting = self._driver.voting
         if voting is None or await _wait_until(SILENT_SECONDS, lambda: not voting.has_vote(member)):
             return ""
@@ -102,11 +108,13 @@ class Decommission:
             "goes on with what this node has"
         )
 
-    # --- when it has no more clients -------------------------------------------------------------
+    # --- after clients are drained ----------------------------------------------------------------
 
     async def announce_shutdown(self) -> None:
-        """Tells the others that this node stops. It stops being a member, too, if that was asked
-        for and the others have all its data."""
+        """Tell the peers that this node is stopping.
+
+        It also leaves the cluster if a decommission was requested and the handoff completes.
+        """
         for_good = self._for_good and await self._wait_drained()
         self._driver.leave(for_good)
         self._pump()
@@ -118,7 +126,7 @@ class Decommission:
         self._over.set()
 
     async def _wait_drained(self) -> bool:
-        """Waits until the others have all that lies here; False if that takes too long."""
+        """Wait until the other members have all of this node's data. Return False on timeout."""
         departure = DepartureDrain(self._driver.core)
         waiting: list[str] = []
 
@@ -137,8 +145,7 @@ class Decommission:
         return False
 
     async def _wait_vote_removed(self) -> None:
-        """Waits until the vote of this node no longer counts: otherwise the others might have no
-        majority."""
+        """Wait until this node is no longer a voter, so that the others keep their quorum."""
         voting = self._driver.voting
         if voting is None or not voting.counts:
             return
@@ -153,7 +160,7 @@ class Decommission:
 
 
 async def _wait_until(seconds: float, condition: Callable[[], bool]) -> bool:
-    """Waits until a condition is true; False if that takes longer than `seconds`."""
+    """Poll until `condition` holds. Return False after `seconds`."""
     with trio.move_on_after(seconds):
         while True:
             if condition():

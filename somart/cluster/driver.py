@@ -1,7 +1,8 @@
-"""Membership, replication and consensus of one node as one thing that the bus drives.
+"""Combines a node's membership, replication and consensus into one state machine.
 
-Sans-I/O like its parts; the simulator drives the same object. Members are known by their ids,
-consensus by identities of data directories (`{id}~{life}`): one that was wiped is another voter.
+It performs no I/O, so the bus and the simulator drive the same object. Membership identifies nodes
+by id. Raft identifies them by origin (`{id}~{epoch}`), so a node with a wiped data directory is a
+different voter.
 """
 
 from __future__ import annotations
@@ -41,17 +42,20 @@ from .replication.version_vector import member_of
 
 AUTOPILOT_MS = 500
 UNKNOWN_DEBT = 1 << 62
-"""What a voter may owe until others have said what they know of it."""
+"""The log index that a voter assumes it has acknowledged until peers report the real one."""
 
 MAIL_MS = 10
-"""For a node that was held up to read what has arrived: some turns of the event loop."""
+"""The time a stalled node gets to read its pending messages: a few event loop iterations."""
 
 _CONSENSUS = get_args(ServiceMessage)
 
 
 class NodeDriver:
-    """What `Bus` asks of a node (`bus.Driven`). `replicas`: how many vote; 0: no strong cells.
-    `schedules`: the names of the `every` blocks of strong cells."""
+    """The `BusDriver` of a cluster node.
+
+    `replicas` is the number of voters, or 0 without strong cells. `schedules` names the `every`
+    blocks of strong cells.
+    """
 
     def __init__(
         self,
@@ -84,30 +88,32 @@ class NodeDriver:
         self._outputs: list[Output] = []
         self._led = ""
         self._matches: dict[str, int] = {}
-        """By identity up to where it has acknowledged this node's log, when that last led."""
+        """Per origin, the match index from when this node was last the leader."""
         self._debt = 0
         self._identity = engine.shared.origin
         self._begun = False
         self.agreement: QuorumState | None = None
-        """How the node stands with the others that vote; None without strong cells."""
+        """This node's view of the quorum, or None without strong cells."""
         self.voting: VoterManager | None = None
-        """Who votes, likewise."""
+        """The manager of the voter set, or None without strong cells."""
 
-    # --- life ------------------------------------------------------------------------------------
+    # --- lifecycle --------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """The engine is open."""
+        """Start the node. The engine must be open."""
         self.core.start()
         self._begin_consensus()
 
     def _begin_consensus(self) -> None:
-        """Once it is known whether this node founds a group or comes back to one without its disk:
-        entries of two groups must not meet."""
+        """Start Raft once it is known whether this node founds a group or rejoins after data loss.
+
+        Starting earlier could mix the entries of two Raft groups.
+        """
         beginning, local = self.core.beginning, self.engine.local
         if beginning.founding:
             return
         if self.replicas and self.log.service is None:
-            if local.disk.busy:  # a founder's first entry has to be stored at once
+            if local.disk.busy:  # a founder's first entry must be stored synchronously
                 local.commits.on_durable(local.commits.last, lambda _: self._host.wake())
                 return
             self._start_consensus(beginning.founds and self.core.membership.me.ring == READY)
@@ -125,7 +131,7 @@ class NodeDriver:
                 where = f"the Raft log in '{engine.local.database.path}'"
                 raise storage_error(f"{where} is damaged ({error}): {WAY_OUT}") from error
         if loaded.fresh and founds:
-            # What the node brings from before counts as a snapshot, so that others get it, too.
+            # Treat existing data as a snapshot, so that it is replicated to the followers.
             loaded.log, loaded.applied = RaftLog(1, 0, Configuration((engine.shared.origin,))), 1
             state.ticks = self._restored_ticks()
             changes: Changes = {}
@@ -151,12 +157,14 @@ class NodeDriver:
             service, self._count_recent_voters, self.core.membership.count_reachable
         )
         log.start(service, self.agreement)
-        for peer in self.core.context.linked:  # they came while a founder waited, and heard nothing
+        for peer in self.core.context.linked:  # connected before Raft started, so not yet greeted
             self.voting.greet(peer, last=raft.stable)
 
     def _restored_ticks(self) -> dict[str, tuple[int, int]]:
-        """Return where the schedules stood in the backup that this node was restored from, so that
-        runs which fell due since are made up. Terms begin anew with the cluster."""
+        """Return the schedule positions from the backup that this node was restored from.
+
+        They let runs that fell due since be made up. Terms restart with the new cluster.
+        """
         stored = dict(self.engine.shared.stored_rows(RESTORED_TICKS)) if self._schedules else {}
         served = {name: stored.get(name, stored.get(BACKUP_TIME)) for name in self._schedules}
         return {name: (int(due), 0) for name, due in served.items() if due is not None}
@@ -173,7 +181,7 @@ class NodeDriver:
         return ""
 
     def leave(self, for_good: bool = False) -> None:
-        """The node is about to stop: leadership goes to another one first, if it may."""
+        """Prepare to stop, first transferring leadership if possible."""
         service = self.log.service
         if service is not None and self.voting is not None and service.leads:
             self.voting.transfer_leadership(self._clock.monotonic())
@@ -181,25 +189,25 @@ class NodeDriver:
 
     @property
     def is_transferring_leadership(self) -> bool:
-        """Whether another member is about to take over the leadership."""
+        """Whether a leadership transfer is in progress."""
         service = self.log.service
         return service is not None and bool(service.raft.transferee)
 
-    # --- what the bus tells ----------------------------------------------------------------------
+    # --- inputs from the bus ----------------------------------------------------------------------
 
     def admit(self, hello: Hello) -> str:
-        """Why a node that has proved itself may not have a link; empty if it may."""
+        """Return why an authenticated node is rejected, or "" to admit it."""
         return self.core.membership.admit(hello.id, hello.instance)
 
     def connected(self, hello: Hello, dialled: str) -> None:
-        """There is a link with a node."""
+        """Handle a new link to a node."""
         self.core.connected(hello.id, dialled)
         service = self.log.service
         if service is not None and self.voting is not None:
             self.voting.greet(hello.id, last=service.raft.stable)
 
     def disconnected(self, peer: str) -> None:
-        """The link with that node has gone."""
+        """Handle the loss of the link to `peer`."""
         if self.log.service is not None:
             self._record_match_indexes(self.log.service)
         self.core.disconnected(peer)
@@ -207,7 +215,7 @@ class NodeDriver:
             self.voting.lost(peer)
 
     def receive(self, peer: str, message: Message) -> None:
-        """A message from a node. Nobody speaks for another one's identity."""
+        """Dispatch a message. Consensus messages that claim another sender are dropped."""
         if self.engine.halted and not isinstance(message, ValuesReply):
             return  # `cluster recover` still reads the shards of other survivors
         if isinstance(message, Here):
@@ -229,14 +237,14 @@ class NodeDriver:
                 self._halt_or_raise(error)
 
     def tick(self) -> None:
-        """The time of `next_wakeup` has come."""
+        """Run the timers that are due."""
         now = self._clock.monotonic()
         if self.core.next_wakeup() <= now:
             try:
                 self.core.tick()
             except SomaError as error:
                 self._halt_or_raise(error)
-            self._begin_consensus()  # also again, if the disk has lost the word that it has begun
+            self._begin_consensus()  # also retries if the bootstrap record failed to persist
         service = self.log.service
         if service is None or self.engine.halted:
             return
@@ -250,8 +258,10 @@ class NodeDriver:
                 self.voting.steer(now)
 
     def _has_drained_inbox(self, service: ConsensusService, now: int) -> bool:
-        """Whether to judge others by their silence. A node that was held up has not read yet what
-        they have said meanwhile: it does so first, once."""
+        """Return whether Raft timeouts may fire.
+
+        After a stall, they are deferred once so that messages received meanwhile are read first.
+        """
         if now < self._judges_at:
             return False
         late = now - service.wakeup() > service.raft.config.heartbeat_ms
@@ -262,7 +272,7 @@ class NodeDriver:
         return True
 
     def next_wakeup(self) -> int:
-        """When to tick."""
+        """Return when to call `tick`."""
         members, replication = self._agendas
         at = min(members.first, replication.first)
         service = self.log.service
@@ -273,13 +283,12 @@ class NodeDriver:
         return min(at, max(service.wakeup(), self._judges_at), self.log.retry_at)
 
     def take(self) -> list[Output]:
-        """What is to be done now. Parts are asked only if they have said that they have something,
-        or their time has come."""
+        """Return the pending outputs, polling only components that have work or a timer due."""
         try:
             return self._take()
         except SomaError as error:
             self._halt_or_raise(error)
-            self._host.wake()  # for its farewell
+            self._host.wake()  # to send its leave announcement
             return []
 
     def _take(self) -> list[Output]:
@@ -290,7 +299,7 @@ class NodeDriver:
             return self.core.take()
         now, raft = self._clock.monotonic(), service.raft
         if raft.owes == UNKNOWN_DEBT and not self.core.restore_guard.asking:
-            raft.owes = self._debt  # others have said what they know: who owes nothing votes
+            raft.owes = self._debt  # peers have reported; without missing entries it may vote
         if self.agreement is not None and now >= self.agreement.look_at:
             self.agreement.look(now)
         log.drive(now)
@@ -307,7 +316,10 @@ class NodeDriver:
         return outputs
 
     def _halt_or_raise(self, error: SomaError) -> None:
-        """Replication may be the first to read a damaged row; that must not end the process."""
+        """Halt on damaged data, else re-raise `error`.
+
+        Replication may be the first to read a damaged row, which must not crash the process.
+        """
         if not self._halt_on_fault():
             raise error
 
@@ -335,11 +347,11 @@ class NodeDriver:
         return True
 
     def store(self) -> bool:
-        """Stores what the log waits for, if that takes no time; True: `take` again."""
+        """Persist queued log entries if that does not block. If True, call `take` again."""
         return self.log.queued and self.log.store()
 
     def _count_recent_voters(self, voters: Collection[str]) -> int:
-        """How many voters, in the lives that vote, have been heard of lately."""
+        """Count the voters that are alive and still in the epoch in which they became voters."""
         own, hears = self._identity, self.core.membership.members.hears
         known = {} if self.voting is None else self.voting.identities
         peers = [member_of(one) for one in voters if one in (own, known.get(member_of(one)))]
@@ -352,17 +364,16 @@ class NodeDriver:
         self._outputs.append(LogLine(f"cluster: {shown} in term {raft.term}"))
         self._host.on_leader_change(leader)
 
-    # --- older copies (decision 017) -------------------------------------------------------------
+    # --- stale data directories (decision 017) ----------------------------------------------------
 
     def _record_match_indexes(self, service: ConsensusService) -> None:
-        """Which committed entries members have, as this node knows from leading them: they may come
-        back without."""
+        """Remember the committed entries of each follower, which may return without them."""
         raft = service.raft
         for identity, progress in raft.progress.items():
             self._matches[identity] = min(progress.match, raft.commit)
 
     def _compare_logs(self, peer: str, message: Here, voting: VoterManager) -> None:
-        """A member says how long its log is, or that this node's was longer once."""
+        """Handle a peer's report of its log length, or of entries that this node has lost."""
         service = self.log.service
         if service is None:
             return
@@ -379,7 +390,7 @@ class NodeDriver:
         self._record_match_indexes(service)
         progress = raft.progress.get(message.sender)
         if progress is not None and message.last < progress.match:
-            progress.match = message.last  # it counts for no more, and gets the rest again
+            progress.match = message.last  # stop counting the lost entries, and resend them
             progress.probe()
         known = self._matches.get(message.sender, 0)
         if message.last < known:

@@ -1,9 +1,9 @@
-"""Events of one node for the SSE and WebSocket clients of all others (spec 3 §8.4, §8.6).
+"""Broadcasts a node's events to the SSE and WebSocket clients of the other nodes.
 
-An event leaves when its transaction is durable, once to each node with a link. Clients of a node
-that is cut off miss it, like clients that were not connected. What a transaction of strong cells
-emits is part of its entry in the log: each node shows it when it applies the entry, even if the
-node that ran the handler has died since.
+An event is sent once to each connected node when its transaction is durable. Clients of a
+partitioned node miss it, as disconnected clients do. Events of strong transactions are part of the
+Raft entry instead: each node delivers them when it applies the entry, even if the node that ran the
+handler has died.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from .replication.core import ClusterCore
 
 
 class ClusterEventFeed:
-    """Carries events between the event hubs of nodes. Attach it to the hub of its own node."""
+    """Forwards events between the event hubs of nodes. It subscribes to the local `hub`."""
 
     def __init__(self, core: ClusterCore, hub: EventHub, origin: str, boot: int) -> None:
         self._core = core
@@ -27,7 +27,7 @@ class ClusterEventFeed:
         hub.attach(self, carries=True)
 
     def offer(self, event: Event) -> bool:
-        """Sends an event of this node's own to all others."""
+        """Send a local event to all connected nodes."""
         context = self._core.context
         if context.linked:
             self._number += 1
@@ -39,10 +39,10 @@ class ClusterEventFeed:
         return True
 
     def close(self) -> None:
-        """Nothing to close: the links belong to the bus."""
+        """Do nothing, because the bus owns the links."""
 
     def applied(self, emitted: tuple[Emitted, ...], own: bool) -> None:
-        """What a transaction of the log has emitted, on this node (`own`) or another one."""
+        """Deliver the events of an applied Raft entry. `own` is true if this node proposed it."""
         events = [
             Event(name, tuple(args), published)
             for name, text, published in emitted
@@ -54,8 +54,7 @@ class ClusterEventFeed:
             self._hub.show(events)
 
     def receive(self, signal: Signal) -> None:
-        """Shows an event of another node to this node's clients. It is not passed on to other
-        nodes."""
+        """Deliver another node's event to local clients, without forwarding it."""
         if signal.number <= self._seen.get(signal.origin, 0):
             return
         self._seen[signal.origin] = signal.number

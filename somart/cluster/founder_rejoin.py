@@ -1,7 +1,7 @@
-"""How a founder that lost its disk comes back to its cluster (decision 016).
+"""Rejoining of a founder that has lost its disk (decision 016).
 
-Started with its usual options it founds another cluster, as it cannot know of the old one. Then a
-member of that one dials its address, and asks for it by its id.
+Restarted with its usual options, it knows nothing of the old cluster and founds a new one. It finds
+out when a member of the old cluster dials its address and requests it by id.
 """
 
 from __future__ import annotations
@@ -16,12 +16,14 @@ if TYPE_CHECKING:
     from ..backends.strong.tables import StrongTables
 
 MISSED_MS = 30_000
-"""Members dial a node that they miss every few seconds: after so long they have given it up."""
+"""Members redial a missing node every few seconds. After this long, assume they have stopped."""
 
 
 class FounderRejoin:
-    """Notices that another cluster misses this node. `stop` ends the node, so that it can start
-    again as a newcomer."""
+    """Detects that another cluster counts this node as a member.
+
+    `stop` ends the node so that it can restart and join as a new node.
+    """
 
     def __init__(
         self,
@@ -37,20 +39,22 @@ class FounderRejoin:
         self._clock = clock
         self._log = log
         self.begun = False
-        """Whether the node is stopping in order to start again as a newcomer."""
+        """Whether the node is stopping in order to rejoin."""
         self._address = ""
         self._reason = ""
         self._until = 0
 
     @property
     def address(self) -> str:
-        """The address to join after the stop. Eventual memory that clients have written meanwhile
-        is merged there. Empty if there is strong memory by now, which cannot be merged."""
+        """The address to join after the restart.
+
+        Eventual memory written in the meantime is merged. Empty if the node now has strong memory,
+        which cannot be merged.
+        """
         return "" if self._has_strong_data() else self._address
 
     def missed(self, peer: Hello) -> str:
-        """A member of another cluster looks for this node. Returns what it is told, for the logs of
-        both."""
+        """Handle a peer from this node's former cluster. Return the message that both log."""
         if self._has_strong_data():
             self._reason = (
                 f"the cluster {peer.cluster} misses '{self._me}', which has lost its data and "
@@ -65,7 +69,7 @@ class FounderRejoin:
         return f"'{self._me}' has lost its data, and is about to join again"
 
     def unready(self) -> str:
-        """Why clients should ask other nodes, which have the data; empty if they need not."""
+        """Return why clients should use the nodes that have the data, or ""."""
         return self._reason if self._reason and self._clock.monotonic() < self._until else ""
 
     def _has_strong_data(self) -> bool:

@@ -1,4 +1,4 @@
-"""What the parts of a node tell whoever it runs in: a process with its bus, or the simulator."""
+"""Callbacks from a node's components to their host, which is a process or the simulator."""
 
 from __future__ import annotations
 
@@ -10,23 +10,23 @@ from .membership.member_table import Change
 
 
 class CoreHost(Protocol):
-    """The host as the replication core sees it."""
+    """The callbacks that the replication core needs."""
 
     def wake(self) -> None:
-        """There may be outputs, at a time when nobody looks for them."""
+        """Signal that outputs may be pending outside a call from the host."""
 
     def changed(self, change: Change) -> None:
-        """The membership has changed."""
+        """Report a membership change."""
 
     def is_called_on(self) -> bool:
-        """Whether somebody has connected who has yet to say who it is."""
+        """Return whether an incoming handshake is in progress."""
 
 
 class NodeHost(CoreHost, EngineHost, Protocol):
-    """All that a host has to offer."""
+    """The complete interface of a host."""
 
     def on_leader_change(self, leader: str) -> None:
-        """Another member leads the consensus now; empty: nobody that is known here."""
+        """Report a new Raft leader, or "" if none is known."""
 
     def missed(self, peer: Hello) -> str:
-        """A member of another cluster looks for this node. Gives what it is told."""
+        """Report that another cluster counts this node as a member. Return the response."""

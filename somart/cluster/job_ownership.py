@@ -1,13 +1,12 @@
-"""Which node of a cluster carries out which stored calls (decision 023).
+"""Decides which node of a cluster runs which jobs (decision 023).
 
-Calls of strong cells are carried out by the leader of the log, and their results go through the
-log. Calls of other cells with `scale` are carried out by the node that has stored them or, when
-that one is gone, by the live node with the lowest id. Calls of cells without `scale` lie on one
-node only, which carries them out.
+Jobs of strong cells run on the Raft leader, and their results go through the log. Jobs of other
+cells with `scale` run on the node that enqueued them or, if it is down, on the live node with the
+lowest id. Jobs of cells without `scale` are stored and run on one node only.
 
-A call with a limit (`at_once`, `rate`) is stored without a node: the live node with the lowest id
-carries out all of those, and counts them. When that duty passes to another node, the new one waits
-for a moment, while the old one gives up the calls that it has under way.
+A job with a limit (`at_once`, `rate`) is enqueued without a node. The live node with the lowest id
+runs all such jobs, so it can count them. After ownership moves, the new owner waits briefly while
+the old one cancels its running jobs.
 """
 
 from __future__ import annotations
@@ -25,24 +24,23 @@ if TYPE_CHECKING:
 
 
 class ClusterJobOwnership:
-    """Which calls one node carries out (`dispatch.Duty`)."""
+    """Job ownership as seen by one cluster node."""
 
     def __init__(self, core: ClusterCore, engine: ClusterEngine) -> None:
         self._core = core
         self._engine = engine
         self._leads_since: dict[bool, int] = {}
-        """Since when (ms since the epoch) this node carries out all calls of strong cells (key
-        True), or all calls with limits of the other cells (key False). Without an entry it does
-        not."""
+        """The Unix time in ms since which this node has owned the jobs of strong cells (key True)
+        or the limited jobs of other cells (key False). No entry means that it does not.
+        """
 
     @property
     def me(self) -> str:
-        """The id that is stored with each call of this node."""
+        """The node id stored with each job that this node enqueues."""
         return self._core.me
 
     def view(self) -> Hashable:
-        """A value that changes whenever other nodes than before may have to carry out some
-        calls."""
+        """Return a value that changes whenever job ownership may have changed."""
         fence = self._engine.order.fence()
         leads = fence is not None and fence.leads
         for strong, chosen in ((True, leads), (False, self._core.schedules.leads)):
@@ -53,8 +51,7 @@ class ClusterJobOwnership:
         return leads, self._core.membership.live(), self._is_caught_up(), self._engine.halted
 
     def owns_job(self, owner: Cell, stored_by: str) -> bool:
-        """Whether this node is now to carry out a call of the cell `owner` that the node
-        `stored_by` has stored."""
+        """Return whether this node should run a job of cell `owner` enqueued by `stored_by`."""
         if self._engine.halted:
             return False  # it could not store the outcome, and others take its jobs over
         scale = type(owner).soma_scale
@@ -68,8 +65,10 @@ class ClusterJobOwnership:
         return mine and self._is_caught_up()
 
     def limits_start_at(self, owner: Cell) -> int:
-        """From when on (ms since the epoch) this node may begin calls that have limits: by then the
-        node that did so before has given up."""
+        """Return the Unix time in ms from which this node may start jobs that have limits.
+
+        By then the previous owner has stopped running them.
+        """
         scale = type(owner).soma_scale
         if scale is None or len(self._core.membership.ring.ids) < 2:
             return 0
@@ -79,14 +78,15 @@ class ClusterJobOwnership:
         return since + max(limits.TAKE_OVER_MS, 4 * election)
 
     def is_convergent(self, owner: Cell) -> bool:
-        """Whether the memory of a cell is merged: what one node writes of a call could bring back
-        what another one has deleted."""
+        """Return whether a cell's memory is merged, so a write could resurrect a deleted job."""
         scale = type(owner).soma_scale
         return scale is not None and scale.consistency != STRONG
 
     def _is_caught_up(self) -> bool:
-        """Whether this node has all that the members have which it can reach. A node that was away
-        may hold calls that another one has carried out meanwhile."""
+        """Return whether this node has caught up with all reachable members.
+
+        A node that was offline may hold jobs that another node has completed since.
+        """
         core = self._core
         behind = any(peer in core.context.linked for peer in core.standing.to_meet)
         complete = core.fetching.complete and core.causality.caught_up()

@@ -1,6 +1,6 @@
-"""Which programs and data directories may join a cluster.
+"""Checks whether a program and its data directory may join a cluster.
 
-Decided while its data directory is closed, so that a node that is refused leaves it as it was.
+The checks run before the directory is opened, so a rejected node leaves it unchanged.
 """
 
 from __future__ import annotations
@@ -21,25 +21,25 @@ _SEEDS = "leave --join out (or SOMA_SEEDS, or seeds in soma.toml)"
 
 
 class BootError(Exception):
-    """The node cannot become one of a cluster; the text is for the terminal."""
+    """The node cannot start as a cluster member. The message is for the user."""
 
 
 def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]) -> None:
-    """Prepares the data directory for a node that joins, returns or founds a cluster.
+    """Prepare the data directory for joining, rejoining or founding a cluster.
 
-    Raises BootError, and leaves all as it is, when the node cannot join, or only with an option
-    that says what becomes of its data.
+    Raises BootError, without changing anything, if the node cannot join or needs an option that
+    says what to do with its data.
     """
     if options.cluster.join:
         _validate_data(spec, options, log)
         return
     brought = DataPreflight(spec, options.data, counted=False)
-    if brought.in_vain:  # nobody let it in, and now it shall be a cluster of its own
+    if brought.in_vain:  # never admitted, so it may found its own cluster
         brought.forget_cluster()
 
 
 def validate_program(spec: ProgramSpec, options: ServeOptions) -> None:
-    """Refuses programs whose nodes would share nothing: each would serve its own data."""
+    """Reject a program whose nodes would share no memory and each serve their own data."""
     replicas = replicas_of(spec)
     if not replicas:
         raise BootError(
@@ -55,8 +55,7 @@ def validate_program(spec: ProgramSpec, options: ServeOptions) -> None:
 
 
 def _validate_data(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]) -> None:
-    """Merges data that a joining node brings, or sets them aside, as the options say; without such
-    an option it refuses."""
+    """Merge or quarantine a joining node's data as the options say, or raise BootError."""
     folder, order = options.data, options.cluster.local_data
     brought = DataPreflight(spec, folder)
     if brought.member:

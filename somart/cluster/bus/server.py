@@ -1,8 +1,8 @@
-"""The bus under trio: listens, dials with back-off, and drives the core of a cluster.
+"""The bus server: accepts connections, dials peers with backoff and drives the cluster core.
 
-Decisions are made elsewhere: `protocols/wire/handshake.py` says who is trusted, the core what to
-send to whom. This file moves bytes, and bounds what waits for a link, how many connections have not
-proved themselves yet, and how many lines they cause in the log.
+It makes no protocol decisions: `protocols/wire/handshake.py` authenticates peers, and the core
+decides what to send. This module moves bytes and bounds the send queues, the number of
+unauthenticated connections and the log lines that they cause.
 """
 
 from __future__ import annotations
@@ -51,51 +51,58 @@ from .program_links import Links
 
 LONGEST_SLEEP_MS = 60_000
 STRANGERS = 1_000
-"""How many reasons for keeping nodes out are remembered, so that the log has each of them once."""
+"""The maximum number of rejection reasons remembered to deduplicate log lines."""
 REMINDER_SECONDS = 3_600
-"""A node that is still kept out after so long gets another line in the log."""
+"""The interval at which a recurring rejection is logged again."""
 
 Listeners = Sequence[trio.SocketListener]
 Log = Callable[[str], None]
 
 
 class BusDriver(Protocol):
-    """The core of a cluster, as the bus drives it. Never waits; times are `clock.monotonic()`."""
+    """The interface through which the bus drives the cluster core.
+
+    No method blocks. Times are `clock.monotonic()` values.
+    """
 
     def admit(self, hello: Hello) -> str:
-        """Why a node that has proved itself may not have a link; empty if it may."""
+        """Return why an authenticated node is rejected, or "" to admit it."""
 
     def connected(self, hello: Hello, dialled: str) -> None:
-        """There is a link with a node, one at a time for each id. `dialled` is the address of the
-        `Dial` that led to it, empty when the other side dialled."""
+        """Handle a new link to a node. There is at most one link per node id.
+
+        `dialled` is the address of the `Dial` that opened it, or "" for an incoming link.
+        """
 
     def disconnected(self, peer: str) -> None:
-        """The link with that node has gone; what was sent last may be lost."""
+        """Handle the loss of a link. The last messages sent over it may have been lost."""
 
     def receive(self, peer: str, message: Message) -> None:
-        """A message from a node, in the order in which it was sent."""
+        """Handle a message from a node. Messages arrive in the order they were sent."""
 
     def tick(self) -> None:
-        """The time of `next_wakeup` has come."""
+        """Run the timers that are due. Called at the time given by `next_wakeup`."""
 
     def next_wakeup(self) -> int | None:
-        """When to tick; None: not until something else happens."""
+        """Return when to call `tick`, or None if no timer is pending."""
 
     def take(self) -> list[Output]:
-        """What the bus is to do, in this order. Each output is given once."""
+        """Return and clear the outputs that the bus must execute, in order."""
 
     def store(self) -> bool:
-        """Called when all outputs have been carried out. Stores what others wait for, if that can
-        be done at once. True if there are outputs again."""
+        """Store pending data if that does not block, and return whether there are new outputs.
+
+        Called after all outputs have been executed.
+        """
 
 
 class Bus:
-    """The bus of one node. `me` is how it introduces itself to other nodes.
+    """The bus of one node. `me` is its handshake message.
 
-    Without `core` it serves only links with other programs and watchers. `cluster_identity` says to
-    which cluster the node belongs, and keeps those of others out. `concealed` tells the tables
-    whose values `bus tail` must not show; `status` makes the JSON for `cluster status`, `backup`
-    the pieces of a backup; `fault` logs a failure of the node itself.
+    Without `core` it serves only program links and watchers. `cluster_identity` rejects nodes of
+    other clusters. `concealed` selects the tables whose values `bus tail` must hide, `status`
+    returns the JSON for `cluster status`, `backup` returns the chunks of a backup, and `fault` logs
+    an internal error.
     """
 
     def __init__(
@@ -125,11 +132,11 @@ class Bus:
         self._core = core
         self._cluster_identity = cluster_identity
         self._strangers: dict[str, float] = {}
-        """By reason for keeping a node out, the time from which the log may tell it again."""
+        """Per rejection reason, the earliest time at which it may be logged again."""
         self.refused_by = ""
-        """Which member has refused the last link, and why; empty after a link that succeeded."""
+        """Which member last rejected this node, and why. Cleared by a successful dial."""
         self.distrust = ""
-        """The same where the reason was a wrong cluster secret or certificate."""
+        """Like `refused_by`, for a mismatched cluster secret or certificate."""
         self._links = links
         self._status = status
         self._command = command
@@ -154,28 +161,27 @@ class Bus:
 
     @property
     def peers(self) -> tuple[str, ...]:
-        """The ids of the nodes that there are links with."""
+        """The ids of the connected nodes."""
         return tuple(self._peers)
 
     def has_tried(self, address: str) -> bool:
-        """Whether this node has dialled an address at least once, with or without success."""
+        """Return whether `address` has been dialled at least once, successfully or not."""
         return address in self._tried
 
     @property
     def pending(self) -> int:
-        """Connections that have not proved themselves yet."""
+        """The number of connections that have not yet authenticated."""
         return len(self._pending)
 
     def backlog(self, peer: str) -> tuple[int, int]:
-        """Frames and bytes that wait for a node; (0, 0) without a link."""
+        """Return the frames and bytes queued for `peer`, or (0, 0) if it is not connected."""
         channel = self._peers.get(peer)
         return (0, 0) if channel is None else channel.backlog
 
-    # --- life ------------------------------------------------------------------------------------
+    # --- lifecycle --------------------------------------------------------------------------------
 
     async def run(self, listeners: Listeners) -> None:
-        """Runs the bus until it is cancelled, or until `stop` was called and all links have ended.
-        Closes the listeners."""
+        """Run until cancelled, or until all links close after `stop`. Closes the listeners."""
         try:
             async with trio.open_nursery() as nursery:
                 self._nursery = nursery
@@ -184,7 +190,7 @@ class Bus:
                 if self._links is not None:
                     nursery.start_soon(self._links.run)
                 with self._accepting:
-                    if not listeners:  # it only dials
+                    if not listeners:  # outgoing connections only
                         await trio.sleep_forever()
                     await trio.serve_listeners(
                         self._accept, list(listeners), handler_nursery=nursery
@@ -201,13 +207,12 @@ class Bus:
                 await trio.aclose_forcefully(listener)
 
     def link(self, address: str) -> None:
-        """Makes a link with another program's bus (`[peers]`) as soon as that answers, and keeps
-        it."""
+        """Maintain a link to another program's bus (`[peers]`), connecting in the background."""
         if self._links is not None:
             self._links.keep(address)
 
     def stop(self) -> None:
-        """Takes no more connections; links end when what is queued for them has been sent."""
+        """Stop accepting connections, and close each link once its queue is sent."""
         self.pump()
         self._stopping = True
         self._accepting.cancel()
@@ -235,7 +240,7 @@ class Bus:
                 await self._woken.wait()
 
     def pump(self) -> None:
-        """Does what the core asks for. To be called after anything that was told to the core."""
+        """Execute the core's pending outputs. Call this after every input to the core."""
         core = self._core
         if core is None or self._nursery is None:
             return
@@ -249,7 +254,7 @@ class Bus:
             self._woken.set()
 
     def say(self, outputs: Iterable[Output]) -> None:
-        """Carries out outputs at once, even while the core is at work on something else."""
+        """Execute `outputs` immediately. Safe to call from within the core."""
         for output in outputs:
             self._execute_output(output)
         for channel in self._posted:
@@ -284,7 +289,7 @@ class Bus:
         if self._watchers.sinks and size:
             self._watchers.note("out", to, message, size)
 
-    # --- connections that others make ------------------------------------------------------------
+    # --- incoming connections ---------------------------------------------------------------------
 
     async def _accept(self, stream: trio.SocketStream) -> None:
         try:
@@ -308,7 +313,7 @@ class Bus:
                 )
         except LinkError as error:
             self._log_rejection(host, str(error))
-        except Exception as error:  # a fault of the node: it costs this connection, nobody else
+        except Exception as error:  # an internal error must only affect this connection
             self._fault(innermost_error(error))
         finally:
             self._pending.pop(scope, None)
@@ -318,17 +323,16 @@ class Bus:
             self._complaints.say(f"bus: refused {host}: too many connections wait to be trusted")
 
     def _log_rejection(self, host: str, reason: str) -> None:
-        """Logs why a connection was refused. Strangers try again and again: of those each reason is
-        logged once an hour."""
+        """Log a rejected connection. Rejected nodes retry, so each reason is logged hourly."""
         now = trio.current_time()
         if reason in (DUPLICATE, HUNG_UP) or now < self._strangers.get(reason, 0):
-            return  # it has another link, or only looked, or all is said
+            return  # a duplicate link, a port probe, or already logged
         if reason in self._strangers:
             self._strangers[reason] = now + REMINDER_SECONDS
         self._complaints.say(f"bus: refused {host}: {printable(reason)}")
 
     def _judge(self, peer: Hello, host: str) -> str | None:
-        """Why a peer that has proved itself is refused, None if it is not."""
+        """Return why an authenticated peer is rejected, or None to accept it."""
         if self._authenticated >= self._config.links:
             return "too many links"
         if peer.role == "node":
@@ -347,8 +351,7 @@ class Bus:
         return None
 
     async def _serve(self, channel: Channel, dialled: str = "") -> None:
-        """Serves a link until its end. An error in the code that it calls is logged and ends this
-        link only."""
+        """Serve a link until it closes. An exception is logged and closes only this link."""
         self._authenticated += 1
         try:
             match channel.peer.role:
@@ -375,8 +378,7 @@ class Bus:
                 self._all_gone.set()
 
     async def _serve_operator(self, channel: Channel) -> None:
-        """Answers one command and ends the link. A backup is the exception: the client asks for it
-        piece by piece."""
+        """Respond to one command and close the link. A backup takes one request per chunk."""
         backup: Iterator[bytes] | None = None
 
         async def receive(batch: Sequence[Received]) -> None:
@@ -392,7 +394,7 @@ class Bus:
                         channel.send(Done(str(error), True))
                         channel.finish()
                         return
-                    await trio.lowlevel.checkpoint()  # clients come in between
+                    await trio.lowlevel.checkpoint()  # let client requests run between chunks
                     continue
                 refused = Done("this is not a node of a cluster", True)
                 done = refused if self._command is None else await self._command(message)
@@ -416,11 +418,10 @@ class Bus:
         if self._watchers.sinks:
             self._watchers.note(direction, peer, message, size)
 
-    # --- links with nodes ------------------------------------------------------------------------
+    # --- links to nodes ---------------------------------------------------------------------------
 
     def _hello_for(self, address: str = "") -> Hello:
-        """How this node introduces itself to whoever dials it, or at the `address` that it
-        dials."""
+        """Return the handshake message for an incoming connection, or for dialling `address`."""
         return (
             self._me
             if self._cluster_identity is None
@@ -445,11 +446,10 @@ class Bus:
         return reason or None
 
     def _prefers_new_link(self, peer: Hello, dialled: bool) -> bool:
-        """Whether a new link with a node is better than the one there is, if any.
+        """Return whether a new link to a node should replace the existing one, if any.
 
-        If both nodes dialled at the same time, both sides keep the link that the node with the
-        lower id has dialled. A node that dials although there is a link has lost that one, or has
-        been started again.
+        If both nodes dial at once, both keep the link dialled by the lower id. Otherwise a node
+        that dials despite an existing link has lost that link or has restarted.
         """
         old = self._peers.get(peer.id)
         if old is None or old.peer.instance != peer.instance or old.dialled == dialled:
@@ -494,7 +494,7 @@ class Bus:
         self._core.disconnected(channel.peer.id)
         self.pump()
 
-    # --- connections that this node makes --------------------------------------------------------
+    # --- outgoing connections ---------------------------------------------------------------------
 
     def _start_dialling(self, address: str) -> None:
         if address not in self._dialling and not self._stopping and self._nursery is not None:
@@ -502,9 +502,9 @@ class Bus:
             self._nursery.start_soon(self._dial_loop, address, scope)
 
     async def _dial_loop(self, address: str, scope: trio.CancelScope) -> None:
-        """Keeps a link with whoever is at an address, dialling anew whenever it ends, until
-        `Undial`. A link with a node that says that it listens there will do, whichever side
-        dialled.
+        """Keep a link to `address` open, redialling as needed, until `Undial`.
+
+        An existing link to a node that advertises this address counts, whichever side dialled.
         """
         backoff = Backoff(self._config, self._rng)
         target, known, said = address, "", ""
@@ -524,7 +524,7 @@ class Bus:
                         continue
                     self._tried.add(address)
                     if str(error) in (ITSELF, f"refused: {ITSELF}"):
-                        await trio.sleep_forever()  # until `Undial`: it will not be another one
+                        await trio.sleep_forever()  # our own address: wait for `Undial`
                     if str(error) not in (said, DUPLICATE_SEEN, DUPLICATE):
                         said = str(error)
                         self._log(f"bus: cannot link with {address}: {printable(said)}")
@@ -550,8 +550,7 @@ class Bus:
         return None
 
     def _record_rejection(self, address: str, reason: str) -> None:
-        """Remembers why a link was refused, for the reason that a node gives when it is not ready.
-        Addresses where nobody answers leave no reason."""
+        """Record why a dial was rejected, for the readiness status. Ignore unreachable peers."""
         refusal = reason.removeprefix("refused: ")
         if refusal == NOT_AUTHENTICATED:
             self.distrust = f"{address} has another cluster secret than this node"
@@ -563,8 +562,7 @@ class Bus:
             self.refused_by = f"{address} refuses this node: {refusal}"
 
     async def _dial(self, target: str, address: str) -> Channel:
-        """Dials `target`. That is `address` itself or, if a web server answered there, the bus
-        beside it."""
+        """Dial `target`: `address` itself, or its bus address if it is an HTTP port."""
         return await dial(
             target,
             self._hello_for(address),
@@ -579,4 +577,4 @@ DUPLICATE_SEEN = f"refused: {DUPLICATE}"
 
 
 async def _ignore(_batch: Sequence[Received]) -> None:
-    """For links whose other side only listens: whatever it sends is ignored."""
+    """Discard messages from a peer that is only expected to listen."""

@@ -1,1 +1,1 @@
-"""Who belongs to a cluster, and who is alive (SWIM). No I/O."""
+"""Cluster membership and failure detection (SWIM), without I/O."""

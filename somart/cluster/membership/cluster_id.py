@@ -1,10 +1,9 @@
-"""Which cluster a node belongs to, how the cluster gets its name, and which nodes that keeps out.
+"""The cluster name, which keeps nodes of different clusters apart.
 
-Addresses pass from one cluster to another, and ids are often chosen alike: neither proves that two
-nodes belong together (decision 016). A founder names its cluster; who joins takes the name of the
-member that it was told to join. A cluster may be older than names of clusters. Then each member
-proposes a name, takes over every smaller one that it hears, and settles on it once all others have
-proposed the same.
+Addresses get reused and node ids often collide, so neither proves that two nodes belong together
+(decision 016). A founder names its cluster, and a joining node adopts the name of its seed. In a
+cluster that predates names, each member proposes one, adopts any smaller proposal that it receives,
+and finalizes it once all others propose the same.
 """
 
 from __future__ import annotations
@@ -27,16 +26,18 @@ Missed = Callable[[Hello], str]
 
 
 def cluster_name_for(founder: MemberState) -> str:
-    """The name of a cluster that a node founds. It names the founder's present life, too: another
-    life with the same id founds another cluster."""
+    """Return the name of the cluster that `founder` creates.
+
+    It includes the boot id, so another run with the same node id founds a different cluster.
+    """
     return f"{founder.id[:_ID_CHARS]}-{founder.boot[:_LIFE_CHARS]}"
 
 
 class ClusterIdentity:
-    """The cluster of one node. `name` is empty while it has none that counts.
+    """The cluster that a node belongs to. `name` is empty until it is final.
 
-    `newcomer`: the node was told to join, and no member has let it in yet. `first`: it has founded
-    its cluster in this very life.
+    `newcomer` means that the node is joining and has not been admitted yet. `first` means that this
+    process founded the cluster.
     """
 
     def __init__(
@@ -53,9 +54,9 @@ class ClusterIdentity:
         self.name = cluster_name_for(me) if first else name
         self.newcomer = newcomer
         self._missed = missed
-        """Called when a member of another cluster takes this node for a lost member, while the node
-        has just founded a cluster of its own. Returns what the node will do about it, for the log;
-        empty if it stays a stranger to them."""
+        """Called when another cluster claims this node as a lost member just after it founded its
+        own. Returns the node's reaction for the log, or "" if it ignores the claim.
+        """
         self._me = me.id
         self._first = first
         self._members = members
@@ -66,24 +67,23 @@ class ClusterIdentity:
         self._kept = ""
         self._told = self.greeting()
 
-    # --- links -----------------------------------------------------------------------------------
+    # --- links ------------------------------------------------------------------------------------
 
     def introduce(self, hello: Hello, address: str = "") -> Hello:
-        """How this node introduces itself to whoever has dialled it, or lives at the `address` that
-        it dials."""
+        """Return the handshake message for an incoming connection, or for dialling `address`."""
         return replace(hello, cluster=self.name, seeks=self._expected_member_at(address))
 
     def _expected_member_at(self, address: str) -> str:
-        """The member that this node expects at an address; empty if it expects no particular
-        one."""
+        """Return the id of the member expected at `address`, or "" if there is none."""
         states = (self._members.state(id) for id in self._dialling.members_at(address))
         sought = [state.id for state in states if state is not None and state.status != REMOVED]
         return sought[-1] if sought else ""
 
     def judge(self, hello: Hello, peer: Hello, dialled: str = "") -> str | None:
-        """Why a peer that knows the secret is kept out all the same, as a sentence for both logs;
-        None if it may come in. `hello` is this node's, `dialled` the address that led to the peer,
-        if any did."""
+        """Return why an authenticated peer is rejected, for both logs, or None to admit it.
+
+        `hello` is this node's handshake message. `dialled` is the address of an outgoing link.
+        """
         claim = "" if dialled else self._lost_member_claim(peer)
         reason = claim or peer_rejection_reason(self.introduce(hello), peer)
         if reason is not None or not (self.newcomer or peer.cluster):
@@ -97,13 +97,12 @@ class ClusterIdentity:
             return f"'{peer.id}' belongs to {peer.cluster}, a cluster that '{self._me}' never met"
         self.newcomer = False
         self.name = self.name or peer.cluster
-        self._told = self.greeting()  # this link greets when it is up
-        self._bell.rung = True  # the name may be new, and is to be stored then
+        self._told = self.greeting()  # the new link sends its own greeting
+        self._bell.rung = True  # a new name must be stored
         return None
 
     def _lost_member_claim(self, peer: Hello) -> str:
-        """What becomes of this node if the peer's cluster misses it as a lost member (`missed`);
-        empty if it does not."""
+        """Return this node's reaction if the peer claims it as a lost member, else ""."""
         sought = peer.seeks == self._me != peer.id and peer.cluster != self.name
         claimed = sought and self._first and len(self._members) == 1
         return self._missed(peer) if claimed and self._missed is not None else ""
@@ -111,20 +110,21 @@ class ClusterIdentity:
     def _is_known_peer(self, peer: Hello, dialled: str) -> bool:
         return peer.id in self._members or self._dialling.is_seed(dialled)
 
-    # --- names for clusters that have none -------------------------------------------------------
+    # --- naming a cluster that has no name --------------------------------------------------------
 
     def greeting(self) -> tuple[str, bool]:
-        """What a greeting says: the cluster's name, or the proposed one, and whether that name is
-        settled."""
+        """Return the final or proposed cluster name, and whether it is final."""
         return self.name or self._proposal, bool(self.name)
 
     def heard(self, peer: str, join: Join) -> None:
-        """A linked peer has greeted. Nodes with a link belong to one cluster. If both have settled
-        on a name by now, and one had none when the link was made, the names may differ: all take
-        the smaller."""
+        """Merge the cluster name from a peer's greeting.
+
+        Connected nodes belong to one cluster. Their final names can still differ if one had none
+        when they connected, and then the smaller name wins.
+        """
         self.newcomer = False
         if not join.cluster:
-            self._said.pop(peer, None)  # it knows no names, or none yet
+            self._said.pop(peer, None)  # it predates names, or has none yet
         elif join.named:
             self.name = min(self.name or join.cluster, join.cluster)
         else:
@@ -132,31 +132,27 @@ class ClusterIdentity:
             self._proposal = min(self._proposal or join.cluster, join.cluster)
 
     def lost(self, peer: str) -> None:
-        """The link with a peer has gone. Its proposal is forgotten, as it may come back with
-        another."""
+        """Forget a disconnected peer's proposal, since it may return with a different one."""
         self._said.pop(peer, None)
 
     def settle(self, ring: Iterable[str]) -> None:
-        """Settles on the proposed name when all members of the ring have proposed the same."""
+        """Finalize the proposed name if all members of the ring have proposed it."""
         if self.name or not self._proposal:
             return
         if all(self._said.get(id) == self._proposal for id in ring if id != self._me):
             self.name = self._proposal
 
     def at_rest(self) -> bool:
-        """Whether the name is settled, stored and told to everyone, so that nothing is left to do
-        here."""
+        """Return whether the name is final, stored and announced."""
         name = self.name
         return name != "" and name == self._kept and self._told == (name, True)
 
     def take_new_name(self) -> str:
-        """The cluster's name if it has changed since the last call and is to be stored; else
-        empty."""
+        """Return the name to store if it has changed since the last call, else ""."""
         before, self._kept = self._kept, self.name
         return "" if before == self.name else self.name
 
     def greeting_changed(self) -> bool:
-        """Whether the greeting has changed since the last call, so that all linked peers must get
-        it anew."""
+        """Return whether the greeting has changed since the last call and must be resent."""
         told, self._told = self._told, self.greeting()
         return told != self._told

@@ -1,4 +1,4 @@
-"""Two processes with one id, from a copied data directory: which of them has to go."""
+"""Detects two processes that share a node id (a copied data directory) and picks one to stop."""
 
 from __future__ import annotations
 
@@ -20,13 +20,15 @@ def _id_in_use_message(id: str) -> str:
 
 
 def is_duplicate_id(refusal: str) -> bool:
-    """Whether a node was refused because another process answers under its id."""
+    """Return whether a node was rejected because another process uses its id."""
     return refusal.endswith(_IN_USE)
 
 
 class DuplicateIdDetector:
-    """Finds processes that use the id of another one. `links` says for each linked peer which life
-    of it has greeted; `challenge` asks a peer for a sign of life."""
+    """Detects processes that use the id of another process.
+
+    `links` maps each connected peer to the boot id in its greeting. `challenge` probes a peer.
+    """
 
     def __init__(
         self,
@@ -49,10 +51,12 @@ class DuplicateIdDetector:
         self._refused: dict[str, str] = {}
 
     def is_own_id_duplicated(self, me: MemberState, state: MemberState) -> bool:
-        """Whether another process runs under this node's id: then it has contradicted this one
-        twice. A single contradiction may be a late message about an earlier life. Each side raises
-        its incarnation only in answer to the other, so one of them finds out first, and only that
-        one stops."""
+        """Return whether another process with this node's id has contradicted it twice.
+
+        One contradiction may be a delayed message about an earlier run. Each side raises its
+        incarnation only in response to the other, so one detects the conflict first and only that
+        one stops.
+        """
         if state.boot == me.boot or state.incarnation <= me.incarnation:
             return False
         before = self._rivals.get(state.boot)
@@ -60,17 +64,17 @@ class DuplicateIdDetector:
         return before is not None and before < state.incarnation
 
     def refuse(self, id: str, boot: str) -> str:
-        """Returns why a process is kept out. The log tells it only once for the same process."""
+        """Return the rejection reason for a duplicate process, logging it once per process."""
         if self._refused.get(id) != boot:
             self._outputs.append(LogLine(f"cluster: refused a second process with the id '{id}'"))
         self._refused[id] = boot
         return _id_in_use_message(id)
 
     def admit(self, peer: str, boot: str) -> str:
-        """Why a process may not have a link under an id that another one uses; empty if it may.
+        """Return why a process is rejected for using another's id, or "" to admit it.
 
-        It is let in when the first process no longer answers. Each attempt probes that one, and
-        drops its link if it stays silent; so a node that was restarted only has to try again.
+        It is admitted once the first process stops responding. An attempt probes that process and
+        drops its link on a timeout, so a restarted node only has to retry.
         """
         member = self._members.get(peer)
         if member is None or self._links.get(peer, "") in ("", boot):
@@ -82,10 +86,10 @@ class DuplicateIdDetector:
         self._agenda.add(
             now + self._config.probe_timeout_ms, partial(self._drop_unresponsive, peer)
         )
-        return _id_in_use_message(peer)  # in the same words, for a log that tells things once
+        return _id_in_use_message(peer)  # the same wording, so that the log deduplicates it
 
     def _drop_unresponsive(self, peer: str) -> None:
-        """Drops the link of the first process, if it has not answered the probe."""
+        """Drop the link to the first process if it has not responded to the probe."""
         member = self._members.get(peer)
         silent = 2 * self._config.probe_timeout_ms
         heard = None if member is None else self._clock.monotonic() - member.heard

@@ -1,9 +1,8 @@
-"""SWIM's failure detector: a node probes one member per interval, and asks others to do so when
-that one does not answer.
+"""The SWIM failure detector: one direct probe per period, then indirect probes on a timeout.
 
-"SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol" (Das, Gupta and
-Motivala, 2002), §3 and §4.3 (shuffled round-robin). However many members there are, a node sends
-and answers one probe per interval on average, and each member is probed within two rounds.
+See "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol" (Das, Gupta
+and Motivala, 2002), §3 and §4.3 (shuffled round-robin). At any cluster size, a node sends and
+acknowledges one probe per period on average, and probes each member within two rounds.
 """
 
 from __future__ import annotations
@@ -18,32 +17,32 @@ from ...protocols.wire.messages import Alive, Heartbeat, MemberState, Message, P
 from ...protocols.wire.timer_queue import TimerQueue
 
 MOST_RELAYED = 256
-"""The most probes for other members that may be under way; further requests are ignored."""
+"""The maximum number of indirect probes in flight. Further requests are ignored."""
 
 
 class ProbeContext(Protocol):
-    """What the detector needs of the membership around it."""
+    """The membership operations that the failure detector needs."""
 
     def candidates(self) -> list[str]:
-        """The other members that are live, in a fixed order."""
+        """Return the other live members, in a deterministic order."""
 
     def is_candidate(self, id: str) -> bool:
-        """Whether a member is still to be probed."""
+        """Return whether a member should still be probed."""
 
     def indirect_probers(self, target: str) -> list[str]:
-        """The live members with a link, without `target`."""
+        """Return the connected live members other than `target`."""
 
     def is_linked(self, id: str) -> bool:
-        """Whether a message to the member can be sent at all."""
+        """Return whether the member is connected."""
 
     def news(self, receiver: str) -> list[MemberState]:
-        """Gossip for a message to the receiver."""
+        """Return the updates to piggyback on a message to `receiver`."""
 
     def send(self, to: str, message: Message) -> None:
-        """Sends a message."""
+        """Send a message to a member."""
 
     def on_probe_timeout(self, id: str) -> None:
-        """A member has answered neither this node nor those that were asked to probe it."""
+        """Handle a member that acknowledged neither the direct nor the indirect probes."""
 
 
 class _RelayedProbe(NamedTuple):
@@ -54,7 +53,7 @@ class _RelayedProbe(NamedTuple):
 
 
 class Prober:
-    """Probes members in turn, answers probes, and probes members for others."""
+    """Probes members round-robin, acknowledges probes and performs indirect probes."""
 
     def __init__(
         self, me: str, config: ClusterConfig, clock: Clock, rng: Random, around: ProbeContext
@@ -72,7 +71,7 @@ class Prober:
         self._relayed: dict[int, _RelayedProbe] = {}
 
     def begin(self, agenda: TimerQueue) -> None:
-        """Judges the probe of the interval that has ended and sends the next one."""
+        """Start a protocol period: evaluate the previous probe and send the next."""
         if not self._answered:
             self._answered = True
             if self._around.is_candidate(self._target):
@@ -90,29 +89,29 @@ class Prober:
             self._probe_indirectly(self._number)
 
     def cancel_probe(self) -> None:
-        """Gives up the probe under way, since this node itself has not run for a while."""
+        """Abandon the current probe, because this node itself was stalled."""
         self._answered = True
 
     def probe_next(self, id: str) -> None:
-        """Has this member probed next."""
+        """Make a member the next probe target."""
         if id in self._round:
             self._round.remove(id)
         self._round.append(id)
 
     def add_to_round(self, id: str) -> None:
-        """Takes a new member into the round under way, at a random place (§4.3)."""
+        """Insert a new member at a random position in the current round (SWIM paper §4.3)."""
         self._round.insert(self._rng.randrange(len(self._round) + 1), id)
 
     def probe_now(self, peer: str) -> None:
-        """Probes a peer at once, out of turn."""
+        """Probe a peer immediately, outside the round."""
         self._around.send(peer, Heartbeat(self._next_sequence(), self._around.news(peer)))
 
     def answer(self, peer: str, number: int) -> None:
-        """Answers a probe."""
+        """Acknowledge a probe."""
         self._around.send(peer, Alive(number, self._me, self._around.news(peer)))
 
     def relay(self, peer: str, request: ProbeRequest) -> None:
-        """Probes a member for another one."""
+        """Probe a member on behalf of `peer` (SWIM's ping-req)."""
         self._expire()
         if len(self._relayed) >= MOST_RELAYED or not self._around.is_linked(request.target):
             return
@@ -122,8 +121,10 @@ class Prober:
         self._around.send(request.target, Heartbeat(number, self._around.news(request.target)))
 
     def answered(self, alive: Alive) -> str:
-        """Takes an answer to a probe, and passes it on if the probe was for another member. Returns
-        the member that is alive; empty if the answer belongs to no probe of this node."""
+        """Handle an acknowledgement, forwarding it if the probe was indirect.
+
+        Return the member shown to be alive, or "" if it matches no probe of this node.
+        """
         relayed = self._relayed.pop(alive.number, None)
         if relayed is not None and relayed.target == alive.subject:
             news = self._around.news(relayed.requester)
@@ -142,7 +143,7 @@ class Prober:
         if self._answered or number != self._number:
             return
         if self._around.is_linked(self._target):
-            self._heartbeat()  # once more: the first may have been lost
+            self._heartbeat()  # retry, in case the first was lost
         helpers = self._around.indirect_probers(self._target)
         chosen = self._rng.sample(helpers, min(len(helpers), self._config.indirect_probes))
         for helper in chosen:

@@ -1,4 +1,4 @@
-"""Which changes of members are still to be passed on (Das and others 2002, §4.1)."""
+"""The queue of membership updates to disseminate (SWIM paper §4.1)."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from ...protocols.wire.messages import MemberState
 
 
 class GossipQueue:
-    """Changes of members. Each is sent about `log2(members) + 2` times, and then forgotten.
+    """Membership updates, each of which is sent about `log2(members) + 2` times.
 
-    Each copy goes to a random member. When each member has sent L copies, all but a share of e^-L
-    of them have the change, however many there are. Comparing tables brings it to the rest.
+    Each copy goes to a random member. Once every member has sent L copies, only a fraction e^-L
+    lack the update, at any cluster size. Member table sync reaches the rest.
     """
 
     def __init__(self, state_of: Callable[[str], MemberState]) -> None:
@@ -22,20 +22,19 @@ class GossipQueue:
         return bool(self._sent)
 
     def add(self, id: str) -> None:
-        """The member's state has just changed."""
+        """Queue an update for a member whose state has changed."""
         self._sent.pop(id, None)
         self._sent[id] = 0
 
     def take(self, receiver: str, most: int, members: int) -> list[MemberState]:
-        """The changes to tell a receiver now: those that were told least often, and of these the
-        newest."""
+        """Return up to `most` updates for `receiver`, preferring the least sent, then newest."""
         if not self._sent:
             return []
         ids = [id for id in reversed(self._sent) if id != receiver]
         if len(ids) > most:
             ids = sorted(ids, key=self._sent.__getitem__)[:most]
         enough = members.bit_length() + 2
-        for id in [*ids, receiver]:  # the receiver knows its own: counted, lest it waits for ever
+        for id in [*ids, receiver]:  # count the receiver's own update too, or it might never expire
             if id in self._sent:
                 self._sent[id] += 1
                 if self._sent[id] >= enough:

@@ -1,9 +1,8 @@
-"""Comparing tables of members with others: what heals partitions, and finds what gossip missed.
+"""Member table sync, which heals partitions and repairs what gossip missed.
 
-Both ends of a link send a `Join` with the digest of their table. A node that gets another digest
-than its own sends its whole table, in pages; if the tables still differ then, the other side
-answers with its own. However many links come up at once, a node sends its table once per
-`gossip_ms`, except to newcomers.
+Both ends of a link send a `Join` with their table digest. On a mismatch, a node sends its whole
+table in pages, and if the tables still differ the peer responds with its own. A node sends at most
+one table per `gossip_ms`, except to new nodes.
 """
 
 from __future__ import annotations
@@ -18,12 +17,13 @@ from .cluster_id import ClusterIdentity
 from .member_table import MemberTable
 
 MOST_WAITING = 4
-"""How many peers may wait for the table. When many links come up at once it is enough to send it to
-a few: they spread what is new."""
+"""The maximum number of peers waiting for the table. When many links come up at once, a few are
+enough, because they gossip the updates.
+"""
 
 
 class MemberTableSync:
-    """Who is to be sent this node's table, and when."""
+    """Schedules transfers of this node's member table to peers."""
 
     def __init__(
         self,
@@ -40,32 +40,31 @@ class MemberTableSync:
         self._table = table
         self._send = send
         self._cluster_identity = cluster_identity
-        self._waiting: dict[str, tuple[int, bool]] = {}  # peer: its digest, whether to answer
+        self._waiting: dict[str, tuple[int, bool]] = {}  # peer: (digest, is a response)
         self._from = clock.monotonic()
 
     def greet(self, peer: str, me: MemberState) -> None:
-        """Says who this node is, and what its table is like."""
+        """Send a `Join` with this node's state and table digest."""
         cluster, named = self._cluster_identity.greeting()
         self._send(peer, Join(me, self._table.digest, self._table.known, cluster, named))
 
     def on_greeting(self, peer: str, join: Join) -> bool:
-        """A peer has greeted, and its own entry has been merged. Returns whether the tables are
-        equal."""
+        """Handle a `Join` whose member state is already merged. Return whether the tables match."""
         if join.digest == self._table.digest:
             return True
         if 2 * join.known <= self._table.known:
-            self._send_table(peer, answer=False)  # a newcomer: it can do nothing before
+            self._send_table(peer, answer=False)  # a new node cannot proceed without it
         else:
             self._queue(peer, join.digest, answer=False)
         return False
 
     def compared(self, peer: str, message: Members) -> None:
-        """The last page of a peer's table has been merged."""
+        """Respond with this node's table if it still differs after merging the peer's."""
         if message.digest != self._table.digest and not message.answer:
             self._queue(peer, message.digest, answer=True)
 
     def lost(self, peer: str) -> None:
-        """There is no link with a peer any more."""
+        """Cancel the pending transfer to a disconnected peer."""
         self._waiting.pop(peer, None)
 
     def _queue(self, peer: str, digest: int, answer: bool) -> None:

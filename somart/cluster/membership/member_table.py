@@ -1,5 +1,4 @@
-"""The states of the members of a cluster, which can be merged in any order, and the table of
-them."""
+"""Member states, which can be merged in any order, and the table that holds them."""
 
 from __future__ import annotations
 
@@ -16,8 +15,9 @@ from ...protocols.wire.messages import MemberState
 ALIVE, SUSPECT, DEAD, LEFT, REMOVED = STATUSES = ("alive", "suspect", "dead", "left", "removed")
 JOINING, READY = RINGS = ("joining", "ready")
 MOST_INCARNATIONS = 2**62
-"""A bound on incarnations, so that they fit into 64 bits on the wire: each member that refutes a
-suspicion adds one."""
+"""The bound on incarnation numbers, which must fit in 64 bits on the wire. Each refuted suspicion
+adds one.
+"""
 _RANK = {status: rank for rank, status in enumerate(STATUSES)}
 _LIVE = (ALIVE, SUSPECT)
 
@@ -26,18 +26,17 @@ _LIVE = (ALIVE, SUSPECT)
 
 
 def is_valid_state(state: MemberState) -> bool:
-    """Whether a state that has arrived uses known words, has an id, and leaves room for later
-    incarnations."""
+    """Return whether a received state has an id, known values and incarnations in range."""
     highest = max(state.incarnation, state.joined, state.expelled)
     known = state.status in _RANK and state.ring in RINGS
     return known and state.id != "" and highest < MOST_INCARNATIONS
 
 
 def merge(mine: MemberState, other: MemberState) -> MemberState:
-    """The least state that covers both: commutative, associative, idempotent.
+    """Return the least upper bound of two states (commutative, associative, idempotent).
 
-    Only the later life of a member (incarnation, then boot) counts; within one life the worse
-    status wins (Das and others 2002, §4.2), and ready over joining. `expelled` only grows.
+    The later incarnation wins, then the greater boot id. On a tie, the worse status wins (SWIM
+    paper §4.2), and ready beats joining. `expelled` only grows.
     """
     expelled = max(mine.expelled, other.expelled)
     one, two = _epoch_key(mine), _epoch_key(other)
@@ -58,18 +57,17 @@ def _epoch_key(state: MemberState) -> tuple[int, str, str, str]:
 
 
 def absence_key(state: MemberState) -> tuple[str, int, str]:
-    """Identifies one absence of a member: if it comes back in between, the next absence differs
-    from this."""
+    """Return a key that identifies one absence of a member and changes if it returns."""
     return state.status, state.incarnation, state.boot
 
 
 def is_live(state: MemberState) -> bool:
-    """Whether a member is alive, or only suspected not to be."""
+    """Return whether a member is alive or suspect."""
     return state.status in _LIVE
 
 
 def in_ring(state: MemberState) -> bool:
-    """Whether the member holds segments: it came in after it was last taken out."""
+    """Return whether a member owns segments, that is, it joined after its last removal."""
     return state.status != REMOVED and state.joined > state.expelled
 
 
@@ -78,8 +76,10 @@ def _ring_status(state: MemberState) -> tuple[bool, bool]:
 
 
 def state_digest(state: MemberState) -> int:
-    """A digest (64 bits) of a state. It is 0 for a removed member, so that a node which has
-    forgotten that one has the same digest of its table."""
+    """Return a 64-bit digest of a state.
+
+    It is 0 for a removed member, so that evicting that member leaves the table digest unchanged.
+    """
     if state.status == REMOVED:
         return 0
     text = "\0".join(str(getattr(state, field)) for field in state.__struct_fields__)
@@ -87,14 +87,19 @@ def state_digest(state: MemberState) -> int:
 
 
 def first_record(id: str, address: str, http: str, founder: bool) -> MemberState:
-    """The record of a node that has never run. A founder has all data of its cluster; any other
-    node is `joining` until it has fetched its part."""
+    """Return the record of a node that has never run.
+
+    A founder is ready, since it has all the data. Other nodes are `joining` until they have fetched
+    their segments.
+    """
     return MemberState(id, address, http, 0, ALIVE, READY if founder else JOINING)
 
 
 def with_new_epoch(record: MemberState, boot: str) -> MemberState:
-    """The state of a node at its start: a new life. If it is not in the ring, or was taken out, it
-    joins anew."""
+    """Return a node's state at startup, with the next incarnation and a new boot id.
+
+    A node that is not in the ring joins again.
+    """
     incarnation = record.incarnation + 1
     me = replace(record, incarnation=incarnation, boot=boot, status=ALIVE)
     if me.joined > me.expelled:
@@ -107,77 +112,78 @@ def with_new_epoch(record: MemberState, boot: str) -> MemberState:
 
 
 class OwnRecordChanged(NamedTuple):
-    """This node's own record has changed. It must be durable before the outputs that were taken
-    with it are sent, and the next life's `Membership` starts from it."""
+    """This node's own record has changed.
+
+    It must be durable before the accompanying outputs are sent. `Membership` resumes from it after
+    a restart.
+    """
 
     me: MemberState
 
 
 class ClusterNamed(NamedTuple):
-    """This node belongs to the cluster of that name from now on. It must be stored like an
-    `OwnRecordChanged`."""
+    """This node's cluster has a new name, which must be stored like `OwnRecordChanged`."""
 
     cluster: str
 
 
 class MemberJoined(NamedTuple):
-    """A member was heard of for the first time."""
+    """A member was seen for the first time."""
 
     member: MemberState
 
 
 class MemberSuspected(NamedTuple):
-    """A member did not answer, and has some time to refute the suspicion."""
+    """A member failed a probe and has a limited time to refute the suspicion."""
 
     id: str
 
 
 class SuspicionRefuted(NamedTuple):
-    """A suspected member has shown that it is alive."""
+    """A suspected member has proved to be alive."""
 
     id: str
 
 
 class MemberDied(NamedTuple):
-    """A member gave no sign of life for `dead_ms`. It keeps its segments."""
+    """A member was unresponsive for `dead_ms`. It keeps its segments."""
 
     id: str
 
 
 class MemberLeft(NamedTuple):
-    """A member has said goodbye. It keeps its segments."""
+    """A member shut down gracefully. It keeps its segments."""
 
     id: str
 
 
 class MemberReturned(NamedTuple):
-    """A member is back that was dead, had left or has been restarted, perhaps at another
-    address."""
+    """A member is back after dying, leaving or restarting, possibly at a new address."""
 
     member: MemberState
 
 
 class MemberRemoved(NamedTuple):
-    """A member was taken out of the ring until it joins anew."""
+    """A member was removed from the ring until it joins again."""
 
     id: str
 
 
 class MemberReady(NamedTuple):
-    """A joining member has its data, and serves reads from now on."""
+    """A joining member has fetched its data and now serves reads."""
 
     id: str
 
 
 class RingChanged(NamedTuple):
-    """The set of members that hold segments has changed."""
+    """The set of members that own segments has changed."""
 
     before: tuple[str, ...]
     ids: tuple[str, ...]
 
 
 class Superseded(NamedTuple):
-    """Another, later process has this node's id: this one has to stop."""
+    """A newer process has taken over this node's id, so this one must stop."""
 
     other: MemberState
 
@@ -199,13 +205,15 @@ Change = (
 
 
 def _ring_epoch(state: MemberState) -> tuple[str, int]:
-    """Differs when a member is another process or has joined anew, and so has to fetch its data."""
+    """Return a key that changes when a member restarts or rejoins and has to catch up."""
     return state.boot, state.joined
 
 
 def changes_between(old: MemberState | None, new: MemberState) -> Iterator[Change]:
-    """The changes between two states of another member. A member that is first heard of when it is
-    already gone makes none."""
+    """Yield the changes between two states of another member.
+
+    There are none for a member that is already down when first seen.
+    """
     if old is None:
         if is_live(new):
             yield MemberJoined(new)
@@ -235,33 +243,32 @@ def _status_change(old: MemberState, new: MemberState) -> Change:
 
 
 class MemberInfo:
-    """A member's state, and what only this node knows of it. Times are ms of its own monotonic
-    clock."""
+    """A member's state and this node's local observations, timed in monotonic ms."""
 
     __slots__ = ("_told", "came", "dial_from", "heard", "lost", "since", "state")
 
     def __init__(self, state: MemberState, now: int) -> None:
         self.state = state
         self.heard = now
-        """The last sign of life, directly or through another member."""
+        """When the member was last heard from, directly or indirectly."""
         self.came = 0
-        """When it joined as a newcomer, without data; 0: it was a member before this process
-        began."""
+        """When it joined without data, or 0 if it was a member before this process started."""
         self.lost = 0
-        """When the last link with it ended; 0: there was none."""
+        """When its last link closed, or 0 if none has."""
         self.since = now
-        """When its present status began."""
+        """When it entered its current status."""
         self.dial_from = now
-        """When this node begins to dial it, if there is no link by then."""
+        """When to start dialling it if it is not connected by then."""
         self._told: tuple[MemberState, int] | None = None
 
     def death_deadline(self, config: ClusterConfig, linked: bool, resumed: int) -> int:
-        """When a suspected member counts as dead: `dead_ms` after its last sign of life, but not
-        before it has been suspected for a while, nor before this node has been back for so long
-        itself (`resumed`).
+        """Return when a suspected member is declared dead.
 
-        The time of that last sign is known if a link ended lately. Otherwise it counts from the
-        probe that was not answered: in a large cluster a node seldom hears of each member.
+        That is `dead_ms` after it was last seen or this node `resumed` from a stall, and at least
+        `suspicion_ms` after the suspicion began.
+
+        If a link closed recently, the member was last seen then. Otherwise the failed probe counts,
+        because in a large cluster a node rarely hears from any given member.
         """
         asked = self.since - config.heartbeat_ms
         lately = asked - 2 * config.heartbeat_ms
@@ -270,9 +277,11 @@ class MemberInfo:
         return max(seen + config.dead_ms, self.since + config.suspicion_ms)
 
     def should_notify(self, now: int, interval: int) -> bool:
-        """Whether to tell the member now what the others think of it. If it does not refute that,
-        it is told again only after `interval` ms: two nodes that doubt each other would otherwise
-        never cease to answer."""
+        """Return whether to send the member its own state now, so that it can refute it.
+
+        The same state is resent only after `interval` ms. Otherwise two nodes that suspect each
+        other would respond to each other endlessly.
+        """
         state, at = self._told or (None, 0)
         if state == self.state and now - at < interval:
             return False
@@ -281,8 +290,7 @@ class MemberInfo:
 
 
 class MemberTable(Mapping[str, MemberInfo]):
-    """All members by id, this node included. Two nodes whose tables are equal have the same
-    `digest`."""
+    """All members by id, including this node. Equal tables have the same `digest`."""
 
     def __init__(self, most: int) -> None:
         self._members: dict[str, MemberInfo] = {}
@@ -304,13 +312,12 @@ class MemberTable(Mapping[str, MemberInfo]):
         return len(self._members)
 
     def heard(self, id: str, now: int) -> None:
-        """A message has come from a peer, which may be no member."""
+        """Record that a message arrived from a peer. Non-members are ignored."""
         if (member := self._members.get(id)) is not None:
             member.heard = now
 
     def put(self, state: MemberState, now: int) -> MemberInfo | None:
-        """Stores the state of a member. None when the table is full of members that must not be
-        forgotten."""
+        """Store a member's state. Return None if the table is full and nothing can be evicted."""
         member = self._members.get(state.id)
         if member is None:
             if len(self._members) >= self._most and not self._evict_oldest_removed():
@@ -330,48 +337,50 @@ class MemberTable(Mapping[str, MemberInfo]):
         return member
 
     def states(self) -> list[MemberState]:
-        """All states, by id."""
+        """Return all states, sorted by id."""
         if self._sorted is None:
             self._sorted = sorted(self._members)
         return [self._members[id].state for id in self._sorted]
 
     def ring_ids(self) -> tuple[str, ...]:
-        """The members that hold segments, sorted."""
+        """Return the sorted ids of the members that own segments."""
         if self._ring_ids is None:
             self._ring_ids = tuple(state.id for state in self.states() if in_ring(state))
         return self._ring_ids
 
     def state(self, id: str) -> MemberState | None:
-        """What is known of a member."""
+        """Return a member's state, or None if it is unknown."""
         member = self.get(id)
         return None if member is None else member.state
 
     def hears(self, id: str) -> bool:
-        """Whether a member counts as alive. This node itself always does."""
+        """Return whether a member is alive and not suspected. This node always is."""
         member = self.get(id)
         return member is not None and member.state.status == ALIVE
 
     def live(self) -> tuple[str, ...]:
-        """The members of the ring that are not known to be gone, sorted."""
+        """Return the sorted ids of the ring members that are alive or suspect."""
         if self._live is None:
             ids = self.ring_ids()
             self._live = tuple(id for id in ids if is_live(self._members[id].state))
         return self._live
 
     def count_reachable(self) -> tuple[int, int]:
-        """How many members of the ring have not left, and how many of them are alive."""
+        """Return how many ring members have not left, and how many of those are alive."""
         states = [self[id].state for id in self.ring_ids()]
         staying = [state for state in states if state.status != LEFT]
         return len(staying), sum(state.status == ALIVE for state in staying)
 
     def ring(self, virtual_nodes: int) -> HashRing:
-        """The ring of all members that hold segments."""
+        """Return the hash ring of the members that own segments."""
         return HashRing.of(self.ring_ids(), virtual_nodes)
 
     def has_live_majority(self) -> bool:
-        """Whether the members that are alive in this node's view are more than half of the ring, or
-        the half with the lowest id; members that have left do not count. The others may be cut off,
-        and not dead."""
+        """Return whether this node sees a majority of the ring as live.
+
+        Exactly half suffices if it includes the lowest id. Members that have left are not counted.
+        Without a majority, the others may be partitioned away rather than dead.
+        """
         states = [self._members[id].state for id in self.ring_ids()]
         staying = [state for state in states if state.status != LEFT]
         alive = sum(is_live(state) for state in staying)
@@ -380,7 +389,7 @@ class MemberTable(Mapping[str, MemberInfo]):
         return 2 * alive > len(staying)
 
     def _evict_oldest_removed(self) -> bool:
-        """Drops the member that was removed longest ago."""
+        """Evict the member that was removed longest ago. Return False if there is none."""
         removed = [m for m in self._members.values() if m.state.status == REMOVED]
         if not removed:
             return False

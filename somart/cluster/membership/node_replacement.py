@@ -1,9 +1,9 @@
-"""A newcomer at the address of a member that is gone takes its place in the ring (decision 016).
+"""Replaces a lost member with a new node that appears at its address (decision 016).
 
-A node that has lost its disk and its id comes back as another member. The old member would keep its
-segments and its vote for as long as any member that may return. But another process answers at its
-address now, so it cannot return there. If it does come back with its disk, at another address, it
-joins anew, and nothing that it wrote is lost (decision 012, 29).
+A node that loses its disk and id returns as a different member. The old member would keep its
+segments and vote as long as any absent member does, although it cannot return to an address that is
+now taken. If it does return elsewhere with its disk, it joins again and none of its writes are lost
+(decision 012).
 """
 
 from __future__ import annotations
@@ -16,13 +16,12 @@ from .member_table import DEAD, LEFT, READY, MemberInfo, MemberTable, is_live
 def predecessors(
     members: MemberTable, residents: Iterable[str], before: int
 ) -> Iterator[tuple[str, str]]:
-    """The members that are to give up their place, each with its successor. `residents` are the
-    members with the same address (host and port).
+    """Yield (replaced, replacement) ids among `residents`, which share one host and port.
 
-    A member is gone if it is dead, or has left `before` that time (one that restarts is back
-    sooner), and has not been heard from since the successor came: two members behind one address
-    would both be heard. The successor must have joined without data, and have them by now; a member
-    that has moved here with its disk takes nobody's place.
+    A member is replaced if it is dead or left by the time `before` (a restart is quicker), and has
+    not been heard from since the replacement joined. Two members behind one address would both be
+    heard from. The replacement must have joined without data and be ready: a member that moved here
+    with its disk replaces nobody.
     """
     here = [member for id in residents if (member := members.get(id)) is not None]
     heirs = [m for m in here if m.came and is_live(m.state) and m.state.ring == READY]
@@ -36,8 +35,7 @@ def predecessors(
 
 
 def _is_gone(member: MemberInfo, members: MemberTable, before: int) -> bool:
-    """Whether a member no longer answers. A node that is cut off from most of the ring cannot
-    tell."""
+    """Return whether a member is gone. Deaths seen from a minority partition do not count."""
     if member.state.status == DEAD:
         return members.has_live_majority()
     return member.state.status == LEFT and member.since <= before

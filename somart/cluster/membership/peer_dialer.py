@@ -1,7 +1,7 @@
-"""Which addresses a node tries to have a link with: seeds, and all members that it has none with.
+"""Tracks the addresses to dial: the seeds and all members that are not connected.
 
-Dead members are dialled, too: that is how partitions heal. Dialling an address ends when there is a
-link, when the member has left or was removed, or when another one lives at its address.
+Dead members are dialled too, which is how partitions heal. Dialling stops when the member connects,
+leaves or is removed, or when another member is connected at its address.
 """
 
 from __future__ import annotations
@@ -14,23 +14,22 @@ from ...protocols.wire.io_actions import Dial, Output, Undial
 
 
 class DialContext(Protocol):
-    """What dialling needs to know of members."""
+    """The membership queries that the dialer needs."""
 
     def is_linked(self, id: str) -> bool:
-        """Whether there is a link with a member."""
+        """Return whether a member is connected."""
 
     def should_dial(self, id: str) -> bool:
-        """Whether it is time that a member without a link is dialled."""
+        """Return whether a disconnected member is due to be dialled."""
 
 
 def dial_delay_ms(config: ClusterConfig, me: str, other: str) -> int:
-    """How many ms this node waits for a new member to dial it, as new members dial everybody."""
+    """Return how long to wait before dialling a new member, which normally dials first."""
     return config.probe_timeout_ms * (2 if me < other else 4)
 
 
 class DialTargets:
-    """The addresses wanted, the members at each; `outputs` gets a `Dial` or `Undial` when one comes
-    or goes."""
+    """The addresses to dial and their members. Changes append `Dial` or `Undial` to `outputs`."""
 
     def __init__(
         self, own: str, seeds: Iterable[str], outputs: list[Output], around: DialContext
@@ -46,7 +45,7 @@ class DialTargets:
             self.review(seed)
 
     def review(self, address: str) -> None:
-        """Something about the address has changed: begins or ends dialling it."""
+        """Start or stop dialling `address` after a change that affects it."""
         wanted = self._is_wanted(address)
         if wanted and address not in self._wanted:
             self._wanted[address] = None
@@ -56,40 +55,43 @@ class DialTargets:
             self._outputs.append(Undial(address))
 
     def moved(self, id: str, old: str, new: str) -> None:
-        """A member has moved from the address `old` to `new`; `old` is empty for a new member."""
+        """Record a member's change of address. `old` is empty for a new member."""
         if old:
             self._members[old].remove(id)
             self.review(old)
         self._members.setdefault(new, []).append(id)
 
     def reached(self, peer: str, address: str) -> None:
-        """There is a link with a peer now, and dialling `address` led to it. A seed may be another
-        name for a member's address: it is not dialled while that member has a link."""
+        """Record that dialling `address` led to `peer`.
+
+        A seed may be an alias of a member's address, and is not dialled while that member is
+        connected.
+        """
         if self._seeds.get(address) == "":
             self._seeds[address] = peer
             self._reached.setdefault(peer, []).append(address)
             self.review(address)
 
     def lost(self, peer: str) -> None:
-        """The link with a peer has gone."""
+        """Resume dialling the seeds that led to a now disconnected peer."""
         for address in self._reached.pop(peer, []):
             self._seeds[address] = ""
             self.review(address)
 
     def is_seed(self, address: str) -> bool:
-        """Whether this node was told to join whoever is there."""
+        """Return whether `address` is a seed."""
         return address in self._seeds
 
     def members_at(self, address: str) -> Sequence[str]:
-        """The members whose last known address this is, the latest one last."""
+        """Return the members last known at `address`, most recent last."""
         return self._members.get(address, ())
 
     def shared(self) -> list[Sequence[str]]:
-        """The members at each address where more than one has lived."""
+        """Return the members of each address that has more than one."""
         return [ids for ids in self._members.values() if len(ids) > 1]
 
     def stop(self) -> None:
-        """Ends all dialling."""
+        """Stop all dialling."""
         for address in list(self._wanted):
             del self._wanted[address]
             self._outputs.append(Undial(address))

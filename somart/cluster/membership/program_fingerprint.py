@@ -1,7 +1,6 @@
-"""What all nodes of a cluster must agree on: replicated slots, lifecycles and `scale`.
+"""The schema that all nodes must agree on: replicated slots, state machines and `scale`.
 
-Handlers may differ, and one program may add to the other, so that a cluster can be upgraded node
-by node.
+Handlers may differ and one program may extend the other, which allows rolling upgrades.
 """
 
 from __future__ import annotations
@@ -24,17 +23,18 @@ _DIGEST_CHARS = 16
 _SHOWN = 3
 _NAME_CHARS = 200
 CONSENSUS = "consensus"
-"""Stands among the digests if any cell is strong: a cluster without a log does not get one
-later."""
+"""A digest name that is present if any cell is strong. A Raft log cannot be added to an existing
+cluster.
+"""
 ENCRYPTED = "encrypted "
-"""Marks encrypted slots by the beginning of their names: a node whose program lacks such a slot
-would store its values as plain text."""
+"""The name prefix of encrypted slots. A node whose program lacks such a slot would store its values
+as plaintext.
+"""
 _NODE_LOCAL = frozenset({"ephemeral", "local"})
 
 
 def digests_of(spec: ProgramSpec) -> dict[str, str]:
-    """By name a digest for each slot, lifecycle, arrow and `scale` section of the cells that spread
-    over nodes."""
+    """Return named digests of each replicated slot, state machine, transition and `scale`."""
     found: dict[str, str] = {}
     for cell in spec.all_cells:
         if cell.soma_scale is not None:
@@ -69,7 +69,7 @@ def _digests_of_cell(cell: type[Cell]) -> dict[str, str]:
 
 
 def _shorten_name(name: str) -> str:
-    """Cuts a long name, since names in a hello are bounded, and adds a digest of the whole."""
+    """Truncate a name to the handshake's limit, appending a digest of the full name."""
     return name if len(name) <= _NAME_CHARS else f"{name[:_NAME_CHARS]}~{_digest(name)}"
 
 
@@ -79,10 +79,10 @@ def _digest(what: Any) -> str:
 
 
 def difference(mine: Mapping[str, str], theirs: Mapping[str, str]) -> str | None:
-    """What two programs do not agree on, as a phrase for the log; None when they fit together.
+    """Describe how two programs conflict, or return None if they are compatible.
 
-    One program may have slots, lifecycles, arrows and cells that the other lacks, so that a
-    compatible change can be rolled out node by node. What both have must be the same.
+    One may have slots, state machines, transitions and cells that the other lacks, which allows a
+    rolling upgrade. Whatever both have must be identical.
     """
     names = sorted({*mine, *theirs})
     found = [name for name in names if mine.get(name) != theirs.get(name)]
@@ -93,8 +93,7 @@ def difference(mine: Mapping[str, str], theirs: Mapping[str, str]) -> str | None
 
 
 def _extends(newer: Mapping[str, str], older: Mapping[str, str]) -> bool:
-    """Whether `newer` has all that `older` has, and adds only things that may be added while nodes
-    run without them."""
+    """Return whether `newer` only adds to `older`, in ways that a rolling upgrade allows."""
     return (
         bool(older)
         and all(newer.get(name) == digest for name, digest in older.items())
@@ -111,16 +110,16 @@ def _describe_mismatch(name: str, mine: Mapping[str, str], theirs: Mapping[str, 
 
 
 def is_cluster_mismatch(refusal: str) -> bool:
-    """Whether a node was refused because it belongs to another cluster."""
+    """Return whether a node was rejected for belonging to another cluster."""
     return _BELONGS in refusal
 
 
 def peer_rejection_reason(me: Hello, peer: Hello) -> str | None:
-    """Why a node may not have a link with this one, as a sentence for the log; None if it may."""
+    """Return why `peer` may not connect to this node, or None if it may."""
     if peer.id == me.id and peer.instance == me.instance:
         return ITSELF
     if me.cluster and peer.cluster and me.cluster != peer.cluster:
-        # Their ids may well be the same. Both sides log this, so it speaks of neither as "it".
+        # The ids may be equal. Both sides log this message, so it names both explicitly.
         return f"'{peer.id}' {_BELONGS} {peer.cluster}, '{me.id}' to {me.cluster}"
     if peer.id == me.id:
         return f"another process has the id '{me.id}' of this node"

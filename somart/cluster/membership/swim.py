@@ -1,13 +1,13 @@
-"""Who belongs to the cluster, who is alive, and whom to dial: SWIM, without I/O.
+"""The SWIM membership protocol, without I/O.
 
-"SWIM" (Das, Gupta and Motivala, 2002) finds failures and spreads news at a cost per node that does
-not grow with the cluster; details follow "Lifeguard" (Dadgar, Phillips and Currey, 2018): a node
-that was not running itself accuses nobody, and a suspect is told directly. A dead member keeps its
-place in the ring (decision 012), and may refute its death.
+SWIM (Das, Gupta and Motivala, 2002) detects failures and disseminates updates at a constant cost
+per node. Two refinements follow Lifeguard (Dadgar, Phillips and Currey, 2018): a node that was
+itself stalled suspects nobody, and a suspect is notified directly. A dead member keeps its position
+in the ring (decision 012) and may refute its death.
 
-Every node keeps the whole table, and both ends of a new link compare theirs (`member_sync.py`), so
-that partitions heal whoever meets first. Changes are returned as values (`values/field_access.py`),
-in order.
+Every node has the whole member table. Both ends of a new link compare tables (`member_sync.py`), so
+a partition heals whichever nodes reconnect first. Changes are returned in order as values
+(`member_table.py`).
 """
 
 from __future__ import annotations
@@ -68,12 +68,11 @@ from .peer_dialer import DialTargets, dial_delay_ms
 
 
 class Membership:
-    """This node's part in the membership of its cluster. Times are ms of `clock.monotonic()`.
+    """One node's instance of the membership protocol. Times are `clock.monotonic()` ms.
 
-    `record` is the last stored `OwnRecordChanged` (or `members.first_record`) with the present
-    address; `known` and `cluster` are the stored members and their cluster's name. After each call
-    the caller carries out what `take` returns; there is nothing unless `bell` has rung since the
-    last.
+    `record` is the last stored `OwnRecordChanged` (or `first_record`) with the current address.
+    `known` and `cluster` are the stored members and cluster name. After each call, the caller
+    executes what `take` returns, which is empty unless `bell` has been set since.
     """
 
     def __init__(
@@ -92,14 +91,14 @@ class Membership:
         self.leaving = False
         self.superseded = False
         self.established = False
-        """Whether another member has been seen to know this life of this node."""
+        """Whether another member is known to have seen this run of the node."""
         self.agenda = TimerQueue()
         self.bell = WakeupFlag()
         self._clock = clock
         self._rng = rng
         self._outputs: list[Output] = []
         self._changes: list[Change] = []
-        self._links: dict[str, str] = {}  # peer: which of its lives greeted over it
+        self._links: dict[str, str] = {}  # peer: the boot id in its greeting
         self._full = self._complete = False
         self._gossip_from = self._awake_at = self._resumed = self._now()
         self._gossiping = False
@@ -137,38 +136,40 @@ class Membership:
             self._now() + self._jittered(config.compare_ms), self._sync_with_random_peer
         )
 
-    # --- what is known ---------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     @property
     def ring(self) -> HashRing:
-        """The ring of all members that hold segments: the dead and those that left, too."""
+        """The hash ring, which includes members that are dead or have left."""
         return self.members.ring(self.config.virtual_nodes)
 
     def live(self) -> tuple[str, ...]:
-        """The members of the ring that are alive or suspect, this node included, sorted."""
+        """Return the sorted ring members that are alive or suspect, including this node."""
         return self.members.live()
 
     def lowest_live(self) -> str:
-        """The member that runs the schedules, as this node sees it (paper 4.5)."""
+        """Return the live member with the lowest id, which runs the schedules."""
         live = self.live()
         return live[0] if live else self.id
 
     @property
     def outside(self) -> bool:
-        """Whether nobody has let in this node, which was told to join."""
+        """Whether this node is joining and has not been admitted yet."""
         return self.me.ring == JOINING and len(self.members) == 1
 
     def is_linked(self, id: str) -> bool:
-        """Whether there is a link with a member."""
+        """Return whether a member is connected."""
         return id in self._links
 
     def count_reachable(self) -> tuple[int, int]:
-        """`MemberTable.count_reachable`, for `phase.phase`."""
+        """Return how many ring members have not left, and how many of those are alive."""
         return self.members.count_reachable()
 
     def take(self) -> tuple[list[Output], list[Change]]:
-        """The outputs and changes since the last call. An `OwnRecordChanged` among the changes must
-        be stored before any output is carried out."""
+        """Return the outputs and changes since the last call.
+
+        Any `OwnRecordChanged` must be stored before the outputs are executed.
+        """
         if self._complete:
             self.ready()
         ids = self.members.ring_ids()
@@ -182,7 +183,7 @@ class Membership:
             if self.cluster_identity.greeting_changed():
                 for peer in self._links:
                     self._comparing.greet(peer, self.me)
-        if not (self._outputs or self._changes):  # after most inputs
+        if not (self._outputs or self._changes):  # the common case
             return [], []
         outputs, changes = self._outputs.copy(), self._changes.copy()
         self._outputs.clear()
@@ -192,11 +193,11 @@ class Membership:
     # --- inputs ----------------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Does what is due. To be called at `agenda.first`, or earlier."""
+        """Run the timers that are due. Call this no later than `agenda.first`."""
         self.agenda.run(self._wake())
 
     def admit(self, peer: str, boot: str) -> str:
-        """Why a process may not have a link; empty if it may. Asked before `link_up`."""
+        """Return why a process is rejected, or "" to admit it. Called before `link_up`."""
         self._wake()
         if peer != self.id:
             return self._duplicate_ids.admit(peer, boot)
@@ -204,7 +205,7 @@ class Membership:
         return "it is this node itself" if same else self._duplicate_ids.refuse(peer, boot)
 
     def link_up(self, peer: str, dialled: str = "") -> None:
-        """There is a link with a peer; `dialled` is the address that led to it, if we dialled."""
+        """Handle a new link. `dialled` is the address if this node opened it."""
         now = self._wake()
         self._links[peer] = ""
         member = self.members.get(peer)
@@ -218,7 +219,7 @@ class Membership:
             self._comparing.greet(peer, self.me)
 
     def link_down(self, peer: str) -> None:
-        """The link with a peer is gone."""
+        """Handle the loss of the link to `peer`."""
         now = self._wake()
         if peer not in self._links:
             return
@@ -233,14 +234,14 @@ class Membership:
         member.dial_from = now + (0 if self.id < peer else self.config.probe_timeout_ms)
         self.agenda.add(member.dial_from, partial(self._review_dialling, peer))
         if self._rng.random() * len(self._links) < self.config.indirect_probes:
-            self._prober.probe_next(peer)  # a few of the many that noticed look after it
+            self._prober.probe_next(peer)  # only a few of the nodes that notice probe it
 
     def heard(self, peer: str) -> None:
-        """A message of any kind has come from a peer."""
+        """Record that a message of any type arrived from `peer`."""
         self.members.heard(peer, self._now())
 
     def receive(self, peer: str, message: Message) -> None:
-        """Takes a message from a peer; those that are not about the membership are ignored."""
+        """Handle a membership message from `peer`, ignoring other types."""
         self._wake()
         if self._is_silent():
             return
@@ -255,7 +256,7 @@ class Membership:
                 self.established |= self._comparing.on_greeting(peer, message)
             case Members():
                 self._merge_states(message.members, whole_table=True)
-                if message.digest:  # else more pages come
+                if message.digest:  # only the last page has one
                     self.established = True
                     self._comparing.compared(peer, message)
             case Gossip():
@@ -274,15 +275,19 @@ class Membership:
                 self._prober.relay(peer, message)
 
     def ready(self) -> None:
-        """This node has all data of its segments, and serves reads from now on. A node that nobody
-        has let in yet has no data: for that one it takes effect when it is in."""
+        """Mark this node as having all its segments, so that it serves reads.
+
+        For a node that has not been admitted yet, this takes effect on admission.
+        """
         self._complete = self.outside
         if self.me.ring != READY and not self._complete:
             self._update_own_state(replace(self.me, ring=READY))
 
     def rejoin(self) -> None:
-        """The data of this node are an older copy, and count no more than those of a node that was
-        out of the ring: it joins anew (decision 017)."""
+        """Join the ring again because the local data is a stale copy (decision 017).
+
+        The data is trusted no more than that of a node that was removed from the ring.
+        """
         me = self.me
         later = me.incarnation + 1
         self._update_own_state(
@@ -290,8 +295,10 @@ class Membership:
         )
 
     def leave(self, for_good: bool = False) -> None:
-        """This node stops. `for_good`: it takes its segments out of the ring, and has handed its
-        data over. Everybody with a link is told at once."""
+        """Announce to all connected peers that this node is stopping.
+
+        With `for_good` it also leaves the ring, and must already have handed off its data.
+        """
         if self._is_silent():
             return
         self.leaving = True
@@ -303,8 +310,10 @@ class Membership:
             self._outputs.append(Send(peer, Gossip([self.me])))
 
     def remove(self, id: str) -> str:
-        """Takes a member that is dead or has left out of the ring, by order of an operator. Returns
-        why that cannot be done; empty if it is."""
+        """Remove a dead or departed member from the ring at an operator's request.
+
+        Return "" on success, or the reason why it cannot be removed.
+        """
         member = self.members.get(id)
         if member is None:
             return f"there is no member '{id}'"
@@ -320,7 +329,7 @@ class Membership:
     # --- states ----------------------------------------------------------------------------------
 
     def _merge_states(self, states: Iterable[MemberState], whole_table: bool = False) -> None:
-        """Merges what others know. A newcomer does not pass on the table that it was given."""
+        """Merge states from a peer. A new node does not gossip the table it first receives."""
         news = self.established or not whole_table
         for state in states:
             if not is_valid_state(state) or self._is_silent():
@@ -338,8 +347,10 @@ class Membership:
                     self._put(merged, news)
 
     def _recently_heard_from(self, member: MemberInfo) -> bool:
-        """Whether this node has lately heard from a member that others call dead, perhaps because
-        they are cut off. Here that member is then only suspected."""
+        """Return whether a connected live member was heard from within `dead_ms`.
+
+        A report of its death may come from a partitioned node, so it only counts as a suspicion.
+        """
         heard = self._now() - member.heard < self.config.dead_ms
         return heard and member.state.id in self._links and is_live(member.state)
 
@@ -369,7 +380,7 @@ class Membership:
         self._report(old, state)
 
     def _schedule(self, member: MemberInfo, old: MemberState | None) -> None:
-        """Plans when a suspect counts as dead, and when a dead member leaves the ring."""
+        """Schedule the death of a suspect, or the removal of an absent member from the ring."""
         state = member.state
         if old is not None and absence_key(old) == absence_key(state):
             return
@@ -381,7 +392,7 @@ class Membership:
             )
 
     def _update_dial_targets(self, member: MemberInfo, old: MemberState | None) -> None:
-        """Begins or ends dialling, as the member's address and state ask for it."""
+        """Start or stop dialling according to the member's address and state."""
         state = member.state
         if old is None or old.address != state.address:
             self._dialling.moved(state.id, "" if old is None else old.address, state.address)
@@ -407,8 +418,10 @@ class Membership:
                     pass
 
     def _disconnect(self, id: str) -> None:
-        """A member counts as dead: closes its link, which may be full of messages that it never
-        read. If it does speak to this node, it is told instead."""
+        """Close a dead member's link, which may be full of unread messages.
+
+        If the member was heard from recently, notify it instead so that it can refute its death.
+        """
         if id not in self._links:
             return
         if self._now() - self.members[id].heard >= self.config.suspicion_ms:
@@ -426,7 +439,7 @@ class Membership:
         self._changes.append(OwnRecordChanged(me))
 
     def _merge_own_state(self, state: MemberState) -> None:
-        """Others have told what they know of this node. A new incarnation refutes errors."""
+        """Merge a peer's view of this node, refuting errors with a new incarnation."""
         if state.boot == self.me.boot:
             self.established = True
         elif self.established and self._duplicate_ids.is_own_id_duplicated(self.me, state):
@@ -446,7 +459,7 @@ class Membership:
         )
 
     def _mark_superseded(self, other: MemberState) -> None:
-        """A later process has taken this node's id while the others could not ask this one."""
+        """Stop, because a newer process took this node's id while it was unreachable."""
         self.superseded = True
         self._dialling.stop()
         self.agenda.close()
@@ -458,7 +471,7 @@ class Membership:
         for peer in self._links:
             self._outputs.append(DropLink(peer, f"superseded by the process at {where}"))
 
-    # --- failures --------------------------------------------------------------------------------
+    # --- failure detection ------------------------------------------------------------------------
 
     def _probe(self) -> None:
         self.agenda.add(self._now() + self.config.heartbeat_ms, self._probe)
@@ -472,7 +485,7 @@ class Membership:
                 self._expel(self.members[id].state)
 
     def on_probe_timeout(self, id: str) -> None:
-        """A member has not answered the prober."""
+        """Suspect a member that failed a probe, unless it was heard from in the last period."""
         member = self.members[id]
         if member.state.status != ALIVE or member.heard > self._now() - self.config.heartbeat_ms:
             return
@@ -493,13 +506,13 @@ class Membership:
             self._put(replace(member.state, status=DEAD), news=True)
 
     def _remove_from_ring(self, id: str) -> None:
-        """Takes out of the ring a member gone for long; a dead one only where most are alive."""
+        """Remove a member absent for `forget_ms`. Removing a dead one needs a live majority."""
         member = self.members.get(id)
         if member is None or member.state.status not in (DEAD, LEFT):
             return
         at = member.since + self.config.forget_ms
         if at > self._now():
-            return  # a later absence has an entry of its own
+            return  # a later absence has its own timer
         if member.state.status == DEAD and not self.members.has_live_majority():
             self.agenda.add(self._now() + self.config.dead_ms, partial(self._remove_from_ring, id))
         else:
@@ -509,22 +522,22 @@ class Membership:
         expelled = max(state.expelled, state.incarnation)
         self._put(replace(state, status=REMOVED, expelled=expelled), news=True)
 
-    # --- what the prober asks --------------------------------------------------------------------
+    # --- callbacks for the prober -----------------------------------------------------------------
 
     def candidates(self) -> list[str]:
-        """The members that are probed, sorted."""
+        """Return the members to probe, sorted."""
         return [id for id in sorted(self.members) if self.is_candidate(id)]
 
     def is_candidate(self, id: str) -> bool:
-        """Whether a member is probed: alive or suspect, and another."""
+        """Return whether `id` is another member that is alive or suspect."""
         return id != self.id and id in self.members and is_live(self.members[id].state)
 
     def indirect_probers(self, target: str) -> list[str]:
-        """Live members with a link, that could probe another."""
+        """Return the connected live members that could probe `target`."""
         return [id for id in self._links if id != target and self.is_candidate(id)]
 
     def news(self, receiver: str) -> list[MemberState]:
-        """Gossip for a message. A receiver that counts as gone is told that first."""
+        """Return the updates to piggyback. A receiver not marked alive gets its own state first."""
         most = self.config.gossip_entries
         news = self._gossip_queue.take(receiver, most, self.members.known)
         member = self.members.get(receiver)
@@ -533,10 +546,10 @@ class Membership:
         return news
 
     def send(self, to: str, message: Message) -> None:
-        """Sends a message of the prober."""
+        """Queue a message for a member."""
         self._outputs.append(Send(to, message))
 
-    # --- news ------------------------------------------------------------------------------------
+    # --- gossip -----------------------------------------------------------------------------------
 
     def _enqueue_gossip(self, id: str) -> None:
         self._gossip_queue.add(id)
@@ -545,7 +558,7 @@ class Membership:
             self.agenda.add(max(self._gossip_from, self._now()), self._gossip)
 
     def _gossip(self) -> None:
-        """One round: a few members at random get the news."""
+        """Send the pending updates to a few random members."""
         self._gossip_from = self._now() + self.config.gossip_ms
         live = [id for id in self._links if self.is_candidate(id)]
         for peer in self._rng.sample(live, min(len(live), self.config.gossip_fanout)):
@@ -557,7 +570,7 @@ class Membership:
             self.agenda.add(self._gossip_from, self._gossip)
 
     def _notify_if_gone(self, peer: str) -> None:
-        """Tells a peer that it counts as gone, so that it refutes that, and shows it this node."""
+        """Send a peer not marked alive its own state, so it can refute it, and this node's."""
         member = self.members.get(peer)
         if member is None or member.state.status == ALIVE or peer not in self._links:
             return
@@ -574,7 +587,7 @@ class Membership:
     # --- dialling --------------------------------------------------------------------------------
 
     def should_dial(self, id: str) -> bool:
-        """Whether it is time that a member without a link is dialled."""
+        """Return whether a disconnected member is due to be dialled."""
         member = self.members.get(id)
         if member is None or id == self.id or member.state.status in (LEFT, REMOVED):
             return False
@@ -596,8 +609,10 @@ class Membership:
         return self.leaving or self.superseded
 
     def _wake(self) -> int:
-        """An input begins: returns the time. If this node has not run for long (a stopped process,
-        a sleeping machine), it must not take the others for silent."""
+        """Begin handling an input, and return the current time.
+
+        Detects stalls (a suspended process or machine), so that they are not blamed on peers.
+        """
         self.bell.rung = True
         now = self._now()
         if now - self._awake_at > 2 * self.config.heartbeat_ms:
