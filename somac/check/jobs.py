@@ -60,9 +60,9 @@ def advise_later(context: CheckContext) -> Iterator[Diagnostic]:
     if stored and not _has_persistent_slot(context):
         yield advice(
             "A332",
-            "stored calls are gone at a restart: no slot of the program is [persistent]",
+            "jobs are lost at a restart: no slot of the program is [persistent]",
             stored[0].node,
-            "mark the memory that must last as `[persistent]`: stored calls last with it",
+            "mark the memory that must last as `[persistent]`: jobs are then stored with it",
         )
 
 

@@ -78,7 +78,7 @@ def _entry(folder: Path) -> str:
     path = folder / manifest.package.entry
     if not path.is_file():
         key = f"[package] entry of {folder / MANIFEST}"
-        print_error(f"no FILE, and '{path}' does not exist: name the program, or mend {key}")
+        print_error(f"no FILE, and '{path}' does not exist: name the program, or fix {key}")
         raise CliUsageError
     return str(path)
 

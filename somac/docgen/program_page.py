@@ -63,7 +63,7 @@ def _cell(program: Program, cell: n.Cell, machines: list[n.Machine]) -> Iterator
             yield from _handler(program, cell, handler)
     timers = [part for part in cell.sections if isinstance(part, n.Every | n.After)]
     if timers:
-        yield "### By the clock"
+        yield "### Timers"
     for timer in timers:
         head = timer.span.source.text[timer.span.start : timer.body.span.start]
         yield f"- `{' '.join(head.split())}` {_in_cell(timer)}"
@@ -83,7 +83,7 @@ def _source_text(node: n.Node) -> str:
 
 
 def _machine(machine: n.Machine, number: int) -> Iterator[str]:
-    yield f"### Life of {_escape_markdown(machine.name)}"
+    yield f"### State machine {_escape_markdown(machine.name)}"
     yield _comment(machine)
     yield f"drawing {number}"
     yield f"It begins with `{machine.initial}`."

@@ -274,7 +274,7 @@ async def on_rename(ls: SomaServer, params: lsp.RenameParams) -> lsp.WorkspaceEd
     found = await _occurrence_at(ls, params)
     if found is None:
         raise JsonRpcInvalidParams(
-            "mend the errors of the program first: until then its names are unsure"
+            "fix the program's errors first: its names cannot be resolved until then"
         )
     try:
         places = code_actions.rename(found[0].symbol_index, found[1].symbol, params.new_name)

@@ -62,7 +62,7 @@ def _calls(app: App) -> Iterator[MetricFamily]:
     yield MetricFamily(
         "soma_calls",
         COUNTER,
-        "Ended calls, timers and stored calls too: ok, refused by the program, or failed.",
+        "Finished calls, including timers and jobs: ok, rejected by the program, or failed.",
         [
             MetricSample(count, {**labels, "result": result}, "_total")
             for labels, tally in named
@@ -76,7 +76,7 @@ def _calls(app: App) -> Iterator[MetricFamily]:
     yield MetricFamily(
         "soma_call_duration_seconds",
         HISTOGRAM,
-        "From the call to its durable end.",
+        "Time from the call to its durable commit.",
         [
             sample
             for labels, tally in named
@@ -103,12 +103,14 @@ def _entities(app: App) -> Iterator[MetricFamily]:
     if states:
         counted = [MetricSample(state["count"], labels) for labels, state in states]
         yield MetricFamily(
-            "soma_entities", GAUGE, "Entities in each state of a lifecycle.", counted
+            "soma_entities", GAUGE, "Entities in each state of a state machine.", counted
         )
         late = [
             MetricSample(one.get("late", 0), labels) for labels, one in states if not one["final"]
         ]
-        yield MetricFamily("soma_late_entities", GAUGE, "Those that stay longer than usual.", late)
+        yield MetricFamily(
+            "soma_late_entities", GAUGE, "Entities in a state for longer than usual.", late
+        )
 
 
 def _job_metrics(app: App) -> Iterator[MetricFamily]:
@@ -116,7 +118,7 @@ def _job_metrics(app: App) -> Iterator[MetricFamily]:
         stopped = count_dead_letters(app)
         counts = {"waiting": count_jobs(app) - stopped, "stopped": stopped}
         samples = [MetricSample(count, {"state": state}) for state, count in counts.items()]
-        text = "Stored calls: on their way, or given up and waiting for a person."
+        text = "Jobs that are pending or in the dead-letter queue."
         yield MetricFamily("soma_stored_calls", GAUGE, text, samples)
 
 

@@ -46,7 +46,7 @@ def test_two_nodes_see_each_others_writes_and_themselves(cluster: MakeCluster) -
     assert re.search(r"cluster: node 'n1' \(2 nodes, leader: yes\)", one.log)
     state = one.request("GET", "/__soma/state").body
     assert [member["status"] for member in state["nodes"]] == ["alive", "alive"]
-    assert state["verdict"]["text"] == "Calls are answered. All 2 nodes are here."
+    assert state["verdict"]["text"] == "Calls are answered. All 2 nodes are up."
 
     shown = somac("cluster", "status", one.bus)
     assert shown.returncode == 0

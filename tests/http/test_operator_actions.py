@@ -109,7 +109,7 @@ def test_a_dead_letter_job_is_retried(at_the_desk: Callable[[Test], None]) -> No
         key = stopped(await desk.state())
         await desk.client.json("POST", "/unlock")
         done = await desk.act({"do": "retry", "key": key}, desk.shows("ann"))
-        assert done == (200, {"done": "The call is tried again."})
+        assert done == (200, {"done": "The job will be retried."})
         state = await desk.until(lambda state: not calls(state))
         assert state["stored"] == {"waiting": 0}
         assert "Till.pay tried again by ann" in state["changes"][0]["what"]
@@ -123,13 +123,13 @@ def test_a_dead_letter_job_is_cancelled(at_the_desk: Callable[[Test], None]) -> 
         action = {"do": "drop", "key": stopped(await desk.state())}
         assert await desk.act(action, desk.shows("ann")) == (
             200,
-            {"done": "The call was cancelled."},
+            {"done": "The job was cancelled."},
         )
         state = await desk.state()
         assert (calls(state), state["stored"]) == ([], {"waiting": 0})
         assert "Till.pay cancelled by ann" in state["changes"][0]["what"]
         again = await desk.act(action, desk.shows("ann"))
-        assert again == (200, {"done": "No such call waits for a person."})
+        assert again == (200, {"done": "No such job is in the dead-letter queue."})
 
     at_the_desk(test)
 

@@ -198,7 +198,7 @@ def test_a_leader_change_is_reported_readably() -> None:
         app.news.tell("node 'n2' (3 nodes, leader: no)")
         app.news.tell("node 'n2' (1 nodes, leader: yes)")
         told = {one["what"] for one in state_of(app, {}, None)["changes"]}
-    assert told == {"3 nodes are here; n2 does not lead", "1 node is here; n2 leads"}
+    assert told == {"3 nodes are up; n2 does not lead", "1 node is up; n2 leads"}
 
 
 def test_a_damaged_table_leaves_the_rest_of_the_state_to_be_seen(

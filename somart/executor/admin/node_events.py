@@ -74,7 +74,7 @@ class NodeEvents:
 
 def _describe_view(view: re.Match[str]) -> str:
     node, count, leads = view.groups()
-    here = "1 node is here" if count == "1" else f"{count} nodes are here"
+    here = "1 node is up" if count == "1" else f"{count} nodes are up"
     return f"{here}; {node} {'leads' if leads == 'yes' else 'does not lead'}"
 
 

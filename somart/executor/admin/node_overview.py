@@ -105,7 +105,7 @@ def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: 
     if unready is not None:
         why = unready or "it is starting"
         here = whole - len(away)
-        also = f"; {here} of {whole} nodes are here" if whole > 1 else ""
+        also = f"; {here} of {whole} nodes are up" if whole > 1 else ""
         return {"level": BAD, "word": "Down", "text": f"This node does not serve: {why}{also}."}
     if away:
         names = " and ".join(away)
@@ -116,7 +116,7 @@ def _health_summary(cluster: Mapping[str, Any], unready: str | None, attention: 
         things = "thing needs" if worst == 1 else "things need"
         text = f"Calls are answered, and {worst} {things} attention."
         return {"level": WARN, "word": "Degraded", "text": text}
-    nodes = f" All {whole} nodes are here." if whole > 1 else ""
+    nodes = f" All {whole} nodes are up." if whole > 1 else ""
     things = "thing is" if len(attention) == 1 else "things are"
     look = f" {len(attention)} {things} worth a look." if attention else ""
     return {"level": OK, "word": "Works", "text": f"Calls are answered.{nodes}{look}"}

@@ -181,13 +181,11 @@ class Dashboard:
             action = json.loads(request.body)
             wanted = {name: str(value) for name, value in action.items()}
         except (ValueError, AttributeError):
-            raise RequestRejected(400, "this takes a JSON object", closes=False) from None
+            raise RequestRejected(400, "the body must be a JSON object", closes=False) from None
         try:
             done = await self._apply_action(wanted, caller.user or OPERATOR)
         except KeyError as error:
-            raise RequestRejected(
-                400, f"{error} is missing, or nobody knows it", closes=False
-            ) from None
+            raise RequestRejected(400, f"{error} is missing or unknown", closes=False) from None
         except SomaError as error:
             return error_reply(as_soma_error(error))
         self._latest = (0.0, "")
@@ -211,14 +209,14 @@ class Dashboard:
         kind, name = action["kind"], action["what"]
         _check(app, cell, kind, name)
         await app.operator_actions.pause(cell, kind, name, by, on=what == "resume")
-        return f"{name} of {cell.soma_path} {'goes on' if what == 'resume' else 'is paused'}."
+        return f"{name} of {cell.soma_path} {'is resumed' if what == 'resume' else 'is paused'}."
 
     async def _review_job(self, key: str, again: bool, by: str) -> str:
         """Retry or drop one job in the dead-letter queue."""
         change, state = (retry_jobs, AGAIN) if again else (drop, DROPPED)
         if not key or not await change(self._app, key, by):
-            return "No such call waits for a person."
-        return f"The call was {state}." if not again else "The call is tried again."
+            return "No such job is in the dead-letter queue."
+        return f"The job was {state}." if not again else "The job will be retried."
 
 
 def _check(app: App, cell: Cell, kind: str, name: str) -> None:

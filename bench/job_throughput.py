@@ -1,6 +1,6 @@
 """Job throughput and start latency, compared with DBOS and Restate.
 
-`python bench/stored_calls.py PYTHON POSTGRES RESTATE [CALLS]`: PYTHON is an interpreter with the
+`python bench/job_throughput.py PYTHON POSTGRES RESTATE [CALLS]`: PYTHON is an interpreter with the
 packages `dbos`, `restate_sdk` and `hypercorn`, POSTGRES is the directory of `initdb` and
 `postgres`, and RESTATE is the `restate-server` executable. All three systems store each job on disk
 before responding. CPU time is summed over a system's processes, including its database but not
