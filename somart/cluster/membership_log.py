@@ -1,7 +1,6 @@
-"""The log lines of a cluster's life: who this node is in it, and who comes and goes (spec 3 §9.1).
+"""Log lines about membership, leadership, readiness and clock skew.
 
-Lines about members that leave or die come from `cluster/membership/swim.py`; all others are made
-here.
+The lines about members that leave or die come from `membership/swim.py`.
 """
 
 from __future__ import annotations
@@ -17,15 +16,18 @@ from .membership.member_table import (
 )
 
 LASTING_MS = 5_000
-"""Only a node that is not ready for so long says why in the log: most reasons pass sooner."""
+"""How long a node must be unready before it logs why. Most causes clear up sooner."""
 HOUR_MS = 3_600_000
 AGAIN_MS = 60_000
-"""The least time between two lines with different reasons: some reasons come and go in turns."""
+"""The minimum interval between lines with different reasons, since reasons can alternate."""
 
 
 class ClusterEventLogger:
-    """Says what is new, once. `view` gives how many live members there are, and who leads (empty
-    while nobody is known); None while this node has no part in a cluster."""
+    """Logs each change of membership and leadership once.
+
+    `view` returns the live member count and the leader ("" if unknown), or None while this node is
+    not a member.
+    """
 
     def __init__(
         self, me: str, view: Callable[[], tuple[int, str] | None], log: Callable[[str], None]
@@ -37,12 +39,12 @@ class ClusterEventLogger:
         self._begun = False
 
     def begin(self) -> None:
-        """The node has printed its first lines: from now on the log may tell of the cluster."""
+        """Start logging the cluster view. Called after the startup banner."""
         self._begun = True
         self.log_cluster_view()
 
     def changed(self, change: Change) -> None:
-        """The membership has changed."""
+        """Log a membership change."""
         match change:
             case MemberJoined(member):
                 self._log(f"cluster: node '{member.id}' joined ({member.address})")
@@ -57,7 +59,7 @@ class ClusterEventLogger:
         self.log_cluster_view()
 
     def log_cluster_view(self) -> None:
-        """Logs how many members there are and who leads, if that has changed."""
+        """Log the member count and whether this node leads, if either has changed."""
         view = self._view() if self._begun else None
         if view is None:
             return
@@ -70,16 +72,17 @@ class ClusterEventLogger:
 
 
 class ReadinessLogger:
-    """What the log says of a node that is not ready. Clients get the same reason in their answers,
-    but whoever is on call looks into the log first."""
+    """Reports why a node is not ready. Clients get the same reason, but operators read the log."""
 
     def __init__(self) -> None:
         self._since: int | None = None
         self._said, self._said_at = "", 0
 
     def look(self, reason: str, now: int) -> str:
-        """The line to log now, if any. `reason` is empty while the node is ready; times are
-        `clock.monotonic()`."""
+        """Return the line to log, or "".
+
+        `reason` is empty while the node is ready, and `now` is `clock.monotonic()`.
+        """
         if not reason:
             was, self._said, self._since = self._said, "", None
             return "cluster: this node is ready again" if was else ""
@@ -93,16 +96,20 @@ class ReadinessLogger:
 
 
 class ClockSkewLogger:
-    """What the log says of a node whose clock was far ahead and has been set right. Its new writes
-    carry stamps of the time that it had reached, and other nodes refuse those until their own
-    clocks are near."""
+    """Reports that a node's HLC is far ahead after its wall clock was corrected.
+
+    New writes still carry timestamps from the future, which other nodes reject until their own
+    clocks are close.
+    """
 
     def __init__(self) -> None:
         self._say_at = 0
 
     def look(self, refused_for_ms: int, now: int) -> str:
-        """The line to log now, if any; at most one an hour. `refused_for_ms`: how long the others
-        will go on refusing."""
+        """Return the line to log, at most once an hour, or "".
+
+        `refused_for_ms` is how much longer the other nodes will reject the writes.
+        """
         if not refused_for_ms or now < self._say_at:
             return ""
         self._say_at = now + HOUR_MS

@@ -1,7 +1,7 @@
-"""Puts a node of a cluster together, for a process and for the simulator alike.
+"""Assembles a cluster node, for both real processes and the simulator.
 
-What differs between the two is handed in: the engine with its disk, the clock, the random numbers,
-and the host, which moves messages and hears what happens.
+Everything that differs between the two is injected: the engine and its disk, the clock, the random
+generator, and the host, which transports messages and receives notifications.
 """
 
 from __future__ import annotations
@@ -38,8 +38,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class NodeSettings:
-    """The circumstances of one life of a node. Without `seeds` it founds a cluster, unless its data
-    know better. `service`: bounds of its log, which a test may want narrower."""
+    """The settings for one run of a node.
+
+    Without `seeds`, it founds a cluster unless its data already belongs to one. `service` sets the
+    limits of the Raft log, which tests may lower.
+    """
 
     addresses: NodeAddresses
     seeds: Sequence[str]
@@ -50,8 +53,10 @@ class NodeSettings:
 
 
 class NodeComponents:
-    """Membership, replication and consensus on an engine that is open. `hub` has the events of the
-    program. Raises SomaError when the data cannot be read or written."""
+    """Membership, replication and consensus on top of an open engine.
+
+    `hub` carries the program's events. Raises SomaError if the data cannot be read or written.
+    """
 
     def __init__(
         self,
@@ -96,24 +101,24 @@ class NodeComponents:
         )
 
     def start(self) -> None:
-        """The host is ready to hear of it. Raises SomaError."""
+        """Start the components once the host can take callbacks. Raises SomaError."""
         if self._logs:
             self.core.beginning.await_members()
         self.driver.start()
         if self._founds:
-            self._engine.flush()  # the name of its cluster: whoever joins keeps it
+            self._engine.flush()  # persist the cluster name before a joining node adopts it
 
     def gate(self) -> TimerLeadership:
-        """Who runs the timers."""
+        """Return the component that decides which node runs timers."""
         return TimerLeadership(self.core, self._engine.order, self._clock)
 
     def job_ownership(self) -> ClusterJobOwnership:
-        """Which stored calls this node carries out."""
+        """Return the component that decides which jobs this node runs."""
         return ClusterJobOwnership(self.core, self._engine)
 
 
 def voter_count(spec: ProgramSpec) -> int:
-    """How many members vote: the most replicas that a strong cell declares, 0 without one."""
+    """Return the number of voters: the largest `replicas` of a strong cell, or 0 if none."""
     strong = (c.soma_scale for c in spec.all_cells if c.soma_scale is not None)
     return max((s.replicas for s in strong if s.consistency == "strong"), default=0)
 
@@ -130,7 +135,7 @@ def _strong_schedules(spec: ProgramSpec) -> list[str]:
 
 
 def raft_config(config: ClusterConfig) -> RaftConfig:
-    """The times of consensus: heartbeats are to elections as in `RaftConfig`."""
+    """Return the Raft timeouts, keeping the default ratio of heartbeat to election timeout."""
     usual = RaftConfig()
     heartbeat_ms = max(1, usual.heartbeat_ms * config.election_ms // usual.election_ms)
     return RaftConfig(election_ms=config.election_ms, heartbeat_ms=heartbeat_ms)

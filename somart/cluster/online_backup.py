@@ -1,4 +1,4 @@
-"""The backup of a running node: its memory at one commit, and ids that nobody has used."""
+"""Backs up a running node: its memory at one commit, and the high-water marks of its ids."""
 
 from __future__ import annotations
 
@@ -24,11 +24,12 @@ if TYPE_CHECKING:
     from .bootstrap import ClusterNode
 
 KEEPER_SECONDS = 3.0
-"""How long the keeper of the ids may take to hand out a block."""
+"""How long to wait for the id allocator to grant a block."""
 
 ID_GAP = 1 << 20
-"""How many ids are skipped after the last one known here when their keeper cannot be asked: more
-than all other nodes together can have got meanwhile."""
+"""The number of ids to skip if the allocator is unreachable. It exceeds what all other nodes
+together can have obtained in the meantime.
+"""
 
 _POLL_SECONDS = 0.02
 
@@ -36,15 +37,18 @@ _POLL_SECONDS = 0.02
 async def standalone_backup(
     spec: ProgramSpec, engine: StandaloneEngine, node: str
 ) -> Iterator[bytes]:
-    """Return the pieces of a backup once all that it contains is durable. Raises SomaError."""
+    """Return the chunks of a backup once its contents are durable. Raises SomaError."""
     copy = BackupSnapshot(spec, engine, node)
     await engine.wait_durable(copy.ticket)
     return copy.chunks()
 
 
 async def member_backup(spec: ProgramSpec, member: ClusterNode) -> Iterator[bytes]:
-    """Return the pieces of a backup of a whole cluster. Raises SomaError if it would be incomplete:
-    the node lacks data, or no node answers for a part of a sharded slot."""
+    """Return the chunks of a backup of the whole cluster.
+
+    Raises SomaError if it would be incomplete, because this node lacks data or part of a sharded
+    slot is unavailable.
+    """
     engine = member.engine
     _require_data(member)
     current = await _catch_up(member)
@@ -64,8 +68,10 @@ async def member_backup(spec: ProgramSpec, member: ClusterNode) -> Iterator[byte
 async def recovery_backup(
     spec: ProgramSpec, member: ClusterNode, log: Callable[[str], None]
 ) -> Iterator[bytes]:
-    """Halt a node that has lost its quorum, and return the pieces of all that it has stored,
-    including the tail of its log. Raises SomaError."""
+    """Halt a node that has lost its quorum and return the chunks of a backup of its data.
+
+    The backup includes the uncommitted tail of the log. Raises SomaError.
+    """
     engine = member.engine
     assert engine.log.service is not None
     engine.halt("`soma cluster recover` has begun; if that fails, repeat it or restart this node")
@@ -130,8 +136,10 @@ async def _confirm_read(member: ClusterNode) -> bool:
 
 
 async def _fetch_shards(engine: ClusterEngine, part: TableBackup) -> None:
-    """Add the keys of a sharded slot that are stored on other nodes only. They are read a moment
-    later than the rest."""
+    """Add the keys of a sharded slot that only other nodes store.
+
+    They are read slightly later than the rest of the snapshot.
+    """
     remote, name = engine.elsewhere.remote, part.table.name
     if remote is not None and engine.sharded(part.table) and not remote.whole(name):
         read = partial(remote.entries, name, True)
@@ -139,8 +147,10 @@ async def _fetch_shards(engine: ClusterEngine, part: TableBackup) -> None:
 
 
 async def _highest_id(ids: IdAllocator, name: str) -> int:
-    """The last id that any node may have used when the memory was copied. To learn it this node
-    fetches a new block: the ids in it were unused at that time."""
+    """Return an upper bound on the ids that any node had used when the snapshot was taken.
+
+    If it is not known locally, allocate a new block, whose ids were unused at that time.
+    """
     highest = ids.highest(name)
     if highest is not None:
         return highest

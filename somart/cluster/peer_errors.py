@@ -1,5 +1,7 @@
-"""A node asks another one what goes wrong there, as an operator would: on a link of its own, so
-that nodes of versions that know no such question refuse it and go on."""
+"""Fetches another node's error report over a separate admin connection.
+
+A node of an older version can then reject the request without affecting the cluster link.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +19,10 @@ from .bus.channel import LinkError, dial
 async def fetch_peer_errors(
     protection: BusSecurity, config: ClusterConfig, member: str, address: str
 ) -> str | None:
-    """The report of a member; None when it cannot be reached, or gives none."""
+    """Return a member's error report, or None if it is unreachable or sends none."""
     host, _ = split_address(address) or ("", 0)
     if not (protection.authenticates or is_loopback(host)):
-        return None  # an open bus takes commands from its own machine only
+        return None  # an unauthenticated bus accepts only local commands
 
     def judge(peer: Hello) -> str | None:
         return None if peer.id == member else f"it is not '{member}'"

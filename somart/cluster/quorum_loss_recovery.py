@@ -1,10 +1,9 @@
-"""How a node that is left goes on when the majority of the voters is gone for good.
+"""Disaster recovery after the permanent loss of a majority of the voters.
 
-Strong memory waits for a majority of its voters, for ever if need be, since no node can tell
-whether the others are dead or cut off. A person can, and says so by naming those that are gone. The
-node then writes a backup, sets its old data aside and founds another cluster with that backup, in
-the same process. Nodes of the old cluster are kept out, as theirs has another name: so two
-histories never mix.
+Strong memory waits indefinitely for a quorum, because a node cannot tell dead peers from
+partitioned ones. An operator can, and confirms it by naming the lost members. The node then writes
+a backup, quarantines its old data and founds a new cluster from the backup, all in the same
+process. The new cluster name keeps the old nodes out, so the two histories never mix.
 """
 
 from __future__ import annotations
@@ -23,15 +22,17 @@ from .backup import restore
 from .membership.member_table import ALIVE
 
 RECOVER = "recover"
-"""The name of the command."""
+"""The name of the bus command."""
 
 FILE = "recovery.json"
-"""The backup in the data directory. It stays there until the new cluster has read it."""
+"""The name of the backup in the data directory, where it stays until it has been restored."""
 
 
 def recovery_rejection_reason(status: Mapping[str, Any], lost: Iterable[str]) -> str:
-    """Why a node must not begin anew without the members named; empty if it may. `status` is what
-    `/__soma/cluster` shows."""
+    """Return why the node may not recover without the `lost` members, or "" if it may.
+
+    `status` is the body of `/__soma/cluster`.
+    """
     named, consensus = set(lost), status.get("consensus")
     if not consensus:
         return "this program has no strong memory: its nodes take writes without a majority"
@@ -71,11 +72,10 @@ def _quote_names(names: Iterable[str]) -> str:
 
 
 async def write_recovery_backup(pieces: Iterator[bytes], data: Path) -> None:
-    """Writes the backup with which the new cluster begins, whole or not at all. Raises OSError and
-    SomaError."""
+    """Atomically write the backup that seeds the new cluster. Raises OSError or SomaError."""
     fresh = data / f".{FILE}.new"
     async with await trio.open_file(fresh, "wb", opener=private_opener) as out:
-        for piece in pieces:  # probes are answered meanwhile
+        for piece in pieces:  # yields, so that probes are still acknowledged
             await out.write(piece)
         await out.flush()
         os.fsync(out.fileno())
@@ -84,9 +84,10 @@ async def write_recovery_backup(pieces: Iterator[bytes], data: Path) -> None:
 
 
 def restore_recovery_backup(data: Path, log: Callable[[str], None]) -> None:
-    """If there is a backup in this closed data directory, makes the database of a new cluster of
-    it. After a crash on the way the next start does it again. Raises BackupError, SomaError and
-    OSError."""
+    """Restore the recovery backup in a closed data directory, if there is one.
+
+    After a crash, the next start repeats the restore. Raises BackupError, SomaError or OSError.
+    """
     file = data / FILE
     if not file.exists():
         return

@@ -1,9 +1,8 @@
-"""Which phase a node with strong cells is in, and whether it takes writes to them
-(`protocols/cluster_phase.py`).
+"""The phase of a node with strong cells, which decides whether it accepts strong writes.
 
-Only voters of the log count as members. A node that has just started, or has lost the majority,
-counts as behind. It then asks the leader how far the log is decided (a read index), and has caught
-up when it has applied the log up to there: all that was acknowledged is here.
+Only Raft voters count as members. A node that has just started or has lost the quorum is behind. It
+requests a read index from the leader, and has caught up once it has applied the log to that index,
+which covers all acknowledged writes. See `protocols/cluster_phase.py` for the phases.
 """
 
 from __future__ import annotations
@@ -23,12 +22,15 @@ from ..protocols.raft.service import ConsensusFailure, ConsensusService
 from ..protocols.replica.placement import STRONG
 
 LOOK_MS = 50
-"""The pause between two looks at which voters can be reached."""
+"""The interval between checks of which voters are reachable."""
 
 
 class QuorumState:
-    """The standing of one node. `hears` counts the voters that were heard of lately; `others`
-    counts members and reachable ones while no configuration is known."""
+    """One node's view of the quorum.
+
+    `hears` counts the given voters that are alive. `others` returns the total and reachable member
+    counts, for use until a Raft configuration is known.
+    """
 
     def __init__(
         self,
@@ -44,13 +46,13 @@ class QuorumState:
         self._losses = 0
         self._asking = False
         self.look_at = 0
-        """When `look` has something to do again."""
+        """When to call `look` next."""
         self.refusal = self._rejection_reason()
-        """Why this node refuses writes to strong memory now; empty if it takes them."""
+        """Why this node rejects writes to strong memory, or "" if it accepts them."""
 
     @property
     def phase(self) -> str:
-        """One of `phase.PHASES`, as of the last look."""
+        """One of `cluster_phase.PHASES`, as of the last `look`."""
         return phase(self.members, self.reachable, self.behind, STRONG)
 
     def _rejection_reason(self) -> str:
@@ -62,7 +64,7 @@ class QuorumState:
         return "this node has yet to learn what was decided without it"
 
     def look(self, now: int) -> None:
-        """Looks which voters can be reached, and asks for what this node has missed."""
+        """Recount the reachable voters, and request a read index if this node is behind."""
         self.look_at = now + LOOK_MS
         before = self.members, self.reachable
         self.members, self.reachable = self._count_reachable()

@@ -1,10 +1,9 @@
-"""Who votes in the log: the voters follow the members of the cluster, and a member gives its vote
-back before it leaves.
+"""Keeps the Raft voter set in line with the cluster membership.
 
-The leader decides (`protocols/raft/autopilot.py`), one change at a time, and begins none that the
-new voters could not finish. No member may leave while its vote counts: if one of two voters left,
-the other would never have a majority again (Ongaro, Consensus: Bridging Theory and Practice,
-§4.2.2, §4.3).
+The leader makes one change at a time (`protocols/raft/autopilot.py`), and starts none that the new
+voters could not commit. A member must give up its vote before it leaves: if one of two voters left,
+the other would never have a quorum again (Ongaro, "Consensus: Bridging Theory and Practice", §4.2.2
+and §4.3).
 """
 
 from __future__ import annotations
@@ -20,16 +19,16 @@ from .replication.core import ClusterCore
 from .replication.version_vector import member_of
 
 LATELY = 3
-"""A voter that has answered within so many heartbeats is expected to go on answering."""
+"""A voter that responded within this many heartbeats is considered responsive."""
 
 CLOSE = 100
-"""How many entries a learner may lack and still count as up to date."""
+"""The number of entries by which a learner may lag and still count as caught up."""
 
 
 class VoterManager:
-    """What one node knows of the data directories behind the members, and does about their votes.
+    """Tracks the Raft identity of each member, and promotes and demotes voters.
 
-    `tell` takes messages to send and lines to log.
+    `tell` receives the messages to send and the lines to log.
     """
 
     def __init__(
@@ -46,21 +45,22 @@ class VoterManager:
         self._stays = True
         self._leavers: dict[str, None] = {}
         self.identities: dict[str, str] = {}
-        """By member the identity of the data directory with which it votes, `{id}~{life}`."""
+        """Per member, its Raft identity: the origin `{id}~{epoch}` of its data directory."""
         self.elders: dict[str, None] = {}
-        """Linked members with an older version of Soma, whose leaders do not take a vote back on
-        request."""
+        """Connected members that run an older version, which as leaders ignore requests to resign.
+        """
 
-    # --- what members say ------------------------------------------------------------------------
+    # --- announcements ----------------------------------------------------------------------------
 
     def greet(self, peer: str, last: int = -1, known: int = 0) -> None:
-        """Tells a member which identity this node has, and whether it goes on voting; `last` and
-        `known` as in the message."""
+        """Tell `peer` this node's Raft identity and whether it wants to remain a voter.
+
+        See `Here` for `last` and `known`.
+        """
         self._tell(Send(peer, Here(self._service.node, self._stays, last, known, spans=True)))
 
     def heard(self, peer: str, message: Here) -> None:
-        """A member has told its identity, and whether it goes on voting. What it says of others is
-        ignored."""
+        """Record a peer's Raft identity and intent to vote. Claims about others are ignored."""
         if member_of(message.sender) != peer:
             return
         self.identities[peer] = message.sender
@@ -76,16 +76,14 @@ class VoterManager:
             members.pop(peer, None)
 
     def lost(self, peer: str) -> None:
-        """The link with a member has gone. What it wanted is forgotten; it says so again when it is
-        back."""
+        """Forget a disconnected peer's intent, which it announces again on reconnecting."""
         self._leavers.pop(peer, None)
         self.elders.pop(peer, None)
 
-    # --- this node leaves ------------------------------------------------------------------------
+    # --- resigning --------------------------------------------------------------------------------
 
     def resign(self, stays: bool = False) -> None:
-        """Tells the others that this node wants to give back its vote or, with `stays`, that it
-        goes on voting after all."""
+        """Announce that this node wants to give up its vote, or withdraw that with `stays`."""
         if stays != self._stays:
             self._stays = stays
             self._set_flag(self._leavers, self._core.me, not stays)
@@ -94,27 +92,29 @@ class VoterManager:
 
     @property
     def now(self) -> int:
-        """When this node last looked at its clock, for `dropped`."""
+        """Raft's last reading of the monotonic clock, for use with `dropped`."""
         return self._service.raft.now
 
     @property
     def counts(self) -> bool:
-        """Whether the vote of this node may still be needed. It is until a configuration without it
-        has been committed."""
+        """Whether this node's vote may be needed: until a configuration without it commits."""
         raft = self._service.raft
         return raft.log.last_configuration_index > raft.commit or raft.configuration.votes(
             raft.node
         )
 
     def dropped(self, since: int) -> bool:
-        """Whether the leader has sent nothing to this node for a while since it said goodbye
-        (`since`, monotonic). Leaders of older versions drop a member in this way."""
+        """Return whether the leader has gone silent since this node announced its departure.
+
+        `since` is the monotonic time of the announcement. Older leaders remove a voter without
+        telling it.
+        """
         raft = self._service.raft
         silent = raft.now - max(raft.contact, since) > 2 * raft.config.election_ms
         return silent and not self._service.leads and bool(self._core.context.linked)
 
     def retained_writes(self) -> str:
-        """A phrase for people that says why the vote of this node still counts."""
+        """Explain to an operator why this node's vote still counts."""
         raft = self._service.raft
         voters = {*raft.configuration.voters, *raft.configuration.outgoing} - {raft.node}
         rest = ", ".join(sorted(map(member_of, voters))) or "nobody"
@@ -123,22 +123,22 @@ class VoterManager:
         return f"its vote counts until a majority without it has agreed ({rest} would vote on)"
 
     def has_vote(self, member: str) -> bool:
-        """Whether a member has a vote as far as this node knows, with any of its data
-        directories."""
+        """Return whether `member` is a voter under any epoch, as far as this node knows."""
         configuration = self._service.raft.configuration
         return member in map(member_of, (*configuration.voters, *configuration.outgoing))
 
     def without_data(self) -> list[str]:
-        """Members that have a vote but came back without the data with which they got it: they do
-        not count."""
+        """Return the voters that came back with a different data directory and cannot vote."""
         voters = self._service.raft.configuration.voters
         return [m for voter in voters if self.identities.get(m := member_of(voter), voter) != voter]
 
-    # --- the leader ------------------------------------------------------------------------------
+    # --- leader duties ----------------------------------------------------------------------------
 
     def steer(self, now: int) -> None:
-        """As the leader, adapts the voters to the members. A node that is not in the group yet
-        tells the others again that it is here."""
+        """Reconcile the voter set with the membership if this node is the leader.
+
+        A node that is not in the Raft group yet announces itself again instead.
+        """
         raft = self._service.raft
         if not self._service.leads:
             if raft.node not in raft.configuration.members():
@@ -150,7 +150,7 @@ class VoterManager:
             return
         is_news = {*wanted.voters} != {*raft.configuration.voters}
         if raft.node not in wanted.voters:
-            self.transfer_leadership(now)  # its successor takes the vote back
+            self.transfer_leadership(now)  # the next leader removes this voter
         elif raft.change_configuration(wanted.voters, wanted.learners, now) is not None and is_news:
             voters = ", ".join(sorted(map(member_of, wanted.voters)))
             self._tell(LogLine(f"cluster: voters shall be {voters}"))
@@ -180,9 +180,11 @@ class VoterManager:
         )
 
     def _next_leaver(self) -> str:
-        """The voter that leaves next; empty if none may now. Members leave one after the other, the
-        leader last, since each hands its data to those that stay. One that has given back its vote
-        must be gone before the next one's turn."""
+        """Return the next voter to remove, or "" if none may leave now.
+
+        Members leave one at a time, the leader last, because each hands off its data to the rest. A
+        demoted member must be gone before the next one is demoted.
+        """
         configuration = self._service.raft.configuration
         if any(member_of(learner) in self._leavers for learner in configuration.learners):
             return ""
@@ -190,8 +192,10 @@ class VoterManager:
         return min(voting, key=lambda member: (member == self._core.me, member), default="")
 
     def _has_quorum_for(self, wanted: DesiredConfiguration) -> bool:
-        """Whether a majority of the new voters answers. Otherwise neither this change nor anything
-        after it could ever be committed."""
+        """Return whether a majority of the new voters is responsive.
+
+        Otherwise neither this change nor any later entry could be committed.
+        """
         raft = self._service.raft
         since = raft.now - LATELY * raft.config.heartbeat_ms
         answering = {raft.node} | {
@@ -202,8 +206,7 @@ class VoterManager:
         return sum(voter in answering for voter in wanted.voters) > len(wanted.voters) // 2
 
     def transfer_leadership(self, now: int) -> None:
-        """Hands the leadership to the answering voter with the longest log, if possible to one that
-        stays."""
+        """Transfer leadership to the most up-to-date active voter, preferring one that stays."""
         raft = self._service.raft
         known = [
             voter

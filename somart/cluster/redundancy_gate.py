@@ -1,9 +1,9 @@
-"""What a node that can serve still waits for before it reports ready (decision 049).
+"""Delays the readiness of a serving node until redundancy is restored (decision 049).
 
 Rolling restarts and replacements stop the next node as soon as this one is ready. So it must first
-be a full replica again, and so must the members whose share its arrival has changed. Members that
-cannot be reached are not waited for. The gate opens once in the life of a process: a later fault
-of another node must not take a healthy one out of a load balancer.
+be a full replica again, and so must the members whose share its arrival has changed. Unreachable
+members are not waited for. The gate opens once per process, so that a later fault of another node
+does not take a healthy one out of a load balancer.
 """
 
 from __future__ import annotations
@@ -13,15 +13,16 @@ from .membership.member_table import JOINING
 from .replication.version_vector import member_of
 
 VOTE_PATIENCE_MS = 10_000
-"""A leader fills a vacant seat within a second. If it does not, it runs a version of the program
-that declares fewer replicas."""
+"""How long to wait for promotion to voter. A leader fills a vacancy within a second, unless it runs
+a version of the program that declares fewer replicas.
+"""
 
 COMPARISONS = 8
-"""The most comparisons that the gate has under way at once."""
+"""The maximum number of sync sessions that one step starts."""
 
 
 class RedundancyGate:
-    """The gate of one node. `step` is to be called regularly while the node is able to serve."""
+    """The readiness gate of one node. Call `step` regularly while the node can serve."""
 
     def __init__(self, driver: NodeDriver) -> None:
         self._driver = driver
@@ -30,21 +31,23 @@ class RedundancyGate:
         self._joined = self._core.membership.me.joined
         self._vacant_since: int | None = None
         self._confirmed: dict[str, int] = {}
-        """By member, the fingerprint of the ring under which both nodes were compared."""
+        """Per member, the ring fingerprint at its last successful sync with this node."""
         self._retry_at: dict[str, int] = {}
         alone = not self._newcomer and not self._core.restore_guard.others()
         self.waits_for = "" if alone else "catching up"
-        """Why the next node must not be stopped yet; empty once it may be."""
+        """Why the next node must not be stopped yet, or "" once it may be."""
 
     def step(self) -> None:
-        """Update `waits_for`, and begin the comparisons that it depends on."""
+        """Update `waits_for`, and start the sync sessions that it depends on."""
         if self.waits_for:
-            self._newcomer |= self._core.membership.me.joined != self._joined  # it has joined anew
+            self._newcomer |= self._core.membership.me.joined != self._joined  # it has rejoined
             self.waits_for = self._predecessor() or self._vote() or self._replicas()
 
     def _predecessor(self) -> str:
-        """A member whose address this node has taken keeps its segments and its vote until it is
-        declared dead."""
+        """Return a reason to wait for the member whose address this node has taken, or "".
+
+        That member keeps its segments and its vote until it is declared dead.
+        """
         membership, voting = self._core.membership, self._driver.voting
         for member in self._core.restore_guard.others() if self._newcomer else ():
             replaced = membership.members[member].state.address == membership.me.address
@@ -73,8 +76,10 @@ class RedundancyGate:
         )
 
     def _replicas(self) -> str:
-        """Eventual and causal memory is compared with each member. After a restart that brings the
-        writes which this node has missed."""
+        """Sync eventual and causal memory with each member. Return a reason to wait, or "".
+
+        After a restart, this fetches the writes that the node has missed.
+        """
         context = self._core.context
         if not context.replica.tables:
             return ""
@@ -96,7 +101,7 @@ class RedundancyGate:
         comparison = self._core.comparisons.begin(peer, True, True)
         if comparison is None:
             return
-        # Only a newcomer gives other members new segments, which they must have fetched.
+        # Only a new node gives other members new segments, which they must have fetched.
         comparison.needs_serving = moves = self._newcomer and context.sharded
 
         def end(ok: bool) -> None:
@@ -105,6 +110,6 @@ class RedundancyGate:
             else:
                 self._retry_at[peer] = context.clock.monotonic() + context.config.dial_first_ms
 
-        # Under causal a comparison fails while writes are in flight; the batches bring them.
+        # Under `causal`, a sync fails while writes are in flight, so rely on the batch streams.
         comparison.compare(() if context.causal else context.replica.tables, end, None)
         context.wake()

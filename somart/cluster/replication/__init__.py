@@ -1,1 +1,1 @@
-"""Eventual and causal memory between nodes (decision 012). No I/O; `core.py` joins the parts."""
+"""Sans-I/O replication of eventual and causal memory (decision 012). Start with `core.py`."""

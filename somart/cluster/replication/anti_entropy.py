@@ -1,10 +1,11 @@
-"""Anti-entropy: two nodes find out where they differ, and exchange just that (decision 012, 7).
+"""Anti-entropy: two replicas find their differences and exchange only those (decision 012).
 
-One side asks, step by step, and keeps what it needs for that in a `SyncSession`; the other side
-(`anti_entropy_responder.py`) answers each message from what it holds, and remembers nothing. So any
-message may be lost or come twice: the asking side repeats its step, and merging is idempotent.
-Roots are compared first, then groups of segments, segments, keys with versions; then entries go
-both ways, in pages.
+The initiator keeps its state in a `SyncSession` and sends one request at a time. The responder
+(`anti_entropy_responder.py`) is stateless. Any message may be lost or duplicated, since the
+initiator retries and merging is idempotent.
+
+The comparison descends a hash tree: table roots, segment groups, segments, and keys with their
+versions. The differing entries are then exchanged in pages.
 """
 
 from __future__ import annotations
@@ -33,49 +34,48 @@ from .quarantine import Quarantine, outside_groups
 from .segment_digests import GROUP, SegmentDigests, lacks
 
 TABLES, GROUPS, SEGMENTS, KEYS = range(4)
-"""Levels of `SyncRequest`."""
+"""The levels of a `SyncRequest`."""
 
 TRIES = 4
-"""How often a step is sent before the comparison is given up."""
+"""The number of attempts per request before the session fails."""
 
 KEYS_MOST = 2_048
-"""Keys in one message."""
+"""The maximum number of keys per message."""
 
 Confirmed = dict[int, int]
-"""By segment the digest of what this node held when the peer showed that it has all of it."""
+"""Per segment, the local digest at the time the peer confirmed having all its entries."""
 
 OnSegments = Callable[[str, Confirmed, list[int]], None]
-"""Called with each group of segments of a table that has been compared and exchanged, and with
-those among them of which the peer does not have all."""
+"""Called with each page of synced segments, and with those that the peer holds incompletely."""
 
 OnEnd = Callable[[bool], None]
-"""Called with whether the whole comparison succeeded."""
+"""Called with whether the session succeeded."""
 
 
 class SyncHost(Protocol):
-    """This node, as its comparisons see it (`anti_entropy_sessions.py`)."""
+    """The local operations that a `SyncSession` needs (see `anti_entropy_sessions.py`)."""
 
     def vector(self) -> VectorWire:
-        """By origin the last batch whose effects the entries here may show."""
+        """Return, per origin, the last batch whose effects the local entries may reflect."""
 
     def accept(self, writes: list[Write], seen: VectorWire) -> bool:
-        """Merges entries that came with the peer's vector, to be shown at once. False if they must
-        not be applied (causal)."""
+        """Merge entries and make them visible. Return False if causality forbids it.
+
+        `seen` is the sender's version vector.
+        """
 
     def take(self, writes: list[Write], seen: VectorWire) -> bool:
-        """Merges entries that are not shown yet, whatever the peer had seen. False if they are
-        refused."""
+        """Merge entries that are not served yet, whatever `seen` is. Return False if rejected."""
 
     def inherit_gc_horizon(self, table: str, collected: list[tuple[int, int]]) -> None:
-        """The peer may have forgotten deletions that were made in these segments up to these
-        times."""
+        """Record that the peer may have purged tombstones in these segments up to these times."""
 
     def closed(self, peer: str) -> None:
-        """The comparison with a peer is over."""
+        """Handle the end of the session with `peer`."""
 
 
 def page(context: ReplicationContext, table: str, keys: list[str]) -> tuple[list[Write], int]:
-    """The writes of as many of these keys as one message carries, and the number of those keys."""
+    """Return the writes for as many leading `keys` as fit in one message, and that key count."""
     writes: list[Write] = []
     size = 0
     for count, key in enumerate(keys):
@@ -88,13 +88,15 @@ def page(context: ReplicationContext, table: str, keys: list[str]) -> tuple[list
 
 
 class SyncSession:
-    """The asking side of one comparison with a peer.
+    """The initiating side of an anti-entropy session. Start it with a `compare` method.
 
-    `push`: this node sends entries that the peer lacks; `pull`: it fetches those that it lacks
-    itself. A comparison with an `aside` is about segments that this node does not serve yet: it
-    takes all entries that come, and what lies aside counts as held and is taken back where the peer
-    has the same. With `orphans` it only finds out which entries aside exist nowhere else: those
-    that the peer has may be dropped. One of the `compare` methods begins it.
+    With `push` it sends the entries that the peer lacks, and with `pull` it fetches those that this
+    node lacks.
+
+    A session with a quarantine (`aside`) covers segments that this node does not serve yet. It
+    merges every entry it receives, counts quarantined entries as held, and reinstates those that
+    the peer also has. With `orphans`, it only determines which quarantined entries exist nowhere
+    else, and the others may be dropped.
     """
 
     def __init__(
@@ -119,18 +121,16 @@ class SyncSession:
         self.pull = pull
         self._orphans = orphans
         self.needs_serving = False
-        """The comparison ends in vain if the peer does not serve yet, since it may lack entries
-        itself."""
+        """Whether to fail if the peer is not serving yet, since it may lack entries itself."""
         self.begun = context.clock.monotonic()
         self.first_has: VectorWire | None = None
-        """What the peer had certainly seen when it gave its first answer."""
+        """The batches that the peer had fully received at its first response."""
         self.ring = 0
-        """The fingerprint of the members that the peer knows."""
+        """The peer's ring fingerprint."""
         self.undecided = False
-        """Whether the peer may still take back from aside some segments that it does not hold
-        now."""
+        """Whether the peer may still reinstate quarantined segments that it does not hold now."""
         self.released: VectorWire = {}
-        """By origin a batch number: of later batches the peer still has all entries."""
+        """Per origin, the batch number after which the peer still has all entries."""
         self.received = 0
         self.sent = 0
         self._on_segments: OnSegments | None = None
@@ -151,11 +151,13 @@ class SyncSession:
         self._tries = 0
         self._timer: ScheduledAction | None = None
 
-    # --- beginning and end -----------------------------------------------------------------------
+    # --- starting and ending ----------------------------------------------------------------------
 
     def compare(self, tables: Iterable[str], on_end: OnEnd, settled: Settled | None) -> None:
-        """Compares all segments of these tables that both nodes own. What this node has `settled`
-        (`tombstone_gc.py`) is told with the first question."""
+        """Sync the segments of `tables` that both nodes own.
+
+        The first request carries this node's low watermark, `settled` (see `tombstone_gc.py`).
+        """
         self._on_end = on_end
         roots = [(table, self._digests.root(self.peer, table)) for table in tables]
         self._ask(SyncRequest(self._next_request_id(), TABLES, roots, settled=settled))
@@ -168,23 +170,25 @@ class SyncSession:
         on_segments: OnSegments,
         on_end: OnEnd,
     ) -> None:
-        """Compares tables, and then the segments of other tables in `parts`, whoever owns them.
-        `awaits` says whether this node lacks a segment. For others it need not wait until the peer
-        has decided: the peer may be waiting for this node."""
+        """Sync `tables`, then the segments of other tables in `parts`, whoever owns them.
+
+        `awaits` returns whether this node lacks a segment. For any other segment it does not wait
+        for an undecided peer, which may itself be waiting for this node.
+        """
         self._parts, self._awaits, self._on_segments = parts, awaits, on_segments
         self.compare(tables, on_end, None)
 
     def compare_segments(
         self, table: str, segments: Iterable[int], on_segments: OnSegments, on_end: OnEnd | None
     ) -> None:
-        """Compares these segments of one table, whoever owns them."""
+        """Sync the given segments of one table, whoever owns them."""
         self._on_segments, self._on_end = on_segments, on_end
         self._table = table
         self._segments = sorted(segments)
         self._next_page()
 
     def end(self, ok: bool) -> None:
-        """Ends the comparison: nothing more is sent for it, and answers are ignored."""
+        """End the session. Nothing more is sent, and late responses are ignored."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -219,15 +223,13 @@ class SyncSession:
         self._timer = self._context.later(delay, self._send)
 
     def _on_store_failed(self) -> None:
-        """The entries that the message was to carry could not be stored here, so it was never
-        sent."""
+        """Fail the session because the entries for a message could not be made durable."""
         self.end(False)
 
-    # --- answers ---------------------------------------------------------------------------------
+    # --- responses --------------------------------------------------------------------------------
 
     def answer(self, message: SyncDiffers | SyncSummary | SyncDone) -> None:
-        """Takes the peer's answer to the step that is under way. Answers to earlier steps are
-        ignored."""
+        """Handle the response to the current request, ignoring stale ones."""
         if message.request != self._request or self._message is None:
             return
         self.released = join_vectors(self.released, message.released)
@@ -274,7 +276,7 @@ class SyncSession:
 
     def _next_page(self) -> None:
         held = self._held(self._table)
-        if not self.pull:  # what has gone meanwhile need not be shown, and would be sent back whole
+        if not self.pull:  # skip dropped segments, which the peer would send back whole
             self._segments = [s for s in self._segments if s in held]
         if not self._segments:
             self._next_table()
@@ -302,7 +304,7 @@ class SyncSession:
         undecided = frozenset(message.undecided)
         if self._awaits is not None:
             undecided = frozenset(s for s in undecided if self._awaits(message.table, s))
-        if undecided and self._aside is not None:  # who has something, too, need not wait
+        if undecided and self._aside is not None:  # no need to wait if we have a copy too
             undecided = undecided.difference(self._aside.segments(message.table))
         self.undecided = self.undecided or bool(undecided)
         self._page = {s: digest for s, digest in self._page.items() if s not in undecided}
@@ -312,7 +314,7 @@ class SyncSession:
         self._exchange()
 
     def _reinstate_equal(self, message: SyncDiffers) -> bool:
-        """Takes back what lies aside in tables, groups or segments that are the same there."""
+        """Reinstate the quarantined entries of tables, groups or segments whose digests match."""
         aside, asked = self._aside, self._message
         if aside is None or not aside:
             return True
@@ -330,8 +332,7 @@ class SyncSession:
         return self._accept_all(found, message.seen)
 
     def _reinstate(self, message: SyncSummary) -> bool:
-        """Takes back what lies aside in segments that are the same there, and keys that the peer
-        has under the same version."""
+        """Reinstate the quarantined segments and keys that match the peer's."""
         aside = self._aside
         if aside is None or not aside:
             return True
@@ -349,12 +350,12 @@ class SyncSession:
         return self._accept_all(survivors, join_vectors(message.seen, aside.seen))
 
     def _accept_all(self, writes: list[Write], seen: VectorWire) -> bool:
-        """Accepts the writes in commits of bounded size."""
+        """Merge `writes` in commits of bounded size."""
         pages = range(0, len(writes), KEYS_MOST)
         return all(self._accept(writes[first : first + KEYS_MOST], seen) for first in pages)
 
     def _diff_entries(self, segments: list[int], theirs: dict[str, VersionWire]) -> None:
-        """Finds out which entries go which way."""
+        """Determine which keys to push and which to pull."""
         replica = self._context.replica
         digests = replica.digests(self._table)
         mine: dict[str, VersionWire] = {}
@@ -394,7 +395,7 @@ class SyncSession:
         if came:
             self._wanted = [key for key in self._wanted if key not in came]
         else:
-            forgotten = self._wanted[:asked]  # there, in the meantime
+            forgotten = self._wanted[:asked]  # the peer has dropped them since
             self._lacking = sorted({*self._lacking, *map(segment_of, forgotten)})
             self._wanted = self._wanted[asked:]
         self._exchange()
@@ -408,4 +409,4 @@ class SyncSession:
 
 
 Begin = Callable[[str, bool, bool], SyncSession | None]
-"""A comparison with a peer (push, pull), or None when there is one under way."""
+"""Starts a session given (peer, push, pull), or returns None if one is already running."""

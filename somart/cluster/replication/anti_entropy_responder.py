@@ -1,5 +1,4 @@
-"""The answering side of anti-entropy (`anti_entropy.py`). It answers each message from what this
-node holds, and remembers nothing."""
+"""The stateless responding side of anti-entropy (see `anti_entropy.py`)."""
 
 from __future__ import annotations
 
@@ -25,7 +24,7 @@ from .tombstone_gc import TombstoneCollector
 
 
 class SyncResponder:
-    """The answering side, for all peers."""
+    """Responds to the anti-entropy requests of all peers."""
 
     def __init__(
         self,
@@ -47,7 +46,7 @@ class SyncResponder:
         self._collecting = collecting
 
     def request(self, peer: str, message: SyncRequest) -> None:
-        """A peer has sent digests: answers where those of this node differ."""
+        """Respond to a peer's digests with the parts that differ locally."""
         if message.level == KEYS:
             self._context.send(peer, self._summary(message))
             return
@@ -81,8 +80,7 @@ class SyncResponder:
         self._context.send(peer, answer)
 
     def _summary(self, message: SyncRequest) -> SyncSummary:
-        """The answer at the last level: keys and entries of the first segments, as many as one
-        message carries, but at least one segment."""
+        """Build the key-level response for as many segments as fit, but at least one."""
         replica, table = self._context.replica, message.table
         stated = dict(message.digests)
         differing: list[int] = []
@@ -138,8 +136,7 @@ class SyncResponder:
         )
 
     def entries(self, peer: str, message: SyncEntries) -> None:
-        """A peer has sent entries, and asks for others: it gets them when those that it sent are
-        durable here."""
+        """Merge a peer's entries and, once they are durable, send the ones it requested."""
 
         def durable(ok: bool) -> None:
             if ok:

@@ -1,5 +1,4 @@
-"""The comparisons that a node has under way with others, and which of the entries that they bring
-it accepts."""
+"""A node's running anti-entropy sessions, and the rules for merging the entries they bring."""
 
 from __future__ import annotations
 
@@ -16,23 +15,23 @@ from .system_rows import SystemRowCache
 
 
 class MergeListener(Protocol):
-    """Hears of entries that come otherwise than in batches."""
+    """Receives notifications about entries that arrive outside the batch streams."""
 
     def merging(self, writes: list[Write]) -> None:
-        """These entries are about to be merged."""
+        """Called before `writes` are merged."""
 
     def merged(self, writes: list[Write]) -> None:
-        """They have been merged."""
+        """Called after `writes` have been merged."""
 
     def lost(self) -> None:
-        """Fetched entries could not be stored."""
+        """Called when fetched entries could not be stored."""
 
     def inherit_gc_horizon(self, table: str, collected: list[tuple[int, int]]) -> None:
-        """A peer from which this node fetches has forgotten deletions (segments and times)."""
+        """Called with the (segment, time) pairs up to which a source has purged tombstones."""
 
 
 class SyncSessions:
-    """The comparisons under way, at most one with each peer. It is the `Home` of each."""
+    """The running sessions, at most one per peer. Acts as their `SyncHost`."""
 
     def __init__(
         self,
@@ -57,7 +56,7 @@ class SyncSessions:
         aside: Quarantine | None = None,
         orphans: bool = False,
     ) -> SyncSession | None:
-        """A comparison with a peer, unless there is one under way."""
+        """Create a session, or return None if `peer` already has one or is not connected."""
         if peer in self.open or peer not in self._context.linked:
             return None
         comparison = self.open[peer] = SyncSession(
@@ -66,12 +65,11 @@ class SyncSessions:
         return comparison
 
     def fetch(self, peer: str, push: bool, pull: bool) -> SyncSession | None:
-        """Begins a comparison about entries that this node does not serve yet: it merges all that
-        come."""
+        """Create a session for entries not served yet, which merges everything it receives."""
         return self.begin(peer, push and not self._context.causal, pull, self._aside)
 
     def start_orphan_sync(self, peer: str) -> SyncSession | None:
-        """Begins a comparison that finds out which of the entries aside the peer lacks."""
+        """Create a session that finds the quarantined entries that `peer` lacks."""
         return self.begin(peer, False, False, self._aside, orphans=True)
 
     def closed(self, peer: str) -> None:
@@ -84,12 +82,11 @@ class SyncSessions:
         self._listener.inherit_gc_horizon(table, collected)
 
     def accept(self, writes: list[Write], seen: VectorWire) -> bool:
-        """Merges entries that came outside of batches, unless they could show effects without
-        causes."""
+        """Merge entries from a sync, unless that could expose effects without their causes."""
         return self._causality.covers(seen) and self._merge(writes) is not None
 
     def take(self, writes: list[Write], seen: VectorWire) -> bool:
-        """Merges entries that are shown to nobody until the vector has caught up with them."""
+        """Merge entries that stay hidden until the version vector has caught up with them."""
         self._causality.shows(seen)
         ticket = self._merge(writes)
         if ticket is not None:
@@ -97,11 +94,11 @@ class SyncSessions:
         return ticket is not None
 
     def _stored(self, ok: bool) -> None:
-        if not ok:  # memory has gone back to what is stored
+        if not ok:  # memory was rolled back to the durable state
             self._listener.lost()
 
     def _merge(self, writes: list[Write]) -> int | None:
-        """Merges entries and returns the ticket; None when they are refused."""
+        """Merge entries and return the commit's ticket, or None if they are rejected."""
         self._listener.merging(writes)
         merged = self._context.replica.merge(self._context.news(writes))
         if merged.refused:
@@ -113,8 +110,7 @@ class SyncSessions:
     def on_push(
         self, writes: list[Write], seen: VectorWire, durable: Callable[[bool], None]
     ) -> None:
-        """A peer has sent entries on its own accord. They are merged as soon as everything that the
-        peer had seen is here; if that takes too long, they are not."""
+        """Merge pushed entries once this node has seen all that the peer had, or time out."""
         self._causality.wait(seen, partial(self._merge_pushed, writes, durable))
 
     def _merge_pushed(

@@ -1,9 +1,7 @@
-"""Batches that other nodes have sent: they are applied in order, under `causal` after those that
-they depend on.
+"""Applies incoming batches in order and, under `causal`, after their dependencies.
 
-A batch that comes too early waits; there is room for two windows per origin. One that had come
-before is acknowledged again. An acknowledgement is sent when the batch is durable, and with it the
-origin's new number in the vector.
+Early batches are buffered, up to two windows per origin. Duplicates are acknowledged again. A batch
+is acknowledged once it is durable together with its version vector entry.
 """
 
 from __future__ import annotations
@@ -17,24 +15,24 @@ from .system_rows import SystemRowCache
 from .version_vector import RECEIVED, VersionVector, load_received, member_of
 
 EVERY = 2**62
-"""A number beyond those of all batches."""
+"""A number greater than any batch number."""
 
 
 class InboxListener(Protocol):
-    """Hears what the streams have brought, and what they cannot bring."""
+    """Receives notifications about applied batches and about gaps that streams cannot fill."""
 
     def applied(self, batch: Batch) -> None:
-        """A batch of another node is here."""
+        """Called after another node's batch has been applied."""
 
     def lacks(self, peer: str, entities: list[tuple[str, str]]) -> None:
-        """These have made steps that a peer knows of, and that have not come here."""
+        """Called when `peer` knows of transitions of `entities` that are missing here."""
 
     def behind(self) -> None:
-        """A peer no longer has all its batches that are missing here (causal)."""
+        """Called when a peer no longer has batches that this node is missing (`causal` only)."""
 
 
 class BatchInbox:
-    """The receiving ends of all streams."""
+    """The receiving end of all batch streams."""
 
     def __init__(
         self,
@@ -52,17 +50,16 @@ class BatchInbox:
         self._acknowledge: dict[str, bool] = {}
         self._refused = ""
         self.current: dict[str, str] = {}
-        """By member its present origin, as far as it has told. Its earlier ones will never send
-        again."""
+        """Per member, its last announced origin. Its earlier origins will never send again."""
         self._first: dict[str, int] = {}
-        """By origin the earliest batch that it can still send, as far as it has told."""
+        """Per origin, the earliest batch that it has announced it can still send."""
         self.offered: dict[str, int] = {}
-        """By origin its last batch, as far as it has told."""
+        """Per origin, the last batch that it has announced or sent."""
 
     # --- links -----------------------------------------------------------------------------------
 
     def offer(self, peer: str, message: Stream) -> None:
-        """A peer has said which batches it has. It is told from which one on they are wanted."""
+        """Handle a peer's stream offer by responding with the position to resume from."""
         if member_of(message.origin) != peer:
             return
         self.current[peer] = message.origin
@@ -74,13 +71,12 @@ class BatchInbox:
         self.ask(message.origin)
 
     def ask(self, origin: str) -> None:
-        """Tells the member behind an origin up to which batch this node has its stream, so that it
-        goes on from there."""
+        """Request the stream of `origin` from after the last batch that is durable here."""
         have = self._durable.get(origin, 0)
         self._context.send(member_of(origin), Received(origin, have, True))
 
     def gone(self, origin: str) -> bool:
-        """Whether nobody will ever send batches of that origin again."""
+        """Return whether `origin` will never send batches again."""
         member = member_of(origin)
         if member == self._context.me:
             return origin != self._store.origin
@@ -89,8 +85,10 @@ class BatchInbox:
         return self.current.get(member, origin) != origin
 
     def unsent(self, origin: str) -> int:
-        """Up to which batch of an origin nobody will ever send any again: `EVERY` if the origin is
-        gone, else the last one that its journal no longer has."""
+        """Return the batch number up to which `origin` will never resend anything.
+
+        That is `EVERY` if the origin is gone, else the last batch dropped from its journal.
+        """
         if origin == self._store.origin:
             return self._seen.released
         return EVERY if self.gone(origin) else self._first.get(origin, 1) - 1
@@ -98,7 +96,7 @@ class BatchInbox:
     # --- batches ---------------------------------------------------------------------------------
 
     def receive_batch(self, peer: str, batch: Batch) -> None:
-        """Takes a batch that its origin has sent."""
+        """Buffer a batch from its origin and apply whatever has become deliverable."""
         origin, number = batch.origin, batch.number
         if member_of(origin) != peer or origin == self._store.origin:
             return
@@ -116,16 +114,14 @@ class BatchInbox:
             self.ask(origin)
 
     def _deliver(self, origin: str) -> None:
-        """Applies the batches that can be applied now: those of that origin, and those of others
-        that waited for them."""
+        """Apply the deliverable batches of `origin`, and any others that they unblock."""
         origins = [origin]
         while origins:
             if self._deliver_from(origins.pop()) and self._context.causal:
                 origins = [name for name, early in self._early.items() if early]
 
     def deliver_all(self) -> None:
-        """The vector has grown by other means than batches: applies the batches that waited for
-        that."""
+        """Apply the batches that were unblocked when a fetch advanced the version vector."""
         for origin in list(self._early):
             self._deliver(origin)
 
@@ -176,21 +172,21 @@ class BatchInbox:
         return True
 
     def _reject(self, reason: str) -> None:
-        if reason.split(" are ")[0] != self._refused.split(" are ")[0]:  # not for each one
+        if reason.split(" are ")[0] != self._refused.split(" are ")[0]:  # log each cause once
             self._context.note(f"cluster: {reason}")
         self._refused = reason
 
     def waiting(self) -> dict[str, Batch]:
-        """By origin the first batch that waits for others."""
+        """Return the first buffered batch of each origin."""
         return {origin: early[min(early)] for origin, early in self._early.items() if early}
 
     def reset(self) -> None:
-        """Forgets all that has been received."""
+        """Forget all received batches."""
         self._early.clear()
         self._durable.clear()
 
     def raised(self) -> None:
-        """The vector has grown by other means than batches, and that is stored."""
+        """Reload the acknowledged positions after a fetch advanced the stored version vector."""
         for origin, number in load_received(self._store).items():
             self._durable[origin] = max(number, self._durable.get(origin, 0))
 
@@ -199,7 +195,7 @@ class BatchInbox:
         self._context.bell.rung = True
 
     def flush(self) -> None:
-        """Sends the acknowledgements that are due, one per origin."""
+        """Send the pending acknowledgements, one per origin."""
         if self._acknowledge:
             for origin in self._acknowledge:
                 message = Received(origin, self._durable.get(origin, 0))

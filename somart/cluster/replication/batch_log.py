@@ -1,9 +1,7 @@
-"""A node's own batches, numbered and kept until all nodes that are to have them do (decision 012,
-6).
+"""The journal of a node's own batches, kept until every recipient has them (decision 012).
 
-The rows of a batch are stored in the very commit that it describes, and it is sent only when that
-commit is durable. If it were sent before, and the node crashed, other writes would get its number,
-and nodes that have the first batch would take the second for a repetition.
+A batch is stored in the commit that it describes, and is sent only once that commit is durable.
+Otherwise a crash could reuse its number, and peers would discard the new batch as a duplicate.
 """
 
 from __future__ import annotations
@@ -21,9 +19,9 @@ from .system_rows import SystemRowCache
 from .version_vector import member_of
 
 JOURNAL = "journal"
-"""System table: a row per batch, by number."""
+"""The system table with one row per batch, keyed by number."""
 STATE = "core"
-"""System table: single values that the replication core must not forget."""
+"""The system table for the replication core's persistent scalar values."""
 
 _HEAD, _LOST, _LOST_FROM = "head", "lost", "lost_from"
 LATEST = HlcTimestamp(2**62, 0, "")
@@ -36,10 +34,11 @@ def _row_key(number: int) -> str:
 
 
 class BatchJournal:
-    """Batches `first` to `last`; those up to `durable` may be sent. When the journal is full, it
-    gives up its oldest batches even if not all nodes have them: `lost` is the last of these.
-    Anti-entropy then has to bring their entries to the others. Until that is known to have
-    happened, own writes since the stamp `lost_from` may lie on this node only.
+    """The batches from `first` to `last`, of which those up to `durable` may be sent.
+
+    A full journal evicts its oldest batches even if they are unacknowledged, and `lost` is the last
+    one evicted. Anti-entropy must then deliver their entries. Until that is confirmed, this node
+    may have the only copy of its writes since the timestamp `lost_from`.
     """
 
     def __init__(self, context: ReplicationContext, store: SystemRowCache) -> None:
@@ -58,17 +57,18 @@ class BatchJournal:
         self._dropped: list[int] = []
         self._owed: dict[tuple[str, str], str | bytes | None] = {}
         self._paid_by = 0
-        """The number of the batch whose commit stores the owed rows; 0: no such commit is under
-        way."""
+        """The batch whose commit stores the pending rows, or 0 if none is in flight."""
 
     @property
     def first(self) -> int:
-        """The earliest batch that is still here; `last + 1` when there is none."""
+        """The earliest batch in the journal, or `last + 1` if it is empty."""
         return next(iter(self.batches), self.last + 1)
 
     def append(self, writes: list[Write], depends: VectorWire, keep: bool) -> SystemRows:
-        """Makes a new batch, and returns the rows that its commit must store. `keep`: there are
-        nodes to send it to."""
+        """Number a new batch and return the rows that its commit must store.
+
+        The batch itself is retained only with `keep`, which means that it has recipients.
+        """
         self.last += 1
         rows: dict[tuple[str, str], str | None] = {}
         if keep:
@@ -94,21 +94,20 @@ class BatchJournal:
             rows[STATE, _LOST] = str(self.lost)
 
     def _mark_lost(self, batch: Batch, rows: dict[tuple[str, str], str | None]) -> None:
-        """Notes that others may lack what this batch has written."""
+        """Record that other nodes may lack the writes of `batch`."""
         since = self._earliest_timestamp(batch)
         if self.lost_from is None or since < self.lost_from:
             self.lost_from = since
             rows[STATE, _LOST_FROM] = encode_version(Version(since))
 
     def stored(self, number: int) -> None:
-        """The commit of this batch is durable, and so are those of the batches before it."""
+        """Mark all batches up to `number` as durable."""
         self.durable = max(self.durable, number)
         if 0 < self._paid_by <= number:
             self._owed, self._paid_by = {}, 0
 
     def failed(self, number: int) -> None:
-        """The commit of this batch could not be stored, nor those after it: their numbers are used
-        again."""
+        """Discard the batches from `number` on, whose commits failed. Their numbers are reused."""
         for late in [n for n in self.batches if n >= number]:
             del self.batches[late]
         if self._paid_by >= number:
@@ -116,14 +115,16 @@ class BatchJournal:
         self.last = min(self.last, number - 1)
 
     def drop(self, number: int) -> None:
-        """Drops a batch that nobody needs any more. The next commit deletes its row."""
+        """Drop a batch that is no longer needed. The next commit deletes its row."""
         if self.batches.pop(number, None) is not None:
             self._dropped.append(number)
 
     def purge_dropped(self) -> None:
-        """Deletes the rows of dropped batches even though no commit follows. Otherwise a node that
-        comes back after it was taken out of the ring would send writes as new that all others have
-        had."""
+        """Delete the rows of dropped batches without waiting for another commit.
+
+        Otherwise a node that returns after its removal from the ring would resend writes that all
+        others have already received as if they were new.
+        """
         if not self._dropped and not self._owed:
             return
         rows = {**self._owed, (STATE, _HEAD): str(self.last)}
@@ -140,14 +141,16 @@ class BatchJournal:
             self._store.on_durable(ticket, stored)
 
     def _earliest_timestamp(self, batch: Batch) -> HlcTimestamp:
-        """The earliest stamp of this node's plain writes in a batch. Additions do not count: they
-        carry the older stamp of the value that they add to, and are recognised by their origin."""
+        """Return the earliest timestamp of this node's plain writes in `batch`.
+
+        Increments are excluded: they carry the older timestamp of their base value, and are
+        recognized by their origin instead.
+        """
         plain = [HlcTimestamp(*w.version.stamp) for w in batch.writes if not w.version.added]
         return min((stamp for stamp in plain if self._is_own_origin(stamp.node)), default=LATEST)
 
     def lacks(self, write: Write) -> bool:
-        """Whether an entry may contain a write of this node that the others lack and that the
-        journal no longer has."""
+        """Return whether an entry may contain a local write that was evicted unacknowledged."""
         since = self.lost_from
         if since is None:
             return False
@@ -157,19 +160,21 @@ class BatchJournal:
         )
 
     def _is_own_origin(self, origin: str) -> bool:
-        """Whether an origin is this node, under its present or an earlier name."""
+        """Return whether `origin` is this node, in its current or an earlier epoch."""
         return member_of(origin) == self._context.me
 
     def mark_recovered(self) -> None:
-        """All other members have got the entries of the batches that were given up."""
+        """Record that all other members have the entries of the evicted batches."""
         if self.lost_from is not None:
             self.lost_from = None
             self._store.record({(STATE, _LOST_FROM): None})
 
     def reset_for_new_origin(self) -> SystemRows:
-        """The node goes on under another origin: empties the journal, and returns the rows to
-        store. Batches that others have yet to acknowledge are given up, as by a full journal;
-        number 1 of the new origin stands for them."""
+        """Empty the journal for a new origin, and return the rows to store.
+
+        Unacknowledged batches are evicted as on overflow. Batch 1 of the new origin stands in for
+        them.
+        """
         rows: dict[tuple[str, str], str | None] = {
             (JOURNAL, _row_key(number)): None for number in (*self.batches, *self._dropped)
         }
@@ -182,10 +187,9 @@ class BatchJournal:
         return rows
 
     def add_pending_rows(self, rows: SystemRows) -> None:
-        """Has these rows stored with every commit from now on, until one of the commits is
-        durable."""
+        """Include `rows` in every commit until one of those commits is durable."""
         self._owed, self._paid_by = dict(rows), 0
 
     def between(self, after: int) -> Iterable[int]:
-        """The numbers of the batches after this one that may be sent."""
+        """Return the numbers of the durable batches after `after`."""
         return [number for number in self.batches if after < number <= self.durable]

@@ -1,9 +1,8 @@
-"""Sends this node's batches: one stream to each peer, which acknowledges what is durable there
-(decision 012, 6).
+"""Streams this node's batches to each peer, which acknowledges them once durable (decision 012).
 
-The sender keeps a bounded number of batches in flight, and starts from where the receiver says.
-Each batch names the one that was sent before it, so the receiver notices what is missing, and a
-batch that arrives twice or early does no harm.
+The sender keeps a bounded window in flight and resumes from the position that the receiver reports.
+Each batch names its predecessor, so the receiver detects gaps, and duplicated or reordered batches
+are harmless.
 """
 
 from __future__ import annotations
@@ -19,12 +18,14 @@ from .segment_handoff import SegmentHandoff
 from .system_rows import SystemRowCache
 
 LIGHT_BYTES = 256 * 1024
-"""For each so many bytes of a batch, an acknowledgement may take another `resend_ms`."""
+"""The acknowledgement timeout grows by `resend_ms` for each this many bytes of a batch."""
 
 
 class PeerStream:
-    """The stream to one peer. `pending` are the batches that it has not acknowledged, of which the
-    first `flying` have been sent."""
+    """The stream to one peer.
+
+    `pending` lists the unacknowledged batches, of which the first `flying` are in flight.
+    """
 
     __slots__ = (
         "acked",
@@ -53,7 +54,7 @@ class PeerStream:
 
 
 class BatchOutbox:
-    """Sends the batches of the journal to all members that are to have them."""
+    """Sends the journal's batches to the members that need them."""
 
     def __init__(
         self,
@@ -63,7 +64,7 @@ class BatchOutbox:
         handoff: SegmentHandoff,
         on_gap: Callable[[str], None],
     ) -> None:
-        """`on_gap` is called with a peer that lacks batches which the journal no longer has."""
+        """`on_gap` is called with a peer that needs batches evicted from the journal."""
         self._context = context
         self._journal = journal
         self._store = store
@@ -76,12 +77,12 @@ class BatchOutbox:
         self._telling = False
         self._told = 0
 
-    # --- what is to be sent ----------------------------------------------------------------------
+    # --- queueing ---------------------------------------------------------------------------------
 
     def ring_changed(self) -> None:
-        """Members have come or gone, so the batches in the journal may be for others."""
+        """Recompute the recipients of the journal's batches after a ring change."""
         others = self._context.others()
-        self._shifted = self._journal.last  # may have been sent with the keys of former owners
+        self._shifted = self._journal.last  # these may have been routed by the old ring
         for peer in [peer for peer in self.streams if peer not in others]:
             self._cancel(self.streams.pop(peer))
         for peer in others:
@@ -99,7 +100,7 @@ class BatchOutbox:
             self._mark_pending(stream.peer)
 
     def on_origin_changed(self) -> None:
-        """The batches have another origin now, and are numbered anew."""
+        """Restart all streams under a new origin, whose batch numbers start over."""
         self._told = 0
         for stream in self.streams.values():
             stream.acked = 0
@@ -109,7 +110,7 @@ class BatchOutbox:
                 self.connected(peer)
 
     def stored(self, number: int) -> None:
-        """A batch of this node is durable, and may be sent."""
+        """Queue a local batch that has become durable."""
         self._journal.stored(number)
         if number in self._journal.batches:
             self._add(number)
@@ -126,9 +127,7 @@ class BatchOutbox:
         if waiting:
             self._waiting[number] = waiting
         elif self._context.others() or self._context.me in self._context.ready_ring.ids:
-            self._on_fully_acked(
-                number
-            )  # a newcomer that knows nobody yet keeps it for those it will meet
+            self._on_fully_acked(number)  # a new node without peers keeps the batch for later
 
     def _targets(self, batch: Batch) -> list[str]:
         if self._context.causal:
@@ -137,14 +136,14 @@ class BatchOutbox:
 
     def _on_fully_acked(self, number: int) -> None:
         batch = self._journal.batches.get(number)
-        if batch is None:  # the journal was full: not all have it
+        if batch is None:  # evicted, so some peers lack it
             return
         self._journal.drop(number)
         if number > self._shifted:
             self._handoff.acknowledged(batch)
 
     def lag(self, peer: str) -> int:
-        """How long the oldest batch has been waiting that a peer has not acknowledged, in ms."""
+        """Return the age in ms of the oldest batch that `peer` has not acknowledged."""
         stream = self.streams.get(peer)
         number = next(iter(stream.pending), None) if stream is not None else None
         batch = None if number is None else self._journal.batches.get(number)
@@ -153,8 +152,10 @@ class BatchOutbox:
         return max(0, self._context.clock.wall() - batch.writes[0].version.stamp[0])
 
     def _schedule_ack_broadcast(self) -> None:
-        """Causal: plans to tell the others which batches all members have, since they keep writes
-        of other owners until then."""
+        """Schedule an announcement of the batches that all members have (sharded `causal`).
+
+        Peers retain the writes of other owners until they receive it.
+        """
         if not self._telling and self._context.causal and self._context.sharded:
             self._telling = True
             self._context.later(self._context.config.resend_ms, self._broadcast_acked)
@@ -171,8 +172,7 @@ class BatchOutbox:
     # --- links -----------------------------------------------------------------------------------
 
     def connected(self, peer: str) -> None:
-        """There is a link with a peer: offers it the stream. The peer answers from which batch it
-        wants it."""
+        """Offer the stream to a connected peer, which responds with the position to resume at."""
         stream = self.streams.get(peer)
         if stream is None:
             return
@@ -208,15 +208,17 @@ class BatchOutbox:
                 if not stream.open:
                     self._offer(stream)
                 elif stream.flying:
-                    if stream.acked == acked:  # nothing new for so long: the oldest may be lost
+                    if stream.acked == acked:  # no progress: the oldest batch may be lost
                         self._send(stream, 0)
                     self._arm_timer(stream)
 
             stream.timer = self._context.later(self._ack_timeout_ms(stream), check)
 
     def _ack_timeout_ms(self, stream: PeerStream) -> int:
-        """How long to wait for an acknowledgement (ms): longer for a large batch, since a second
-        copy would only hold up the first."""
+        """Return the acknowledgement timeout.
+
+        It is longer for a large batch, because a retransmission would only delay the original.
+        """
         batch = self._journal.batches.get(stream.pending[0]) if stream.pending else None
         size = 0 if batch is None else sum(map(size_of, batch.writes))
         return self._context.config.resend_ms * (1 + size // LIGHT_BYTES)
@@ -228,7 +230,7 @@ class BatchOutbox:
         self._context.bell.rung = True
 
     def flush(self) -> None:
-        """Fills the windows of the streams that have something new to send."""
+        """Fill the windows of the streams that have batches to send."""
         if self._ready:
             for peer in list(self._ready):
                 stream = self.streams.get(peer)
@@ -238,7 +240,7 @@ class BatchOutbox:
 
     def _fill(self, stream: PeerStream) -> None:
         pending = stream.pending
-        while pending and pending[0] not in self._journal.batches:  # the journal was full
+        while pending and pending[0] not in self._journal.batches:  # evicted from the journal
             pending.popleft()
             stream.flying = max(0, stream.flying - 1)
             stream.lost = True
@@ -274,18 +276,19 @@ class BatchOutbox:
     # --- acknowledgements ------------------------------------------------------------------------
 
     def received(self, peer: str, message: Received) -> None:
-        """The peer has all batches up to a number, or asks to go on from there."""
+        """Handle a cumulative acknowledgement, or a request to resume from a position."""
         stream = self.streams.get(peer)
         if stream is None or message.origin != self._store.origin:
             return
         stream.heard = True
-        forgot = message.number < stream.acked  # it has joined anew, and asks for all
+        forgot = message.number < stream.acked  # it has rejoined and needs everything
         if message.again and (forgot or not stream.open):
             self._begin(stream, message.number)
         elif message.number > stream.acked:
             self._acknowledge(stream, message.number)
         if message.again and stream.open and stream.flying and stream.rewound != message.number:
-            stream.rewound = message.number  # once: each batch in flight brings the same complaint
+            # rewind once: each batch in flight triggers the same request
+            stream.rewound = message.number
             stream.flying = 0
         self._mark_pending(peer)
 
@@ -295,7 +298,7 @@ class BatchOutbox:
         if number + 1 < first:
             self._on_gap(stream.peer)
             if self._context.causal:
-                return  # it catches up by other means, and then asks again
+                return  # it catches up by fetching, then requests the stream again
         self._cancel(stream)
         stream.open = True
         stream.acked = number

@@ -1,12 +1,13 @@
-"""Which batches count as seen after a node has fetched from others (causal; decision 012, 26).
+"""Decides which batches count as seen after a fetch under `causal` (decision 012).
 
-A peer's vector speaks of the segments that this peer holds: of batches that wrote elsewhere it may
-have dropped the keys. So a batch counts as seen here only if for *each* segment of this node's own
-someone has vouched for it: a member that holds the segment and has seen the batch, or one that has
-dropped nothing of it yet. In terms of vectors: for each segment the join (maximum) of the vectors
-of those who vouch, and then the meet (minimum) over all segments. A batch that nobody will ever
-send again counts as seen when every member has been asked: if it is nowhere, nothing can show its
-effects.
+A peer's version vector only describes the segments that it holds, since it may have dropped keys
+elsewhere. So a batch counts as seen only if it is covered for *each* segment that this node owns,
+either by a member that holds the segment and has seen the batch or by one that has dropped none of
+the batch. The result is the join (maximum) of the covering vectors per segment, then the meet
+(minimum) over all segments.
+
+A batch that will never be resent counts as seen once every member has been queried: if no member
+has it, its effects cannot appear.
 """
 
 from __future__ import annotations
@@ -17,14 +18,17 @@ from dataclasses import dataclass
 from ...protocols.conflict_resolution import Vector, covers, join_vectors
 
 Segments = Mapping[str, frozenset[int]]
-"""Segments by sharded table."""
+"""A set of segments per sharded table."""
 
 
 @dataclass(frozen=True, slots=True)
 class PeerCoverage:
-    """What a peer had `seen` when it was first asked. Of batches after `released` it still has
-    everything that they wrote, also in segments that it does not own. `through`: all its entries
-    have been fetched."""
+    """The batches that one peer covers.
+
+    `seen` is its version vector at the first request. For batches after `released` it still has
+    every write, even in segments that it does not own. `through` means that all its entries have
+    been fetched.
+    """
 
     seen: Vector
     released: Vector
@@ -32,19 +36,20 @@ class PeerCoverage:
 
 
 class CausalCoverage:
-    """The accounts of one round of fetching. The first one (number 0) is this node's own, and
-    speaks of the segments that it holds already."""
+    """The coverage collected in one fetch round.
+
+    Entry 0 is this node's own, and covers the segments that it already holds.
+    """
 
     def __init__(self, own: PeerCoverage, held: Segments) -> None:
         self._accounts = [own]
         self._held = held
         self._given: dict[str, dict[int, set[int]]] = {}
-        """By table and segment, the numbers of the accounts that vouch for it."""
+        """Per table and segment, the indexes of the entries that cover it."""
         self._nowhere: dict[str, set[int]] = {}
 
     def add_peer_coverage(self, account: PeerCoverage, holds: Mapping[str, Iterable[int]]) -> None:
-        """Adds the account of a peer, when all that it had of the segments in `holds` has been
-        fetched."""
+        """Add a peer's coverage after fetching all its entries for the segments in `holds`."""
         number = len(self._accounts)
         self._accounts.append(account)
         for table, segments in holds.items():
@@ -53,17 +58,21 @@ class CausalCoverage:
                 given.setdefault(segment, set()).add(number)
 
     def on_segment_unavailable(self, table: str, segment: int) -> None:
-        """No member that could hold a segment has it: nothing was ever written there, or nothing is
-        left, or another node keeps it."""
+        """Record that no candidate member holds a segment.
+
+        It was never written, is lost, or is retained by another node.
+        """
         self._nowhere.setdefault(table, set()).add(segment)
 
     def seen(
         self, owned: Segments, shown: Vector, everybody: bool, unsent: Callable[[str], int]
     ) -> dict[str, int] | None:
-        """Which of the batches that the state may show (`shown`) count as seen; None while the
-        accounts for a fetched segment cover less than this node has seen already. `everybody`: all
-        members have given their account. `unsent`: up to which batch of an origin nobody will ever
-        send any again."""
+        """Return which of the batches that the state may reflect (`shown`) count as seen.
+
+        Return None while a fetched segment is covered for less than this node has already seen.
+        `everybody` means that all members have reported. `unsent` returns the batch number up to
+        which an origin will never resend anything.
+        """
         groups = {frozenset(n for n, a in enumerate(self._accounts) if a.through): True}
         for table, segments in owned.items():
             given, held = self._given.get(table, {}), self._held.get(table, frozenset())
@@ -85,8 +94,10 @@ class CausalCoverage:
         return {o: min(vector.get(o, 0) for vector in vectors) for o in everything}
 
     def has_loss(self, seen: Vector, shown: Vector, unsent: Callable[[str], int]) -> bool:
-        """Whether something seems to be lost: a segment that nobody has, or batches beyond `seen`
-        that nobody will ever send again."""
+        """Return whether data appears to be lost.
+
+        That is so if no member has some segment, or if batches beyond `seen` will never be resent.
+        """
         everything = self._everything(shown)
         return bool(self._nowhere) or any(
             min(number, unsent(origin)) > seen.get(origin, 0)
@@ -99,8 +110,10 @@ class CausalCoverage:
         return shown
 
     def _covered_vector(self, accounts: frozenset[int], lost: Vector) -> dict[str, int]:
-        """The vector for which these accounts vouch together with what is lost. Any other account
-        extends it if that peer still has all entries of the batches that follow."""
+        """Return the join of `lost` and the vectors of the given coverage entries.
+
+        Any fully fetched peer extends it if it still has all writes of the batches that follow.
+        """
         vector = dict(lost)
         for number in accounts:
             vector = join_vectors(vector, self._accounts[number].seen)

@@ -1,10 +1,9 @@
-"""Causal memory: what a batch depends on, whom a vector keeps waiting, and catching up.
+"""Causal consistency: batch dependencies, waiting for version vectors, and catching up.
 
-A node's state may contain no effect without its causes. A batch therefore waits for the batches
-that it depends on (`merge.deliverable`). Entries that come by anti-entropy or hand-over are merged
-only when everything that their sender had seen is here. While a node fetches what no batch will
-bring any more, its state runs ahead of its vector; it serves no reads until the vector has caught
-up.
+A node must never expose an effect without its causes. A batch therefore waits for its dependencies
+(`merge.deliverable`), and entries from anti-entropy or handoff are merged only once this node has
+seen everything that their sender had. While a node fetches data that no batch will deliver, its
+state is ahead of its vector, and it serves no reads until the vector catches up.
 """
 
 from __future__ import annotations
@@ -29,14 +28,17 @@ _text = msgspec.json.Encoder().encode
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(VectorWire).decode
 BEHIND = "behind"
-"""Row of STATE: the state runs ahead of the vector (`_CatchUpState`)."""
+"""The STATE row that holds a `_CatchUpState` while the state is ahead of the vector."""
 WAITING_MOST = 4_096
-"""How many requests may wait for the vector at the same time; further ones are refused."""
+"""The maximum number of requests waiting for the vector. Further ones are rejected."""
 
 
 class _CatchUpState(msgspec.Struct, frozen=True):
-    """What the state may show (`target`), and the segments that had yet to come: by table a number
-    in hex with one bit per segment."""
+    """The persisted progress of a catch-up.
+
+    `target` is the vector that the state may reflect. `lacking` has a hex bitmap of the missing
+    segments per table.
+    """
 
     target: VectorWire
     lacking: dict[str, str]
@@ -63,7 +65,7 @@ class _VectorWaiter:
 
 
 class Causality:
-    """The vector of this node, as others and clients see it. Under eventual it is empty."""
+    """This node's version vector as peers and clients see it. Empty under `eventual`."""
 
     def __init__(
         self,
@@ -79,8 +81,7 @@ class Causality:
         self._waits: list[_VectorWaiter] = []
         self._stated: dict[str, int] = {}
         self.target: dict[str, int] = {}
-        """Batches, by origin up to a number, whose effects the state may show though the vector
-        does not cover them yet."""
+        """Per origin, the last batch that the state may reflect ahead of the vector."""
         self._lacking: Segments = {}
         self._short: dict[str, int] = {}
         self._stuck: dict[str, int] = {}
@@ -88,21 +89,23 @@ class Causality:
     # --- this node's vector ----------------------------------------------------------------------
 
     def vector(self) -> VectorWire:
-        """By origin the last batch whose effects this node's state may show."""
+        """Return, per origin, the last batch whose effects the local state may reflect."""
         if not self._context.causal:
             return {}
         vector = self._seen.vector()
         return join_vectors(vector, self.target) if self.target else vector
 
     def caught_up(self) -> bool:
-        """Whether the state shows nothing that the vector does not have."""
+        """Return whether the vector covers everything that the state reflects."""
         if self.target and self._seen.covers(self.target):
             self.target = {}
         return not self.target
 
     def depends(self) -> VectorWire:
-        """What the next batch depends on, except for what the batch before it did: since batches of
-        one origin are delivered in order, that need not be said again."""
+        """Return the next batch's dependencies as a delta from the previous batch's.
+
+        A delta suffices because the batches of one origin are delivered in order.
+        """
         if not self._context.causal:
             return {}
         vector = self.vector()
@@ -112,33 +115,34 @@ class Causality:
         return news
 
     def reset_dependencies(self) -> None:
-        """Batches have been lost: the next one says again all that it depends on."""
+        """Make the next batch list all its dependencies, because earlier batches were lost."""
         self._stated = {}
 
     def token(self) -> str:
-        """What a client carries from node to node, to read what it has written. Empty under
-        eventual."""
+        """Return the token that gives a client read-your-writes, or "" under `eventual`."""
         if not self._context.causal:
             return ""
         return urlsafe_b64encode(_encode(self.vector())).decode().rstrip("=")
 
     @staticmethod
     def read_token(token: str) -> VectorWire:
-        """The vector in a token. Raises SomaError for any other text."""
+        """Decode the vector in a token. Raises SomaError if it is invalid."""
         try:
             return _decode(urlsafe_b64decode(token + "=" * (-len(token) % 4)))
         except (ValueError, msgspec.MsgspecError) as error:
             raise SomaError("cluster: not a token of this cluster", "ClusterError") from error
 
     def has(self) -> VectorWire:
-        """By origin the last batch of which this node certainly has all that it is to hold."""
+        """Return, per origin, the last batch whose writes for this node have all arrived."""
         return self._seen.vector() if self._context.causal else {}
 
     # --- waiting ---------------------------------------------------------------------------------
 
     def wait(self, vector: Vector, done: Callable[[bool], None], most_ms: int = 0) -> None:
-        """Calls `done(True)`, at once or later, when every batch in `vector` is here and may be
-        shown; `done(False)` when that takes longer than `most_ms` (0: the timeout of reads)."""
+        """Call `done(True)`, possibly at once, when every batch in `vector` is visible.
+
+        Call `done(False)` after `most_ms` (0 for the read timeout), or if too many are waiting.
+        """
         if not vector or (self.caught_up() and self._seen.covers(vector)):
             done(True)
             return
@@ -151,8 +155,10 @@ class Causality:
         waiting.timer = self._context.later(delay, lambda: self._time_out_waiter(waiting))
 
     def wait_token(self, token: str, answer: Callable[[SomaError | None], None]) -> None:
-        """Waits for what a client has seen, and answers None, or the error if that takes too long.
-        Raises SomaError for a text that is no token."""
+        """Wait for the batches in a client's token, then call `answer` with None or a timeout.
+
+        Raises SomaError if the token is invalid.
+        """
         vector = self.read_token(token) if token else {}
 
         def waited(ok: bool) -> None:
@@ -166,7 +172,7 @@ class Causality:
         waiting.done(False)
 
     def on_vector_advanced(self) -> None:
-        """The vector has grown: answers those who waited for that."""
+        """Wake the waiters that the vector now covers."""
         if not self._context.causal:
             return
         if self._waits and self.caught_up():
@@ -181,8 +187,7 @@ class Causality:
     # --- catching up -----------------------------------------------------------------------------
 
     def begin(self, lacking: Segments) -> None:
-        """Fetching begins. That is stored, with the segments that are `lacking`, so that the node
-        does not serve a half-fetched state after a crash."""
+        """Persist the start of a fetch, so that a partial state is not served after a crash."""
         self._lacking = lacking
         self._persist()
 
@@ -191,8 +196,7 @@ class Causality:
         self._store.record({(STATE, BEHIND): _text(_CatchUpState(self.target, listed)).decode()})
 
     def resume(self) -> Segments | None:
-        """Reads after a start whether the node was stopped while it was catching up. Returns the
-        segments that it lacked then, or None if it was not catching up."""
+        """Load an interrupted catch-up. Return its missing segments, or None if there is none."""
         row = self._store.row(STATE, BEHIND)
         if row is None:
             return None
@@ -201,25 +205,30 @@ class Causality:
         return {table: _segments(int(bits, 16)) for table, bits in behind.lacking.items()}
 
     def finish(self) -> None:
-        """The vector has caught up with the state."""
+        """Delete the catch-up record if the vector has caught up with the state."""
         if self._store.row(STATE, BEHIND) is not None and self.caught_up():
             self._store.record({(STATE, BEHIND): None})
 
     def covers(self, seen: Vector) -> bool:
-        """Whether this node certainly has every batch in `seen`."""
+        """Return whether this node has received every batch in `seen`."""
         return self._seen.covers(seen)
 
     def shows(self, seen: VectorWire) -> None:
-        """Entries are about to be merged whose sender had `seen` that much. The state may show
-        effects of all of it from then on, even if the rest of the sender's data never comes."""
+        """Raise the catch-up target before merging entries from a sender that had `seen`.
+
+        The state may then reflect any of those batches, even if the sender's remaining data never
+        arrives.
+        """
         target = join_vectors(self.target, seen)
         if self._context.causal and target != self.target:
             self.target = target
             self._persist()
 
     def claim(self, seen: Vector) -> int:
-        """Counts every batch in `seen` as seen here, since its effects have been fetched. Returns
-        the ticket, 0 if nothing changed."""
+        """Advance the vector to `seen`, whose effects have been fetched.
+
+        Return the commit's ticket, or 0 if nothing changed.
+        """
         rows = self._seen.raised(seen)
         ticket = self._store.record(rows) if rows else 0
         self._lacking = {}
@@ -229,17 +238,21 @@ class Causality:
         return ticket
 
     def short(self) -> bool:
-        """Whether the vector is short of what the state shows and has not moved since the last
-        call: then the missing batches will not come by themselves."""
+        """Return whether the vector lags the state and has not advanced since the last call.
+
+        If so, the streams will not deliver the missing batches.
+        """
         missing = {} if self.caught_up() else self._seen.vector()
         still = bool(missing) and missing == self._short
         self._short = missing
         return still
 
     def stuck(self, theirs: VectorWire) -> bool:
-        """Whether a peer has seen batches that nobody will send to this node (causal): their origin
-        is gone, or its journal no longer has them. Batches that wait here for the same cause as at
-        the last call are a sign of that, too."""
+        """Return whether a peer has seen batches that this node will never be sent.
+
+        Their origin is gone or has evicted them. Buffered batches that have made no progress since
+        the last call count as evidence too. Always False under `eventual`.
+        """
         if not self._context.causal:
             return False
         waiting = {origin: batch.number for origin, batch in self._inbox.waiting().items()}

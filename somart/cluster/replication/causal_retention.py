@@ -1,9 +1,10 @@
-"""Writes that a node keeps although their keys belong to others (causal; decision 012, 37).
+"""Retention of writes whose keys belong to other members, under `causal` (decision 012).
 
-A node that has seen a batch may go on to write effects of it. So every member keeps all writes that
-it has seen until their origin says that all members have them. Otherwise a cause could be lost with
-the only node that has it, or be missing while that node is away, although its effects are there.
-When a node drops writes, it remembers up to which batch: it can vouch only for later ones
+A node that has seen a batch may write effects of it. So every member retains the writes it has seen
+until their origin announces that all members have them. Otherwise a cause could be lost or
+unavailable along with its only holder while its effects are visible.
+
+A node that drops writes records the last batch affected, and from then on covers only later batches
 (`causal_catchup.py`).
 """
 
@@ -25,10 +26,10 @@ from .system_rows import SystemRowCache
 from .version_vector import VersionVector
 
 RELEASED = "released"
-"""Row of STATE: see `RetainedWrites.released`."""
+"""The STATE row that stores `RetainedWrites.released`."""
 MOST_MS = 30_000
-"""Writes that are kept for longer than this are handed over to their owners, since their origin may
-never send a word again."""
+"""Writes retained longer than this are handed off to their owners, since their origin may be gone.
+"""
 _encode = msgspec.json.Encoder().encode
 _decode = msgspec.json.Decoder(VectorWire).decode
 
@@ -40,7 +41,7 @@ class _RetainedBatch(NamedTuple):
 
 
 class RetainedWrites:
-    """Batches by origin, with the writes that are kept of them."""
+    """The retained writes, grouped by origin and batch."""
 
     def __init__(
         self,
@@ -56,16 +57,15 @@ class RetainedWrites:
         self._on = context.causal and context.sharded
         self._kept: dict[str, deque[_RetainedBatch]] = {}
         self._places: Counter[tuple[str, str]] = Counter()
-        """By table and key, how many of the kept batches have written it."""
+        """Per table and key, the number of retained batches that wrote it."""
         self._done: dict[tuple[str, str], bool] = {}
         self._news = False
         row = store.row(STATE, RELEASED)
         self.released: VectorWire = {} if row is None else _decode(row)
-        """By origin the last batch of which writes may have been dropped here. It is stored before
-        they are."""
+        """Per origin, the last batch whose writes may have been dropped. Stored before the drop."""
 
     def keep(self, batch: Batch) -> None:
-        """Takes a batch of another node that has been applied here."""
+        """Retain or hand off the writes of an applied batch that belong to other members."""
         context = self._context
         if not self._on:
             self._handoff.wrote(batch.writes)
@@ -73,7 +73,7 @@ class RetainedWrites:
         foreign = [w for w in batch.writes if not context.owns(w.table, segment_of(w.key))]
         if not foreign:
             return
-        if batch.ring != context.fingerprint():  # its origin knows others, and waits for those
+        if batch.ring != context.fingerprint():  # its origin waits for a different member set
             self._handoff.wrote(foreign)
             return
         kept = _RetainedBatch(batch.number, context.clock.monotonic(), foreign)
@@ -81,7 +81,7 @@ class RetainedWrites:
         self._places.update((write.table, write.key) for write in foreign)
 
     def everywhere(self, message: Everywhere) -> None:
-        """An origin says that all members have its batches up to a number."""
+        """Release the batches that their origin reports all members to have."""
         kept = self._kept.get(message.origin)
         if message.ring != self._context.fingerprint():
             return
@@ -91,7 +91,7 @@ class RetainedWrites:
                 self._done[place] = True
 
     def _pop_batch(self, kept: deque[_RetainedBatch]) -> list[tuple[str, str]]:
-        """Removes the first batch, and returns the keys that no other kept batch has written."""
+        """Remove the first batch and return the keys that no other retained batch wrote."""
         found = []
         for write in kept.popleft().writes:
             place = write.table, write.key
@@ -102,7 +102,7 @@ class RetainedWrites:
         return found
 
     def before_drop_own(self, number: int) -> None:
-        """Writes of this node's own batches up to this number are about to be dropped."""
+        """Record that writes of local batches up to `number` are about to be dropped."""
         self._mark_released(self._store.origin, number)
         self._persist()
 
@@ -112,15 +112,14 @@ class RetainedWrites:
             self._news = True
 
     def mark_unreceived(self, seen: Vector) -> None:
-        """The node is about to count batches as seen that it never received. It cannot vouch for
-        any of them."""
+        """Mark as released the batches that will count as seen without having been received."""
         for origin, number in seen.items():
             if number > self._seen.get(origin):
                 self._mark_released(origin, number)
         self._persist()
 
     def before_drop_any(self) -> None:
-        """Entries are about to be dropped that any batch may have written."""
+        """Mark all seen batches as released before dropping entries of unknown origin."""
         for origin, number in self._seen.vector().items():
             self._mark_released(origin, number)
         self._persist()
@@ -131,7 +130,7 @@ class RetainedWrites:
             self._store.record({(STATE, RELEASED): _encode(self.released).decode()})
 
     def step(self) -> None:
-        """Drops a part of the keys that need not stay. To be called again and again."""
+        """Hand off expired writes and drop a bounded number of released keys. Call repeatedly."""
         before = self._context.clock.monotonic() - MOST_MS
         for kept in self._kept.values():
             while kept and kept[0].at < before:
@@ -150,19 +149,18 @@ class RetainedWrites:
             self._handoff.drop(table, found)
 
     def places(self) -> Iterator[tuple[str, int]]:
-        """The tables and segments in which keys are kept."""
+        """Yield the (table, segment) of each retained key."""
         for table, key in (*self._places, *self._done):
             yield table, segment_of(key)
 
     def ring_changed(self) -> None:
-        """The members have changed. Nothing is kept here any more, since the hand-over now shows
-        every entry that belongs to others to its owners."""
+        """Stop retaining after a ring change, since handoff now covers all unowned entries."""
         self._kept.clear()
         self._places.clear()
         self._done.clear()
 
     def earliest_timestamp(self) -> HlcTimestamp | None:
-        """The earliest stamp among the kept writes; None if there are none."""
+        """Return the earliest timestamp of the retained writes, or None if there are none."""
         firsts = [kept[0].writes for kept in self._kept.values() if kept]
         return min(
             (HlcTimestamp(*w.version.stamp) for found in firsts for w in found), default=None

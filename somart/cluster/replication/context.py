@@ -1,5 +1,4 @@
-"""What the parts of the replication core share: the node's id, the ring, links, timers and
-outputs."""
+"""State shared by the replication components: node id, ring, links, timers and outputs."""
 
 from __future__ import annotations
 
@@ -31,8 +30,11 @@ _TELLING = (GetReply, ValuesReply, SyncDiffers, SyncDone, SyncEntries, SyncSumma
 
 
 class ReplicationContext:
-    """The node as its parts see it. `ring` has all members that were not removed, `ready_ring`
-    those of them that have the data of their segments."""
+    """The components' view of the node.
+
+    `ring` contains all members that have not been removed, and `ready_ring` those that have fetched
+    their segments.
+    """
 
     def __init__(
         self,
@@ -55,17 +57,16 @@ class ReplicationContext:
         self.ring = HashRing.of((me,), config.virtual_nodes)
         self.ready_ring = self.ring
         self.present: frozenset[str] = frozenset((me,))
-        """Members that are neither dead nor gone."""
+        """The members that are alive or suspect."""
         self.linked: dict[str, bool] = {}
         self.floor: HlcTimestamp = BEGINNING
-        """Deletions with earlier stamps are known to all members, and are being forgotten."""
+        """Tombstones older than this are known to all members and are being purged."""
         self.outputs: list[Output] = []
         self.bell = bell
-        """Rung by a part that has outputs which it has yet to put into `outputs`."""
+        """Set by a component that has outputs not yet added to `outputs`."""
         self.agenda = TimerQueue()
         self.wake = wake
-        """Called when there may be outputs at a time when the shell does not look for them by
-        itself."""
+        """Notifies the host of outputs produced outside one of its calls."""
         self._store = store
         self._requests = 0
         self._fingerprint: tuple[tuple[tuple[str, ...], ...], int] = ((), 0)
@@ -74,10 +75,12 @@ class ReplicationContext:
     # --- outputs ---------------------------------------------------------------------------------
 
     def send(self, to: str, message: Message, lost: Callable[[], None] | None = None) -> None:
-        """Sends a message to a peer, if there is a link with it. A message that tells of entries
-        waits until these are durable: others must not keep what a crash or a full disk takes back
-        here. If the entries could not be stored, the message is not sent and `lost` is called; the
-        caller must not send it again."""
+        """Send a message to a peer if it is connected.
+
+        A message that reveals entries waits until they are durable, so that peers never keep what a
+        crash or a full disk rolls back here. If storing fails, the message is dropped and `lost` is
+        called. The caller must not resend it.
+        """
         if to not in self.linked:
             return
         if not isinstance(message, _TELLING):
@@ -86,7 +89,7 @@ class ReplicationContext:
         waiting = False
 
         def stored(ok: bool) -> None:
-            if ok or not waiting:  # else it tells of what is no more; who has asked asks again
+            if ok or not waiting:  # otherwise it describes rolled-back entries; the peer retries
                 self.outputs.append(Send(to, message))
                 self.wake()
             elif lost is not None:
@@ -99,18 +102,18 @@ class ReplicationContext:
         self.outputs.append(LogLine(text))
 
     def number(self) -> int:
-        """A number for a request, by which its answer is recognised."""
+        """Return a new request id for matching the response."""
         self._requests += 1
         return self._requests
 
     # --- time ------------------------------------------------------------------------------------
 
     def later(self, delay_ms: int, action: Callable[[], None]) -> ScheduledAction:
-        """Has `action` called by the first tick after the delay."""
+        """Schedule `action` for the first tick after the delay."""
         return self.agenda.add(self.clock.monotonic() + delay_ms, action)
 
     def repeat(self, interval_ms: int, action: Callable[[], None]) -> None:
-        """Has `action` called again and again, at about that interval."""
+        """Schedule `action` periodically, with 25% jitter."""
 
         def run() -> None:
             action()
@@ -121,17 +124,19 @@ class ReplicationContext:
     # --- placement -------------------------------------------------------------------------------
 
     def owners(self, table: str, segment: int) -> tuple[str, ...]:
-        """The members that are to hold a segment, ready or not."""
+        """Return the owners of a segment, whether ready or not."""
         copies = self.replica.copies(table)
         return self.ring.ids if copies is None else self.ring.owners(segment, copies)
 
     def owns(self, table: str, segment: int) -> bool:
-        """Whether this node is to hold a segment now."""
+        """Return whether this node currently owns a segment."""
         return self.owned_by(self.me, table, segment)
 
     def owned_by(self, member: str, table: str, segment: int) -> bool:
-        """Whether a member is to hold a segment now. While others are still joining, their
-        predecessors go on: they get all writes, and are read."""
+        """Return whether `member` currently owns a segment.
+
+        While new owners are joining, the previous ones still receive all writes and serve reads.
+        """
         copies = self.replica.copies(table)
         if copies is None:
             return member in self.ring.ids
@@ -140,7 +145,7 @@ class ReplicationContext:
         )
 
     def segments_of(self, member: str, copies: int) -> frozenset[int]:
-        """The segments of tables with so many copies that a member is to hold now."""
+        """Return the segments that `member` currently owns at replication factor `copies`."""
         key = (self.ring.ids, self.ready_ring.ids, member, copies)
         found = self._segments.get(key)
         if found is None:
@@ -152,18 +157,18 @@ class ReplicationContext:
         return found
 
     def shared_segments(self, peer: str, table: str) -> frozenset[int] | None:
-        """The segments that both hold; None: all of them."""
+        """Return the segments that both this node and `peer` own, or None for all of them."""
         copies = self.replica.copies(table)
         if copies is None:
             return None
         return self.segments_of(self.me, copies) & self.segments_of(peer, copies)
 
     def others(self) -> list[str]:
-        """All members but this one, sorted."""
+        """Return the other members of the ring, sorted."""
         return [member for member in self.ring.ids if member != self.me]
 
     def targets(self, writes: list[Write]) -> list[str]:
-        """The other members that are to hold one of the written keys."""
+        """Return the other members that own any of the written keys."""
         found: dict[str, bool] = {}
         for write in writes:
             copies = self.replica.copies(write.table)
@@ -176,14 +181,13 @@ class ReplicationContext:
         return list(found)
 
     def ready_owners(self, table: str, segment: int) -> tuple[str, ...]:
-        """The members that are to hold a segment while those that are still joining do not
-        count."""
+        """Return the owners of a segment in the ring without joining members."""
         copies = self.replica.copies(table)
         ring = self.ready_ring
         return ring.ids if copies is None else ring.owners(segment, copies)
 
     def news(self, writes: list[Write]) -> list[Write]:
-        """The writes without deletions that have been forgotten here already."""
+        """Return `writes` without the tombstones that have already been purged here."""
         floor = self.floor
         if floor is BEGINNING:
             return writes
@@ -194,12 +198,11 @@ class ReplicationContext:
 
     @property
     def sharded(self) -> bool:
-        """Whether the keys of some tables lie on some of the members only."""
+        """Whether any table is stored on only some of the members."""
         return any(self.replica.copies(table) is not None for table in self.replica.tables)
 
     def fingerprint(self) -> int:
-        """A digest (64 bits) of the members, those that are ready apart: nodes with the same one
-        agree on who owns what."""
+        """Return a 64-bit digest of both rings. Nodes with equal digests agree on ownership."""
         view = self.ring.ids, self.ready_ring.ids
         if self._fingerprint[0] != view:
             text = "\0".join((*view[0], "", *view[1])).encode("utf-8", "replace")
@@ -208,6 +211,6 @@ class ReplicationContext:
         return self._fingerprint[1]
 
     def writes_for_peer(self, peer: str, writes: list[Write]) -> list[Write]:
-        """The writes whose keys the peer is to hold."""
+        """Return the writes whose keys `peer` owns."""
         found = [w for w in writes if self.owned_by(peer, w.table, segment_of(w.key))]
         return writes if len(found) == len(writes) else found

@@ -1,9 +1,10 @@
-"""The replication core: everything that a node of a cluster decides, without I/O (decision 012).
+"""The replication core: a node's protocol logic, without I/O (decision 012).
 
-The shell gives it links, messages and time, calls `take` after each, and carries out what that
-gives; the engine calls `on_batch` inside each commit that writes replicated memory. Each part is
-given the parts that it uses, which are built before it. Where a part has to tell one that is built
-later, it names what it has to tell in a Protocol, and the core passes that on.
+The host feeds it link events, messages and ticks, and executes the outputs of `take` after each.
+The engine calls `on_batch` inside each commit that writes replicated memory.
+
+Components are constructed in dependency order. One that must notify a later component declares a
+Protocol, which the core implements by forwarding.
 """
 
 from __future__ import annotations
@@ -71,12 +72,12 @@ from .tombstone_gc import COLLECTED, TombstoneCollector
 from .version_vector import RECEIVED, VersionVector
 
 JOINED = "joined"
-"""Row of STATE: what lies here comes from the life in the ring that began with that incarnation."""
+"""The STATE row with the incarnation at which the local data's ring membership began."""
 MEMBERSHIP = (Join, Members, Gossip, Heartbeat, Alive, ProbeRequest)
 
 
 class ClusterCore:
-    """One node. Not thread safe; every method returns at once."""
+    """The replication state machine of one node. It is not thread-safe and never blocks."""
 
     def __init__(
         self,
@@ -97,7 +98,7 @@ class ClusterCore:
         )
         self.context = context
         self.agendas = membership.agenda, context.agenda
-        """Membership timers run first, so that the other parts act on the current members."""
+        """Membership timers run first, so that other components see the current members."""
         self.journal = journal = BatchJournal(context, store)
         self.seen = seen = VersionVector(store, journal)
         self.restore_guard = StaleRestoreGuard(
@@ -132,7 +133,7 @@ class ClusterCore:
         self._gates = 0
         before, joined = stored_record(engine), self.store.row(STATE, JOINED)
         self._joined = int(joined or (0 if before is None else before.joined))
-        """The incarnation in which it last came into the ring, as far as the data here know."""
+        """The incarnation at which this node last joined the ring, according to its data."""
         self.ids = engine.ids
         self._known = before is not None
         self.beginning = StartupGate(
@@ -145,12 +146,12 @@ class ClusterCore:
             host.is_called_on,
         )
         self._anew = "was taken out of the ring"
-        """Why it joins anew, if it does."""
+        """The reason to log if this node rejoins."""
         engine.ids.attach(context, self.restore_guard)
         engine.attach(self)
 
     def start(self) -> None:
-        """The engine is open. Nothing is sent before."""
+        """Start replication once the engine is open. Nothing is sent before this."""
         if self.beginning.founds:
             self.ids.found()
         elif self._known and self.restore_guard.others():
@@ -162,7 +163,7 @@ class ClusterCore:
             self.context.ring, self.context.ready_ring = self.membership.ring, self._ready_ring()
             self.fetching.resume(self.causality.resume())
         self._apply_membership()
-        if interrupted:  # the last life ended before all had been fetched
+        if interrupted:  # the previous run stopped in the middle of a fetch
             self.causality.resume()
             self.fetching.refetch_all()
         self.context.repeat(self.config.sync_interval_ms, self._sync_round)
@@ -172,7 +173,7 @@ class ClusterCore:
     # --- inputs ----------------------------------------------------------------------------------
 
     def connected(self, peer: str, dialled: str = "") -> None:
-        """There is a link with a peer, who has proved to be a node of this cluster."""
+        """Handle a new link to an authenticated node of this cluster."""
         self.context.linked[peer] = True
         self.membership.link_up(peer, dialled)
         self._apply_membership()
@@ -186,13 +187,12 @@ class ClusterCore:
             self.context.later(self.config.resend_ms, lambda: self._sync_on_reconnect(peer))
 
     def _sync_on_reconnect(self, peer: str) -> None:
-        """Compares with a member that comes back, or that this node comes back to: it may hold
-        what no batch will bring."""
+        """Sync with a reconnected member, which may have entries that no batch will deliver."""
         if peer in self.standing.to_meet and self.fetching.complete:
             self.compare(peer)
 
     def disconnected(self, peer: str) -> None:
-        """The link with a peer is gone, with all that was under way on it."""
+        """Handle the loss of a link, aborting everything in progress on it."""
         self.context.linked.pop(peer, None)
         self.membership.link_down(peer)
         self.outbox.disconnected(peer)
@@ -205,8 +205,7 @@ class ClusterCore:
         self._apply_membership()
 
     def receive(self, peer: str, message: Message) -> None:
-        """A message has come from a peer. Data counts from members of the ring only: who was
-        removed has to join anew first."""
+        """Dispatch a message. Data from outside the ring is ignored until its sender rejoins."""
         if isinstance(message, MEMBERSHIP):
             self.membership.receive(peer, message)
             self._apply_membership()
@@ -254,18 +253,17 @@ class ClusterCore:
                 pass
 
     def tick(self) -> None:
-        """Time has passed. To be called at `next_wakeup()`."""
+        """Run the timers that are due. Call this at `next_wakeup()`."""
         self.membership.tick()
         self._apply_membership()
         self.context.agenda.run(self.context.clock.monotonic())
 
     def next_wakeup(self) -> int:
-        """When `tick` has something to do, by the monotonic clock."""
+        """Return the monotonic time of the next timer."""
         return min(agenda.first for agenda in self.agendas)
 
     def take(self) -> list[Output]:
-        """What is to be done now. A change of this node's own record is durable before anything
-        leaves."""
+        """Return the pending outputs, holding them until this node's own record is durable."""
         if self.context.bell.rung:
             self.context.bell.rung = False
             self._apply_membership()
@@ -278,13 +276,13 @@ class ClusterCore:
         self.context.outputs = []
         self._held.extend(outputs)
         if self._gates:
-            self.context.bell.rung = True  # whoever looks next finds them
+            self.context.bell.rung = True  # make the next `take` check again
             return []
         outputs, self._held = self._held, []
         return outputs
 
     def leave(self, for_good: bool = False) -> None:
-        """The node is about to stop."""
+        """Announce that this node is stopping or, with `for_good`, leaving the cluster."""
         if for_good:
             self.ids.transfer_leadership(id for id in self.membership.live() if id != self.me)
         self.membership.leave(for_good)
@@ -292,7 +290,7 @@ class ClusterCore:
     # --- membership ------------------------------------------------------------------------------
 
     def _apply_membership(self) -> None:
-        """Takes over what the membership has come to."""
+        """Apply the pending outputs and changes of the membership protocol."""
         outputs, changes = self.membership.take()
         if outputs:
             self.context.outputs.extend(outputs)
@@ -313,7 +311,7 @@ class ClusterCore:
             self._host.changed(change)
 
     def _store_record(self, rows: SystemRows) -> None:
-        """Nothing leaves before this node's own record is durable."""
+        """Store this node's own record, retrying on failure. Outputs wait until it is durable."""
 
         def stored(ok: bool) -> None:
             if ok:
@@ -331,7 +329,7 @@ class ClusterCore:
         return HashRing.of(ready, self.config.virtual_nodes)
 
     def _update_view(self, moved: bool) -> None:
-        """Who is there, and what belongs to whom."""
+        """Update the live members and segment ownership."""
         context, membership = self.context, self.membership
         present = frozenset(membership.live())
         for peer in sorted(context.present - present):
@@ -352,14 +350,17 @@ class ClusterCore:
         self.fetching.step()
 
     def _check_rejoined(self) -> None:
-        """Whether this node has been out of the ring. What it holds from before it was taken out
-        may have been deleted since, and nobody remembers: it counts no more unless others have it
-        still, but for its own writes that others have not acknowledged (decision 012, 29)."""
+        """Handle this node having rejoined the ring, if it has.
+
+        Entries from before its removal may have been deleted since and their tombstones purged.
+        They remain valid only if other members still have them, except for this node's own
+        unacknowledged writes (decision 012).
+        """
         me = self.membership.me
         if self._joined == me.joined:
             return
         expelled = 0 < self._joined <= me.expelled
-        if self.beginning.founds and me.ring == JOINING:  # it was in another cluster already
+        if self.beginning.founds and me.ring == JOINING:  # it already belonged to another cluster
             self.ids.resign()
         self._joined = me.joined
         if expelled:
@@ -369,12 +370,14 @@ class ClusterCore:
             self.fetching.refetch_all()
 
     def judge(self, evidence: str) -> None:
-        """Others know more of this node than it does itself, so its data are an older copy: it
-        fetches what it lacks as a newcomer, and keeps what only it has (decision 017). Where nobody
-        is ready to give it anything, what it has is the best there is."""
+        """Act on `evidence`, if any, that the local data is a stale copy (decision 017).
+
+        The node rejoins, fetches what it lacks and keeps what only it has. If no ready member is
+        connected, it continues with its data, which is the best available.
+        """
         if not evidence:
             return
-        self.restore_guard.abandon_origin()  # whoever waits for more of its batches waits in vain
+        self.restore_guard.abandon_origin()  # peers must not wait for more batches from it
         older = f"cluster: the data of this node are an older copy: {evidence}"
         if self.membership.me.ring == JOINING:
             return
@@ -384,7 +387,7 @@ class ClusterCore:
         self.context.note(f"{older}; it joins as a newcomer and keeps what only it has")
         self._anew = "went back to an older copy"
         self.membership.rejoin()
-        for peer in self.context.linked:  # what was agreed on with them is no longer so
+        for peer in self.context.linked:  # their stream positions are no longer valid
             self.context.outputs.append(DropLink(peer, "this node joins anew"))
         self._apply_membership()
 
@@ -410,7 +413,7 @@ class ClusterCore:
     # --- commits ---------------------------------------------------------------------------------
 
     def on_batch(self, writes: list[Write]) -> SystemRows:
-        """The engine commits writes of this node: the rows go with them."""
+        """Journal the writes of a local commit, and return the rows to store with them."""
         keep = len(self.context.ring.ids) > 1 or self.membership.me.ring == JOINING
         rows = self.journal.append(writes, self.causality.depends(), keep)
         number = self.journal.last
@@ -430,8 +433,7 @@ class ClusterCore:
     # --- anti-entropy ----------------------------------------------------------------------------
 
     def _sync_round(self) -> None:
-        """Compares with one peer at random; who has yet to settle or to confirm deletions comes
-        first."""
+        """Sync with a random peer, preferring those needed for catch-up or tombstone GC."""
         self.collecting.step()
         if self.fetching.complete and self.causality.short():
             self.behind()
@@ -443,7 +445,7 @@ class ClusterCore:
         self.compare(self.context.rng.choice(asked or peers))
 
     def compare(self, peer: str) -> None:
-        """A round of anti-entropy with a peer."""
+        """Start an anti-entropy session with `peer`."""
         comparison = self.comparisons.begin(peer, True, True)
         if comparison is None:
             return
@@ -462,14 +464,14 @@ class ClusterCore:
         comparison.compare(self.context.replica.tables, end, self.collecting.tell())
 
     def _on_journal_gap(self, peer: str) -> None:
-        """The journal no longer has what a peer lacks."""
+        """Fall back to anti-entropy for a peer that needs evicted batches (`eventual` only)."""
         if not self.context.causal and self.fetching.complete:
             self.compare(peer)
 
     # --- catching up -----------------------------------------------------------------------------
 
     def behind(self) -> None:
-        """Batches cannot bring all that is missing here (causal)."""
+        """Fetch again, because the streams cannot deliver all missing batches (`causal`)."""
         if self.fetching.complete:
             self.fetching.again()
             self.fetching.step()
@@ -489,16 +491,16 @@ class ClusterCore:
             self._maybe_mark_ready(0)
 
     def on_segment_unavailable(self, table: str, segment: int) -> None:
-        """What this node had when it was taken out is all that is left of a segment."""
+        """Reinstate the quarantined entries of a segment that no other member holds."""
         writes = list(
             self.aside.take_surviving(table, segment, self.collecting.latest(table, segment))
         )
         if writes:
             self.comparisons.take(writes, self.aside.seen)
-        self.aside.discard(table, segment)  # others wait until it is decided what is left
+        self.aside.discard(table, segment)  # peers are waiting for this decision
 
     def fetched(self, seen: Vector) -> None:
-        """All that was missing has come."""
+        """Finish a completed fetch and resume the batch streams."""
         self.orphans.begin()
         self.retained_writes.mark_unreceived(seen)
         ticket = self.causality.claim(seen) if self.context.causal else 0
@@ -507,8 +509,7 @@ class ClusterCore:
             self.inbox.ask(origin)
 
     def _maybe_mark_ready(self, ticket: int) -> None:
-        """A newcomer can stand in for its predecessors when it has all that it is to have, and
-        under causal shows no more than it has seen."""
+        """Mark a joining node ready once its data is durable and causally complete."""
         if self.membership.me.ring != JOINING or not self.causality.caught_up():
             return
 
@@ -522,10 +523,10 @@ class ClusterCore:
 
         self.store.on_durable(ticket, stored)
 
-    # --- what parts tell those that are built after them ------------------------------------------
+    # --- callbacks between components -------------------------------------------------------------
 
     def applied(self, batch: Batch) -> None:
-        """A batch of another node is here."""
+        """Handle an applied batch from another node."""
         self.retained_writes.keep(batch)
         self.causality.on_vector_advanced()
 
@@ -550,20 +551,19 @@ class ClusterCore:
     def before_drop_any(self) -> None:
         self.retained_writes.before_drop_any()
 
-    # --- what clients have seen ------------------------------------------------------------------
+    # --- causality tokens -------------------------------------------------------------------------
 
     def token(self) -> str:
-        """What a client carries to other nodes, to see there what it has seen here."""
+        """Return a token with which a client sees on other nodes what it has seen here."""
         return self.causality.token()
 
     def wait_for_token(self, token: str, answer: Callable[[SomaError | None], None]) -> None:
-        """Calls back when this node has seen what the token says. Raises SomaError for what is no
-        token."""
+        """Call `answer` once this node covers `token`. Raises SomaError if it is invalid."""
         self.causality.wait_token(token, answer)
         self.context.wake()
 
-    # --- seeing it -------------------------------------------------------------------------------
+    # --- status -----------------------------------------------------------------------------------
 
     def status(self) -> dict[str, object]:
-        """What `/__soma/cluster` shows, ready for JSON."""
+        """Return the JSON-serializable body of `/__soma/cluster`."""
         return status_of(self)
