@@ -1,4 +1,4 @@
-"""A program of the tests, served without sockets; requests go in with their sender's address."""
+"""Serves a test program without sockets. Each request carries its sender's address."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Answer(NamedTuple):
 
 
 class Served:
-    """The first cell of a program with empty memory."""
+    """Serves a program's first cell, starting with empty memory."""
 
     def __init__(
         self,
@@ -65,8 +65,7 @@ class Served:
         headers: Mapping[str, str] | None = None,
         sender: str = "127.0.0.1",
     ) -> Answer:
-        """One request and its answer; the way is that of a request that could not be answered at
-        once."""
+        """Send one request through the general (non-inline) path and return the response."""
         raw = body.encode() if isinstance(body, str) else body
         named = {k.lower().encode(): v.encode() for k, v in (headers or {}).items()}
         request = Request(method, target, {b"host": b"shop.example", **named}, raw)

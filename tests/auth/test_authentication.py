@@ -1,4 +1,4 @@
-"""`[user]`, `[role(…)]`, `[signed(…)]`: who is let in, and what the others are told."""
+"""`[user]`, `[role(…)]` and `[signed(…)]`: accepted callers and rejection responses."""
 
 from __future__ import annotations
 
@@ -219,7 +219,7 @@ def test_a_signed_webhook(shop: Served) -> None:
         stripe(body + " ", now),
         stripe(body, now, "whsec_other"),
         stripe(body, now - 301),
-        stripe(body, now + 3000),  # not by a second: this may take long
+        stripe(body, now + 3000),  # wide margin, as the test may be slow
         {"Authorization": f"Bearer {CLERK}"},
     ):
         answer = shop.ask("POST", "/paid", body, headers)
@@ -278,7 +278,7 @@ def test_handlers_of_other_cells_require_authentication_too() -> None:
 
 
 def test_an_outer_server_reports_the_scheme() -> None:
-    """As uvicorn and its like do, by ASGI."""
+    """ASGI servers such as uvicorn pass the scheme in the scope."""
     scope: dict[str, Any] = {
         "type": "http",
         "http_version": "1.1",

@@ -1,4 +1,4 @@
-"""Bytes that come in by a body, a form or JSON, and go out as they are."""
+"""Bytes arrive in a body, a form or JSON, and are returned unchanged."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ cell Pictures {
 
 
 def put(target: str, body: bytes, kind: str = "") -> bytes:
-    """What is kept of a body that was sent to `target` for the picture `a`."""
+    """Send `body` to `target` and return what is stored for the picture `a`."""
     served = Served(PROGRAM)
     answer = served.ask("POST", target, body, {"Content-Type": kind} if kind else {})
     assert (answer.status, answer.json) == (200, {"result": len(PICTURE)}), answer.body
@@ -31,7 +31,7 @@ def put(target: str, body: bytes, kind: str = "") -> bytes:
 
 
 def test_the_body_binds_to_the_unbound_parameter() -> None:
-    form = "application/x-www-form-urlencoded"  # what curl says of everything
+    form = "application/x-www-form-urlencoded"  # curl's default content type
     assert put("/put/a", PICTURE) == PICTURE
     assert put("/put?id=a", PICTURE, form) == PICTURE
     assert put("/put?which=a", PICTURE, "image/png") == PICTURE

@@ -1,4 +1,4 @@
-"""What pages of other sites can make a browser do: a GET needs no script there, only a picture."""
+"""Cross-site requests, including GETs, which an image can trigger without any script."""
 
 from __future__ import annotations
 

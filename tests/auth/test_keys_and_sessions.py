@@ -1,4 +1,4 @@
-"""Keys in files, and sessions as time goes by."""
+"""API key files, and session expiry."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Builtins that came when there were programs already leave their names to these."""
+"""Newer builtins do not shadow names in existing programs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A WebSocket of an ASGI server keeps the rules of `on ws`, too."""
+"""WebSockets under an ASGI server enforce the access rules of `on ws`."""
 
 from __future__ import annotations
 
@@ -30,7 +30,9 @@ def test_only_authenticated_clients_can_send(
     asgi = AsgiApp(Served(HALL, Manifest(auth=AuthSection(keys=f"file:{keys}"))).spec)
 
     async def talk(*headers: tuple[bytes, bytes]) -> list[dict[str, Any]]:
-        """What the server is told for a client that says two things, and is no guest after one."""
+        """Return the ASGI messages for a client that sends two messages and loses access after the
+        first.
+        """
         told: list[dict[str, Any]] = []
         said = iter(("hello", "still there?"))
 

@@ -1,4 +1,4 @@
-"""`req: Request`: the node fills it, and nobody else."""
+"""The node fills `req: Request`, and a client cannot."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node in a process of its own: sessions, event streams and WebSockets keep the same rules."""
+"""Sessions, event streams and WebSockets enforce the same access rules on a real node."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ SECONDS = 20
 
 
 class Node:
-    """`soma serve` on free ports, with a key that can be taken back."""
+    """`soma serve` on free ports, with a revocable API key."""
 
     def __init__(self, folder: Path) -> None:
         (folder / "hall.cell").write_text(HALL)
@@ -67,7 +67,7 @@ class Node:
         self.socket_port = int(re.findall(r"websocket: \D*(\d+)", told)[0])
 
     def new_key(self, user: str) -> dict[str, str]:
-        """The header of a key that counts until `keys` is emptied."""
+        """Create a key and return its header. It is valid until `keys` is emptied."""
         shown, key = new_key(user, ())
         add_to_file(self.keys, key)
         return {"X-API-Key": shown}
@@ -81,13 +81,13 @@ class Node:
         return answer
 
     def enter(self, name: str) -> dict[str, str]:
-        """The header of a session."""
+        """Sign in and return the session's cookie header."""
         found = self.ask("/enter", body=f'{{"name": "{name}"}}'.encode()).headers["Set-Cookie"]
         return {"Cookie": str(found).partition(";")[0]}
 
 
 class SocketClient:
-    """A WebSocket connection that waits for what comes."""
+    """A blocking WebSocket client."""
 
     def __init__(self, port: int, headers: dict[str, str]) -> None:
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=SECONDS)

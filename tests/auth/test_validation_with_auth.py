@@ -1,4 +1,4 @@
-"""Declared types and who may call, in one handler."""
+"""Type validation and authentication on the same handler."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Signatures as the senders make them: vectors of their own documentation."""
+"""Webhook signatures, checked with the test vectors from each sender's documentation."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_github() -> None:
 
 
 def test_standard_webhooks() -> None:
-    """The vector of the specification's libraries."""
+    """The test vector of the Standard Webhooks libraries."""
     hook = at(1_614_265_330, "standard", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw")
     headers = {
         "webhook-id": "msg_p5jXN8AQM9LWM0D4loKWxJek",

@@ -1,4 +1,4 @@
-"""`soma fix`: what it repairs, that it leaves the rest alone, and what it says."""
+"""`soma fix`: its fixes, its messages, and that it changes nothing else."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from somac.manifest import Manifest
 
 
 def fixed(text: str) -> str:
-    """The text with all fixes made; it must still be a program."""
+    """Apply all fixes and return the source, which must still parse."""
     program = load_text(text).program
     assert program is not None
     result = apply_edits(text, (edit for fix in find_fixes(program) for edit in fix.edits))

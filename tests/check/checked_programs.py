@@ -1,4 +1,4 @@
-"""A program for the tests of the checker: what `check` says about it, and what it does."""
+"""Helpers that check, compile and run a program for the checker's tests."""
 
 from somac.check import check
 from somac.codegen.generate import generate
@@ -10,22 +10,22 @@ from somart.executor.app import App
 
 
 def findings(text):
-    """The diagnostics of a program that can be read."""
+    """Return the diagnostics of a program that parses."""
     loaded = load_text(text)
     assert loaded.program is not None, loaded.diagnostics
     return check(loaded.program, Manifest())
 
 
 def errors(text):
-    """The codes of what `check` refuses, in order."""
+    """Return the error codes that `check` reports, in order."""
     return [d.code for d in findings(text) if d.code.startswith("E")]
 
 
 def compiled(text):
-    """The program, ready to run."""
+    """Compile and load a program."""
     return load_in_memory(generate(load_text(text).program, Manifest(), runtime="somart"))
 
 
 def app_of(text):
-    """The program with empty memory."""
+    """Return an app for the program, with empty memory."""
     return App(compiled(text), StandaloneEngine(None))

@@ -1,4 +1,4 @@
-"""Programs as somebody writes them who comes from Python, JavaScript or SQL."""
+"""Programs that use syntax from Python, JavaScript or SQL."""
 
 from __future__ import annotations
 
@@ -131,7 +131,7 @@ ITEMS = re.compile(
 
 
 class Case(NamedTuple):
-    """What was written, and what it was meant to give."""
+    """A program with foreign syntax, and its intended result."""
 
     written: str
     meant: str
@@ -152,7 +152,7 @@ class Case(NamedTuple):
 
 
 def read_cases(path: Path, around: str = "") -> list[Case]:
-    """Blocks that begin with `### RESULT`, and the number of mistakes if there are several."""
+    """Parse blocks headed by `### RESULT` and, if there are several, the number of mistakes."""
     found = []
     for block in path.read_text("utf-8").split("### ")[1:]:
         head, _, written = block.partition("\n")
@@ -166,14 +166,14 @@ def read_cases(path: Path, around: str = "") -> list[Case]:
 
 @cache
 def messages(text: str) -> list[Diagnostic]:
-    """What `check` refuses."""
+    """Return the errors that `check` reports."""
     loaded = load_text(text)
     found = explain(loaded, check(loaded.program, Manifest()) if loaded.program else ())
     return [d for d in found if d.severity is Severity.ERROR or d.edits]
 
 
 def result(text: str) -> str:
-    """What handler `run` gives, as Soma writes it."""
+    """Return the result of the handler `run`, formatted as Soma prints it."""
     program = load_text(text).program
     assert program is not None
     cell, handler = next(
@@ -187,7 +187,7 @@ def result(text: str) -> str:
 
 
 def fault(case: Case) -> str:
-    """What is not as it should be with the messages and the repair; empty when all is well."""
+    """Describe what is wrong with the diagnostics or the fix, or return an empty string."""
     found = messages(case.text)
     if len(found) != case.mistakes:
         return f"{len(found)} messages"

@@ -1,4 +1,4 @@
-"""The catalogue's counts of arguments, compared with what the standard library makes of them."""
+"""The builtin catalog's argument counts match the standard library's behavior."""
 
 import inspect
 
@@ -88,7 +88,7 @@ FULL = {
     "par_read_files": (".", 1),
 }
 ANY_NUMBER = {"print", "list", "push", "without", "agg", "select", "sse", "delegate"}
-DRAWN = {"random", "uuid", "now", "now_ms", "today"}  # other results each time
+DRAWN = {"random", "uuid", "now", "now_ms", "today"}  # nondeterministic
 NETWORK = {
     "http_get",
     "http_post",
@@ -109,7 +109,7 @@ LIBRARY = {
 
 
 def outcome(name, args):
-    """What a builtin gives, or says."""
+    """Return a builtin's result or its error."""
     try:
         return getattr(std, std_name(name))(*args)
     except SomaError as error:
@@ -129,7 +129,7 @@ def test_all_arguments_count_and_others_do_not(name, tmp_path, monkeypatch):
     (tmp_path / "a.txt").write_text("a")
     (tmp_path / "a.csv").write_text("a,b\n1,2")
     builtin = BUILTINS[name]
-    if builtin.min_args == builtin.max_args:  # it is none with fewer
+    if builtin.min_args == builtin.max_args:  # a fixed argument count
         named = [
             p
             for p in inspect.signature(getattr(std, std_name(name))).parameters.values()
@@ -172,7 +172,7 @@ def test_check_rejects_one_more(name):
     builtin = BUILTINS[name]
     args = [*["p"] * builtin.max_args, "x => x" if builtin.lambda_only else "p"]
     assert errors(f"cell A {{ on f(p: Int) {{ {name}({', '.join(args)}) }} }}") == ["E203"]
-    if builtin.pipe and builtin.max_args:  # a pipe brings an argument with it
+    if builtin.pipe and builtin.max_args:  # the pipe supplies one argument
         text = f"cell A {{ on f(p: Int) {{ p |> {name}({', '.join(args[1:])}) }} }}"
         assert errors(text) == ["E203"]
 

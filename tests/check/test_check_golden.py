@@ -24,13 +24,13 @@ from somac.manifest import Manifest, parse_manifest
 FOLDER = Path(__file__).with_name("wrong")
 PROGRAMS = sorted(FOLDER.glob("*.cell"))
 MODELS = '[package]\nname = "golden"\n[models.small]\nprovider = "ollama"\n'
-# too large a file, an unreadable file, and what only `verify` finds
+# An oversized file, an unreadable file, and the codes that only `verify` reports.
 NOT_IN_A_TEXT = {"E021", "E030", "E280", "W282", "W283", "N284", "N285"}
 CATALOGUE = {**FRONTEND_CODES, **CHECK_CODES}
 
 
 def diagnose(program: Path) -> tuple[Diagnostic, ...]:
-    """All that is said about a program and the manifest `NNN_name.toml` beside it, if any."""
+    """Return all diagnostics for a program and its optional manifest `NNN_name.toml`."""
     beside = program.with_suffix(".toml")
     text = beside.read_text("utf-8") if beside.exists() else MODELS
     manifest, about = parse_manifest(text, Path("soma.toml"), program.stem)
@@ -45,7 +45,7 @@ def findings(text: str, name: str, manifest: Manifest) -> tuple[Diagnostic, ...]
 
 
 def shown(diagnostics: Sequence[Diagnostic]) -> str:
-    """Codes and rendered diagnostics, then what `check` prints on stdout when it gets there."""
+    """Render the codes and diagnostics, then the stdout of `check` if the program loads."""
     parts = [f"[{d.code}]\n{render(d)}\n" for d in diagnostics]
     if not any(d.code.startswith("E0") for d in diagnostics):
         counted = [d for d in diagnostics if d.code in CHECK_CODES and d.code[0] != "A"]

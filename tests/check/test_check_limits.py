@@ -1,4 +1,4 @@
-"""Findings about files as such, and how long checking takes."""
+"""File-level diagnostics, and the speed of checking."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_a_file_that_is_too_large() -> None:
 def test_checking_the_pricing_example_is_fast() -> None:
     program = load(ROOT / "examples" / "pricing" / "app.cell").program
     assert program is not None
-    check(program, Manifest())  # once, for the caches of the process
+    check(program, Manifest())  # warm the process's caches
     with cProfile.Profile() as profile:
         check(program, Manifest())
     assert pstats.Stats(profile).total_calls <= BUDGET_CALLS

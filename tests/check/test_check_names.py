@@ -1,4 +1,4 @@
-"""What counts as a certain failure, and what must not be called one."""
+"""Name errors are reported only for code that is certain to fail."""
 
 from __future__ import annotations
 
@@ -116,7 +116,7 @@ def test_native_handlers_may_use_the_native_builtins() -> None:
 def test_builtins_are_known(name: str) -> None:
     info = BUILTINS[name]
     least = 2 if info.pairs == 0 else max(info.min_args, 1)
-    given = '"p"' if name == "markup" else "p"  # which takes only what is written out
+    given = '"p"' if name == "markup" else "p"  # `markup` accepts only a literal
     args = ", ".join([given] * min(least, least if info.max_args is None else info.max_args))
     assert [c for c in body(f"{name}({args})") if c[0] == "E"] == []
 

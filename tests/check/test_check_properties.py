@@ -1,4 +1,4 @@
-"""Laws of the property algebra (system reference §1.2, §1.3)."""
+"""Implications and contradictions between slot properties."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def test_duration_text(milliseconds: int, text: str) -> None:
 def test_a_program_replaces_a_built_in_property() -> None:
     own = "cell property persistent { rules { } }"
     assert messages("persistent, ephemeral", own) == [
-        # what `ephemeral` says about `persistent` still holds: contradiction is symmetric
+        # Contradiction is symmetric, so the rule declared by `ephemeral` still applies.
         "error: contradictory memory properties on 's': persistent and ephemeral cannot coexist"
     ]
     program = load_text(f"{own} cell A {{ }}").program

@@ -1,4 +1,4 @@
-"""The text and the JSON of `check` (system reference §4.4)."""
+"""The text and JSON output of `check`."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""Record types, types that may be missing, and defaults: what `check` refuses, and what it lets
-through because names that are no type are documentation."""
+"""Record types, optional types and defaults. Names that are not types are only documentation."""
 
 import pytest
 from checked_programs import app_of, errors, findings
@@ -49,7 +48,7 @@ def test_values_that_cannot_fit_are_rejected(value, message):
 @pytest.mark.parametrize(
     "cell",
     [
-        "cell A { on f(o: Strng) { o } }",  # without a record in the program nothing has changed
+        "cell A { on f(o: Strng) { o } }",  # not checked unless a record is declared
         f"{ORDER} cell A {{ on f(o: Strng, p: Id, t: T) {{ o }} }}",
         'cell A { memory { s: Map<String, Int> } on f() { s.set("a", "text") } }',
         "cell type Order { id: Id of: Customer } cell A { }",

@@ -1,4 +1,4 @@
-"""The outline of a program and the list of properties (system reference §1.2, §10)."""
+"""The outline of a program and the list of slot properties."""
 
 from __future__ import annotations
 

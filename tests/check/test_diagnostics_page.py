@@ -1,4 +1,4 @@
-"""docs/reference/diagnostics.md says what the catalogues say."""
+"""docs/reference/diagnostics.md matches the diagnostic catalogs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each habit of another language has one message with a way out, which is accepted and right."""
+"""Each foreign construct gets one diagnostic, with a fix that compiles and is correct."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The search for foreign habits ends soon, with diagnostics alone, whatever it is given."""
+"""The search for foreign syntax ends quickly and yields only diagnostics, on any input."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def words(rng: random.Random, most: int) -> str:
 
 
 def damaged(rng: random.Random) -> str:
-    """A program some of whose lines are lost, in disorder, or from elsewhere."""
+    """Return a program with some lines deleted, reordered or taken from elsewhere."""
     lines = rng.choice(PROGRAMS).read_text("utf-8").split("\n")[:60]
     for _ in range(rng.randrange(1, 5)):
         place = rng.randrange(len(lines))
@@ -53,7 +53,7 @@ def test_any_input_terminates_with_diagnostics(seed: int) -> None:
 @pytest.mark.parametrize(
     "text",
     [
-        "print(\n1\n)\n}\n",  # a closing bracket alone in its line, outside of every cell
+        "print(\n1\n)\n}\n",  # a lone closing bracket outside any cell
         'let x = {\n"a": 1\n}\n)\n',
         "select x into y",
         "insert from y",

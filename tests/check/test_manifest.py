@@ -1,4 +1,4 @@
-"""soma.toml: values, defaults, and what is said about mistakes (system reference §7)."""
+"""soma.toml: values, defaults and error messages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which unknown words are misspellings, and which may be words of the author's own."""
+"""Telling misspellings from user-defined words."""
 
 import pytest
 from checked_programs import errors
@@ -19,7 +19,7 @@ OWN_WORDS = """
 
 @st.composite
 def slips(draw):
-    """A property with one slip of the fingers behind its first letter."""
+    """Generate a property name with one typo after its first letter."""
     name = draw(st.sampled_from([p for p in PROPERTIES if len(p) > 3]))
     at = draw(st.integers(1, len(name) - 1))
     letter = draw(st.sampled_from("abcdefghijklmnopqrstuvwxyz"))

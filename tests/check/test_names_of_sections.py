@@ -1,4 +1,4 @@
-"""Words that begin a section are ordinary names of a program that runs."""
+"""Section keywords can be used as ordinary names."""
 
 from __future__ import annotations
 

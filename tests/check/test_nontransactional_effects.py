@@ -1,4 +1,4 @@
-"""Which transactions are told that what they have sent stays: A333."""
+"""Advice A333: a rollback does not undo an external request."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ cell A {{
         ("put(id) ask(id)", True),
         ("ask(id) m.set(id, 2)", True),
         ('delegate("A", "ask", id) put(id)', True),
-        ('delegate("A", name, id) put(id)', False),  # may be any handler: nothing to say
+        ('delegate("A", name, id) put(id)', False),  # unknown target: no advice
         ("later put(id) ask(id)", True),
     ],
 )

@@ -1,4 +1,4 @@
-"""Who is told that `?.` does not skip a missing value: A347."""
+"""Advice A347: `?.` does not skip a missing value."""
 
 import pytest
 from checked_programs import app_of, findings
@@ -42,7 +42,7 @@ def test_a_missing_value_fails_and_the_suggested_fix_does_not(body):
 @pytest.mark.parametrize(
     "body",
     [
-        "ask(id)?.n",  # what `?` is for
+        "ask(id)?.n",  # the intended use of `?`
         "let row = m.get(id) if row == () { return 0 } row?.n",
         "let answer = try { ask(id) } answer?.n",
     ],

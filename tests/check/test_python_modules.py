@@ -1,4 +1,4 @@
-"""`check` reads the modules that handlers in Python name, and runs none of them."""
+"""`check` parses the modules of Python handlers without running them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Advice A311 beyond one file: wrong/158 has the ways that lead to an outside effect."""
+"""Advice A311 across files. wrong/158 covers the paths that lead to an external effect."""
 
 from __future__ import annotations
 

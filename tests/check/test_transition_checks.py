@@ -1,4 +1,4 @@
-"""Transitions that `check` refuses, and those that it must leave alone."""
+"""Transitions that `check` rejects, and those that it must accept."""
 
 import pytest
 from checked_programs import app_of, errors, findings
@@ -23,7 +23,7 @@ TWO = (
         ('try { transition(id, "cancelled") }', "E231"),
         ('transition(id, "paid")', None),
         ('transition(id, "sent")', None),
-        ('transition(id, "packed")', None),  # only a beginning: no arrow of either leads there
+        ('transition(id, "packed")', None),  # only an initial state, never a target
         ('try { transition(id, "nowhere") }', None),
         ('transition(id, "{id}ed")', None),
     ],
@@ -43,7 +43,7 @@ def test_a_state_of_another_cell_does_not_help():
 
 
 def test_the_first_of_two_machines_moves():
-    """What the error says is what happens."""
+    """The error message matches the run-time behavior."""
     text = f'cell Shop {{ {TWO} on f(id: String) {{ transition(id, "cancelled") }} }}'
     (found,) = [d for d in findings(text) if d.code == "E231"]
     assert "always moves 'payment'" in found.message

@@ -1,4 +1,4 @@
-"""Advice that rests on the kinds of values is given where these are known, and nowhere else."""
+"""Type-based advice is given only where the types are known."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An unknown name is refused wherever an expression may stand, and fails where it is evaluated."""
+"""An unknown name is rejected in every expression position, and fails when evaluated."""
 
 from io import StringIO
 

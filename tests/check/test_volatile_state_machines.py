@@ -1,4 +1,4 @@
-"""Which lifecycles a restart forgets, compared with what the runtime decides."""
+"""The checker and the runtime agree on which state machines a restart resets."""
 
 import pytest
 from checked_programs import findings

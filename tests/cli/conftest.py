@@ -1,4 +1,4 @@
-"""What the tests of the command line share: a way to call it, and built packages."""
+"""Fixtures for the command-line tests: running commands and building packages."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ Soma = Callable[..., "Done"]
 
 @dataclass(frozen=True)
 class Done:
-    """What a command printed, and its exit code."""
+    """A command's output and exit code."""
 
     out: str
     err: str
@@ -31,7 +31,7 @@ def cache(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def soma(tmp_path: Path, cache: Path) -> Soma:
-    """Runs `soma …` in a process of its own, in the test's folder."""
+    """Return a function that runs `soma …` as a subprocess in the test's directory."""
 
     def call(*args: str | Path, stdin: str = "") -> Done:
         done = subprocess.run(
@@ -50,7 +50,7 @@ def soma(tmp_path: Path, cache: Path) -> Soma:
 
 @pytest.fixture
 def cell(tmp_path: Path) -> Callable[..., Path]:
-    """Writes a source file into the test's folder."""
+    """Return a function that writes a source file to the test's directory."""
 
     def write(text: str, name: str = "app.cell") -> Path:
         path = tmp_path / name

@@ -1,7 +1,7 @@
-"""Other versions of Python, with what Soma depends on, beside the environment of the tests.
+"""Virtual environments with Soma's dependencies for other Python versions.
 
-An environment is made once, which takes pip some seconds, and kept below the tests' own: `make
-clean` removes it. Soma itself is not installed there but found by PYTHONPATH.
+Creating one takes pip several seconds, so it is cached inside the tests' own environment, where
+`make clean` removes it. Soma itself is not installed there but found through PYTHONPATH.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ PIP_SECONDS = 400
 
 
 def requirements() -> list[str]:
-    """What `pyproject.toml` says that Soma needs to run."""
+    """Return the runtime dependencies listed in `pyproject.toml`."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
     return [str(requirement) for requirement in project["dependencies"]]
 
 
 def interpreter(version: str) -> str | None:
-    """A Python of that version ("3.12") that works: the tests' own, one on PATH, one of pyenv."""
+    """Find a working Python of a version such as "3.12": the current one, on PATH or in pyenv."""
     for candidate in _candidates(version):
         probe = "import sys, venv; print('%d.%d' % sys.version_info[:2])"
         try:
@@ -54,7 +54,7 @@ def _candidates(version: str) -> Iterator[str]:
 
 
 def environment(python: str, version: str, wanted: list[str]) -> Path:
-    """The Python of an environment that has these packages."""
+    """Return the interpreter of an environment that has the `wanted` packages."""
     digest = hashlib.sha256("\n".join([python, *wanted]).encode()).hexdigest()[:12]
     folder = Path(sys.prefix) / "other-pythons" / f"{version}-{digest}"
     folder.mkdir(parents=True, exist_ok=True)
@@ -69,8 +69,11 @@ def environment(python: str, version: str, wanted: list[str]) -> Path:
 
 
 def installing(python: Path) -> list[str]:
-    """The command, but for the names of the packages, that installs them for another Python. Of
-    what they bring most is never imported, and compiling all of it takes half of the time."""
+    """Return the pip command, without package names, that installs for another Python.
+
+    It skips byte-compilation, which takes half of the time although most modules are never
+    imported.
+    """
     pip = [sys.executable, "-m", "pip", "--python", str(python), "--disable-pip-version-check"]
     return [*pip, "install", "--quiet", "--no-compile"]
 

@@ -1,4 +1,4 @@
-"""A queue in which things went wrong an hour ago, and go on going wrong."""
+"""A queue program whose failures began an hour ago and are continuing."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ HOUR_MS = 3_600_000
 
 
 def write_program(folder: Path) -> str:
-    """The program, and a key for an operator."""
+    """Write the program and return an operator's key."""
     (folder / "queue.cell").write_text(QUEUE)
     (folder / "soma.toml").write_text(MANIFEST)
     shown, key = new_key("ann", ("operator",))
@@ -44,7 +44,7 @@ def write_program(folder: Path) -> str:
 
 
 def live_an_hour_ago(folder: Path) -> None:
-    """Jobs 1 to 9 went their way within seconds; 4711 still runs, and 4712 was never claimed."""
+    """Create old data: jobs 1 to 9 finished quickly, 4711 still runs, 4712 was never claimed."""
     unit = read_runnable(str(folder / "queue.cell"))
     assert unit is not None
     now = [int(time.time() * 1000) - HOUR_MS]

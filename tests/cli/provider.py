@@ -1,4 +1,4 @@
-"""A payment provider on the loopback address, for tests of programs that ask one."""
+"""A fake payment provider on the loopback address."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from typing import Any
 
 
 class Provider(ThreadingHTTPServer):
-    """Notes each request when it comes, and answers it after `seconds`, once it is `open`.
+    """Records each request on arrival, and responds after `seconds` once it is `open`.
 
-    It charges each key once, whatever it is asked, and refuses who is called `broke`. With
-    `faulty`, who asks with a key for the first time gets no answer, though some have been charged.
+    It charges each key at most once and rejects the customer `broke`. With `faulty`, the first
+    request for a key gets no response, although some of these are charged.
     """
 
     daemon_threads = True
@@ -33,7 +33,7 @@ class Provider(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_address[1]}/charges"
 
     def charge(self, order: dict[str, Any]) -> dict[str, Any] | None:
-        """Charges an order, unless its key has been charged. None: the answer is lost."""
+        """Charge an order unless its key was charged. Return None to simulate a lost response."""
         with self.news:
             first = sum(asked["key"] == order["key"] for asked in self.asked) == 1
             if self.faulty and first and len(self.asked) % 2:
@@ -44,7 +44,7 @@ class Provider(ThreadingHTTPServer):
             return None if self.faulty and first else {"refused": False, "receipt": order["id"]}
 
     def wait_asked(self, count: int, seconds: float = 60) -> None:
-        """Returns when it has had so many requests."""
+        """Wait until `count` requests have arrived."""
         with self.news:
             found = self.news.wait_for(lambda: len(self.asked) >= count, seconds)
         assert found, f"asked {len(self.asked)} times, not {count}"
@@ -68,15 +68,15 @@ class _Answer(BaseHTTPRequestHandler):
             self.end_headers()
             self.wfile.write(body)
         except ConnectionError:
-            return  # who asked has been killed
+            return  # the client was killed
 
     def log_message(self, format: str, *args: Any) -> None:
-        """Says nothing."""
+        """Suppress request logging."""
 
 
 @contextmanager
 def provider(kind: type[Provider] = Provider) -> Iterator[Provider]:
-    """Serves until the end of the block."""
+    """Run a provider for the duration of the block."""
     with kind() as found:
         thread = threading.Thread(target=found.serve_forever, kwargs={"poll_interval": 0.05})
         thread.start()

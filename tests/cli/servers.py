@@ -1,4 +1,4 @@
-"""Real nodes in processes of their own, for tests that kill them."""
+"""Nodes as subprocesses, for tests that kill them."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ LISTENING = re.compile(r"listening on (http://[^\s/]+)")
 
 
 class Server:
-    """A node on the loopback address; its banner tells the port, a free one unless it is given."""
+    """A node on loopback. It picks a free port unless given one, and prints it in its banner."""
 
     def __init__(self, command: list[str], folder: Path, data: Path, port: int = 0) -> None:
         self.process = subprocess.Popen(
@@ -48,7 +48,7 @@ class Server:
         self._listening.set()
 
     def call(self, path: str, body: Any = None, method: str | None = None) -> Any:
-        """The JSON answer to a request; errors of HTTP come back as (status, body)."""
+        """Return the JSON response to a request, or (status, body) for an HTTP error."""
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(self.url + path, data=data, method=method)
         try:
@@ -58,12 +58,12 @@ class Server:
             return error.code, json.loads(error.read())
 
     def kill(self) -> None:
-        """SIGKILL, the end without warning."""
+        """End the process with SIGKILL."""
         self.process.kill()
         self._end()
 
     def stop(self) -> int:
-        """SIGTERM; the exit code."""
+        """Send SIGTERM and return the exit code."""
         self.process.terminate()
         return self._end()
 

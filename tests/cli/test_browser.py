@@ -1,4 +1,4 @@
-"""A browser against a node: what only it does by itself (forms, cookies, origins, reconnecting)."""
+"""Browser-specific behavior against a node: forms, cookies, origins and reconnecting."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def browser() -> Iterator[Browser]:
 
 @pytest.fixture
 def page(browser: Browser, server: Server) -> Iterator[Page]:
-    """The page of the program, in a browser that knows no cookie yet."""
+    """Open the program's page in a browser without cookies."""
     context = browser.new_context()
     opened = context.new_page()
     opened.goto(f"{server.url}/static/index.html")
@@ -70,10 +70,10 @@ def test_a_session_lasts_until_logout(page: Page) -> None:
 
 
 def test_cross_origin_pages(page: Page, server: Server, tmp_path: Path) -> None:
-    """Only those that `cors` lists may call, cookies and own headers included."""
+    """Only origins listed in `cors` may call, including with cookies and custom headers."""
     page.evaluate(ASK, ["/enter/ann", {"method": "POST"}])
     home = urlsplit(server.url)
-    listed = f"http://localhost:{home.port}"  # another site than 127.0.0.1 to a browser
+    listed = f"http://localhost:{home.port}"  # a different site from 127.0.0.1
     page.goto(f"{listed}/static/index.html")
     count = len(server.call("/all"))
     for asked in (post(NOTE), {"method": "PUT", "body": "{}"}, {}):
@@ -99,7 +99,7 @@ def test_a_form_with_a_file(page: Page, tmp_path: Path) -> None:
 
 
 def test_seeking_in_a_media_file(page: Page, server: Server) -> None:
-    """The end is played without all that comes before it."""
+    """The end can be played without downloading everything before it."""
     answers: list[Response] = []
     page.on("response", answers.append)
     played = page.evaluate(
@@ -140,7 +140,7 @@ def test_a_websocket(page: Page, server: Server) -> None:
 
 
 class Line:
-    """A connection to a node that can be cut, as those of phones are."""
+    """A proxy whose connections can be dropped, as on a mobile network."""
 
     def __init__(self, port: int) -> None:
         self._port = port
@@ -176,7 +176,7 @@ class Line:
             return
 
     def cut(self) -> None:
-        """Ends all connections; new ones get through."""
+        """Drop all current connections. New ones still succeed."""
         for end in self._ends:
             try:
                 end.shutdown(socket.SHUT_RDWR)
@@ -184,7 +184,7 @@ class Line:
                 continue
 
     def close(self) -> None:
-        self._listener.shutdown(socket.SHUT_RDWR)  # wakes who waits for the next one
+        self._listener.shutdown(socket.SHUT_RDWR)  # unblocks the accepting thread
         self._threads[0].join(timeout=30)
         self.cut()
         for thread in self._threads:

@@ -1,4 +1,4 @@
-"""A built package starts only while it is what its certificate was written for."""
+"""A built package starts only if it matches its certificate."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def pristine(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def package(pristine: Path, tmp_path: Path) -> Path:
-    """A copy of the built package, to be changed."""
+    """Return a copy of the built package that the test may modify."""
     return Path(shutil.copytree(pristine, tmp_path / "dist")) / "app"
 
 

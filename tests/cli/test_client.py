@@ -53,7 +53,7 @@ ORDER = {"id": "ä/7", "lines": [{"sku": "tea", "count": 2**70}], "from": None, 
 
 @pytest.fixture(scope="module")
 def package(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[ModuleType, Server]]:
-    """The client of a package that is served, and its server."""
+    """Serve a package, and yield its client module and the server."""
     folder = tmp_path_factory.mktemp("client")
     (folder / "shop.cell").write_text(SHOP, "utf-8")
     (folder / "soma.toml").write_text(MANIFEST)

@@ -1,4 +1,4 @@
-"""`somac cluster` against wrong addresses, and against a node without a cluster."""
+"""`soma cluster` against wrong addresses and against a standalone node."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def test_a_secret_that_cannot_be_read_is_a_usage_error(
 
 
 class Readerless(io.StringIO):
-    """An output that nobody reads any more."""
+    """An output stream whose reader has gone away."""
 
     def flush(self) -> None:
         raise BrokenPipeError(errno.EPIPE, "Broken pipe")

@@ -1,4 +1,4 @@
-"""Every command with right and wrong input: what it prints, where, and its exit code."""
+"""The stdout, stderr and exit code of every command, with valid and invalid input."""
 
 from __future__ import annotations
 
@@ -175,7 +175,7 @@ def test_check_shows_the_place_of_each_finding_on_stderr(soma, cell) -> None:
     assert places == ["  --> app.cell:2:12", "  --> app.cell:3:16"]
     assert "  = fix: " in done.err
     assert "error" not in done.err
-    assert soma("check", path) == done  # remembered
+    assert soma("check", path) == done  # cached
 
 
 def test_places_stand_below_their_findings_on_a_terminal(tmp_path: Path, cache: Path, cell) -> None:
@@ -264,7 +264,7 @@ def test_unwritable_data_directory(soma, cell, tmp_path: Path) -> None:
         done = soma(*command)
         when, _, told = done.err.rpartition("error: storage ")
         assert told == "error: cannot create '.soma_data': File exists\n"
-        assert bool(re.fullmatch(r"\S+Z \S+ ", when)) == (command[0] == "serve")  # lines of a log
+        assert bool(re.fullmatch(r"\S+Z \S+ ", when)) == (command[0] == "serve")  # log format
         assert done.code == 1
     (tmp_path / ".soma_data").unlink()
     (tmp_path / ".soma_data").mkdir()
@@ -288,13 +288,13 @@ def test_watch_mode_stops_its_server(tmp_path: Path, cell) -> None:
     lines_until(process.stderr, "---")
     process.send_signal(signal.SIGTERM)
     with process.stderr:
-        rest = process.stderr.read()  # ends when the server behind it has ended, too
+        rest = process.stderr.read()  # ends once the child server has exited too
     assert process.wait(timeout=30) == 0
     assert rest.endswith("stopping\n")
 
 
 def test_watch_mode_keeps_serving_while_the_new_version_has_errors(tmp_path: Path, cell) -> None:
-    """A file that is imported counts, and one that cannot be read ends nothing."""
+    """Imported files are watched too, and an unreadable one does not stop the server."""
     path = cell("use lib::words\ncell Main { on word() { told() } }")
     (tmp_path / "lib").mkdir()
     words = tmp_path / "lib" / "words.cell"
@@ -325,7 +325,7 @@ def test_watch_mode_keeps_serving_while_the_new_version_has_errors(tmp_path: Pat
 
 
 def lines_until(stream: TextIO, wanted: str) -> list[str]:
-    """What a process says, up to a line with these words."""
+    """Read lines up to the first that contains `wanted`."""
     lines: list[str] = []
     while not lines or wanted not in lines[-1]:
         line = stream.readline()
@@ -414,7 +414,7 @@ def test_test_without_test_cells(soma, cell) -> None:
     assert done.code == 1
 
 
-# --- showing -------------------------------------------------------------------------------------
+# --- inspection -----------------------------------------------------------------------------------
 
 
 def test_describe_is_json(soma, cell) -> None:
@@ -479,7 +479,7 @@ def test_repl_keeps_earlier_definitions(soma) -> None:
 
 
 def test_repl_takes_several_lines_and_whole_programs(soma, cell) -> None:
-    """What is open goes on in the next line; an empty line gives it up."""
+    """Incomplete input continues on the next line, and an empty line discards it."""
     cell("cell Told {\n    on word() { half() }\n}\n", "told.cell")
     cell("use lib::half\ncell Main { on word() { half() } }", "main.cell")
     cell("cell Half { on half() { 21 } }", "lib/half.cell")

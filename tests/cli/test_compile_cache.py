@@ -1,4 +1,4 @@
-"""`serve` keeps what it has compiled, and never runs what is out of date or somebody else's."""
+"""`serve` caches compiled programs, but never runs a stale entry or another user's."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ run_command(["serve", "app.cell", "-p", "0"])
 
 @pytest.fixture(autouse=True)
 def compilings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """A project as the working folder; grows whenever the compiler reads it."""
+    """Enter a project directory, and return a list that grows with each compilation."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SOMA_CACHE_DIR", str(tmp_path / "cache"))
     Path("app.cell").write_text(PROGRAM)

@@ -1,4 +1,4 @@
-"""The page of a node in a real browser: whoever is on call finds what is wrong from it alone."""
+"""The dashboard in a real browser: it alone must show an operator what is wrong."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def browser() -> Iterator[Browser]:
 
 @pytest.fixture
 def page(browser: Browser, server: Server) -> Iterator[Page]:
-    """The page, whose console has nothing to say."""
+    """Open the dashboard, and require that its console stays empty."""
     context = browser.new_context(color_scheme="dark")
     opened = context.new_page()
     said: list[str] = []
@@ -114,7 +114,7 @@ def test_a_marked_text_stays_marked(page: Page) -> None:
     timer = page.locator("#todo li").filter(has_text="every 1 s")
     page.evaluate("getSelection().selectAllChildren(document.querySelector('#todo li'))")
     marked, counted = page.evaluate("getSelection().toString()"), timer.inner_text()
-    while not page.evaluate("waits"):  # a newer state has come, and has to wait
+    while not page.evaluate("waits"):  # until an update is deferred
         page.wait_for_timeout(100)
     assert page.evaluate("getSelection().toString()") == marked
     assert timer.inner_text() == counted
@@ -123,7 +123,7 @@ def test_a_marked_text_stays_marked(page: Page) -> None:
 
 
 def test_a_lagging_node_is_named_and_stuck_entities_are_counted(page: Page, server: Server) -> None:
-    """What the page makes of a cluster of which one member is away, and of a bad night."""
+    """The dashboard for a cluster with an absent member, and for many stuck entities."""
     state = server.call("/__soma/state")
     member = {**state["nodes"][0], "id": "n3", "status": "dead", "outbox": 1204}
     state["nodes"].append(member)

@@ -1,4 +1,4 @@
-"""One process at a time on a data directory. What kills do to it: tests/soak/kill_campaign.py."""
+"""Only one process may use a data directory. For kills, see tests/soak/kill_campaign.py."""
 
 from __future__ import annotations
 

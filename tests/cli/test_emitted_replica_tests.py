@@ -1,4 +1,4 @@
-"""`soma verify --emit-tests DIR` for what goes wrong on replicas: two programs go through it."""
+"""`soma verify --emit-tests DIR` for replica counterexamples, on two programs."""
 
 from __future__ import annotations
 

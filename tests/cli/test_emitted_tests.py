@@ -95,13 +95,13 @@ def test_handlers_take_the_steps_that_they_can(tmp_path: Path) -> None:
     assert walk(source, "job", "e", [*steps, back, end]) == path
     taken = [visit.by for visit in journey(source, "job", "e", [*steps, back, end])]
     assert taken == ["", "start", "fail", "start", "finish"]
-    with pytest.raises(SomaError, match="guard failed"):  # nobody has counted
+    with pytest.raises(SomaError, match="guard failed"):  # the counter was never updated
         walk(source, "job", "e", [steps[0], ("running", "failed", []), back])
     with pytest.raises(ValueError, match="no state machine 'other'"):
         walk(source, "other", "e", steps)
 
 
-# Handlers that want more than an entity, or want it in another place.
+# Handlers that take more parameters than the entity, or take it in another position.
 CASES = {
     "branches": (
         """\

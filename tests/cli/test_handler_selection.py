@@ -1,4 +1,4 @@
-"""What `soma run` calls: nothing is written, and nothing sent, by guessing."""
+"""Handler selection in `soma run`: a guess never writes or sends anything."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ class Shell:
         (self.folder / "app.cell").write_text(source, "utf-8")
 
     def __call__(self, *words: str) -> tuple[int, str, list[str]]:
-        """The exit code, stdout, and the lines of stderr."""
+        """Return the exit code, stdout and the lines of stderr."""
         self._capsys.readouterr()
         code = run_command(["run", "app.cell", *words])
         out, err = self._capsys.readouterr()

@@ -28,7 +28,7 @@ def run(*command: str | Path, cwd: Path) -> str:
 
 @pytest.fixture(scope="module")
 def environment(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A new virtual environment, without a pip of its own: that of the tests does its work."""
+    """Create a virtual environment without pip. The tests' own pip installs into it."""
     folder = tmp_path_factory.mktemp("environment") / "venv"
     venv.create(folder)
     return folder

@@ -1,5 +1,5 @@
-"""A tour of the commands, and the deepest recursions, under each version of Python that is there,
-and with the lowest versions of all dependencies that `pyproject.toml` allows.
+"""The main commands and deep recursion, on each available Python version and with the lowest
+dependency versions that `pyproject.toml` allows.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ DEEP_SAYS = "200010000 true\n510 510 true 510 true true\n1 510 510 510\nnull\n"
 
 @dataclass(frozen=True)
 class Tour:
-    """Commands of Soma under one interpreter, in one folder."""
+    """Runs Soma's commands under one interpreter, in one directory."""
 
     python: str
     folder: Path
@@ -75,7 +75,7 @@ class Tour:
         return {**os.environ, "PYTHONPATH": str(ROOT), "SOMA_CACHE_DIR": cache, "NO_COLOR": "1"}
 
     def soma(self, *args: str) -> tuple[int, str, str]:
-        """The exit code, stdout and stderr."""
+        """Run a command and return its exit code, stdout and stderr."""
         done = subprocess.run(
             [self.python, "-X", "utf8", "-m", "somac", *args],
             cwd=self.folder,
@@ -87,7 +87,7 @@ class Tour:
         return done.returncode, done.stdout, done.stderr
 
     def take(self) -> None:
-        """Each command once; a Python warning or a fault of ours would show in what they say."""
+        """Run each command once. A Python warning or a bug would show in the output."""
         (self.folder / "shop.cell").write_text(TOUR, "utf-8")
         (self.folder / "deep.cell").write_text(DEEP, "utf-8")
         assert self.soma("run", "deep.cell") == (0, DEEP_SAYS, "")
@@ -140,7 +140,7 @@ def test_the_tour_on_each_python(version: str, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_the_tour_with_the_lowest_versions(tmp_path: Path) -> None:
-    """On the oldest Python: later ones want later versions of some packages."""
+    """Uses the oldest Python, since newer ones require newer versions of some packages."""
     python = interpreter(OLDEST)
     if python is None:
         pytest.skip(f"there is no Python {OLDEST} here")

@@ -1,4 +1,4 @@
-"""Stored calls of a real process that is killed: none is lost, none is carried out for nothing."""
+"""Jobs in a process that is killed: none is lost, and none runs without having been committed."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def provider() -> Iterator[Provider]:
 
 @pytest.fixture
 def start(tmp_path: Path, provider: Provider) -> Iterator[Callable[[], Server]]:
-    """Starts the shop on the same data each time; ends what still runs."""
+    """Yield a function that starts the shop on the same data. Stop all servers afterwards."""
     (tmp_path / "shop.cell").write_text(SHOP.replace("URL", provider.url))
     started: list[Server] = []
 
@@ -90,7 +90,7 @@ def test_a_job_interrupted_by_a_crash_is_retried_with_the_same_key(
 def test_each_order_ends_once_whatever_kills_the_process(
     start: Callable[[], Server], provider: Provider
 ) -> None:
-    """The provider is slow, and half of its first answers are lost, charged or not."""
+    """The provider is slow and loses each first response, whether or not it charged."""
     provider.seconds, provider.faulty = 0.05, True
     server, good, broke = start(), [], []
     for life in range(3):

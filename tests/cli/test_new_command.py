@@ -1,4 +1,4 @@
-"""`soma new`: each starter passes everything that it tells the newcomer to try."""
+"""`soma new`: every command that a starter project suggests succeeds."""
 
 from __future__ import annotations
 

@@ -33,7 +33,7 @@ NAMES = ["self", "class", "None", "True", "__import__", "__class__", "__dunder",
 
 
 def literal(text: str) -> str:
-    """A Soma string with that value; its braces may make a hole, so they stand apart."""
+    """Return a Soma expression for `text`. Braces are split off to prevent interpolation."""
     escaped = (
         text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n").replace("\t", "\\t")
     )
@@ -64,7 +64,7 @@ cell test class_ {{ rules {{ assert {literal(STRINGS[0])} != "x" }} }}
 
 @pytest.fixture
 def built(soma, cell, tmp_path: Path) -> Path:
-    """The nasty program, from a file with a nasty name and manifest, built into `dist`."""
+    """Build the hostile program, with a hostile file name and manifest, into `dist`."""
     manifest = "[package]\nname = " + json.dumps('x"]\n' + CODE) + "\n"
     manifest += 'version = "1.0"\ndescription = ' + json.dumps('"""\n' + CODE) + "\n"
     cell(manifest, "soma.toml")

@@ -1,4 +1,4 @@
-"""The writer of packages: it replaces its own files, spares all others, stays in its folder."""
+"""The package writer replaces only its own files and stays inside its directory."""
 
 from __future__ import annotations
 

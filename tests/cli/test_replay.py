@@ -1,4 +1,4 @@
-"""`run --record`, `[record]` and `replay` (system reference §10)."""
+"""`run --record`, `[record]` and `replay`."""
 
 from __future__ import annotations
 
@@ -106,7 +106,7 @@ def test_a_divergence_names_what_came_from_outside(
 ) -> None:
     record("roll", "ann")
     [line] = records(project)
-    line["nondet"] = ["random", "now"]  # names only: nothing to give back
+    line["nondet"] = ["random", "now"]  # names without recorded values
     (project / "old.log").write_text(json.dumps(line) + "\n", encoding="utf-8")
     capsys.readouterr()
     assert run_command(["replay", "app.cell", "--log", "old.log"]) == 1

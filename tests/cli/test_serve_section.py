@@ -90,7 +90,7 @@ def test_values_out_of_range_are_errors(line: str, words: str) -> None:
 
 
 def probe(command: list[str], folder: Path, data: Path) -> None:
-    """The limits and the static folder of a running node."""
+    """Check the limits and the static directory of a running node."""
     server = Server([*command, "--host", "127.0.0.1"], folder, data)
     try:
         assert server.call("/echo", {"a": 1}) == {"a": 1}

@@ -1,5 +1,6 @@
-"""schemathesis calls every operation of a served document with values of its own making: nothing
-may fail, and no answer may be one that the document does not know."""
+"""schemathesis fuzzes every operation of a served OpenAPI document. No call may cause a server
+error or an undocumented response.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +21,7 @@ from somart.http.auth.api_keys import new_key
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = sorted(path.parent.name for path in (ROOT / "examples").glob("*/app.cell"))
 SEED = "1"
-VALUES = "12"  # for each operation, beside those that its schema suggests
+VALUES = "12"  # per operation, in addition to those that its schema suggests
 CHECKS = (
     "not_a_server_error",
     "status_code_conformance",
@@ -55,8 +56,10 @@ cell Shop {
 
 
 def make_secrets(manifest: Path, folder: Path) -> list[str]:
-    """The files that a program expects in the folder in which it starts. Gives the header by which
-    a caller may do everything."""
+    """Create the secret files that a program expects in its working directory.
+
+    Return the headers of a caller with all permissions.
+    """
     shown, entry = new_key("everybody", ("admin", "refunds"))
     headers = []
     for key, name in re.findall(r'^(keys|secret) = "file:(.+)"$', manifest.read_text(), re.M):
@@ -66,8 +69,7 @@ def make_secrets(manifest: Path, folder: Path) -> list[str]:
 
 
 def tried(source: Path, folder: Path, *checks: str, headers: Sequence[str] = ()) -> None:
-    """Serves a program, and lets schemathesis judge it: in this process, since loading it takes
-    longer than what it does here."""
+    """Serve a program and run schemathesis on it, in this process because its import is slow."""
     server = Server([sys.executable, "-m", "somac", "serve", str(source)], folder, folder / "data")
     command = ["run", f"{server.url}/__soma/openapi.json"]
     command += ["--seed", SEED, "--max-examples", VALUES, "--phases", "coverage,fuzzing"]

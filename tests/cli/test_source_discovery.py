@@ -1,4 +1,4 @@
-"""Which program a command works on when none is named, in this process."""
+"""How a command finds its program when none is named."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_a_project_has_its_program(project: Path, monkeypatch: pytest.MonkeyPatc
 def test_data_is_stored_in_the_project_directory(
     project: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Else `run` in another folder would begin with empty memory, and say nothing."""
+    """Otherwise `run` in another directory would silently start with empty memory."""
     monkeypatch.chdir(project / "src")
     with pytest.raises(CliUsageError):
         stored_program(None)

@@ -1,4 +1,4 @@
-"""One trace from a request over three nodes, and the metrics, as a collector gets them (OTLP)."""
+"""OTLP export: metrics, and the trace of one request across three nodes."""
 
 from __future__ import annotations
 
@@ -38,8 +38,9 @@ TRACE = "4bf92f3577b34da6a3ce929d0e0e4736"
 
 
 class Collector(ThreadingHTTPServer):
-    """Takes what nodes send: `spans` by name, each with its node; `metrics` by name. `works`
-    are all spans by their ids."""
+    """An OTLP collector. `spans` (each with its node) and `metrics` are keyed by name, and `works`
+    holds all spans by id.
+    """
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Door)
@@ -67,7 +68,7 @@ class Door(BaseHTTPRequestHandler):
         self.end_headers()
 
     def log_message(self, *_: object) -> None:
-        """Silence."""
+        """Suppress request logging."""
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""`soma test`: where a check stands, which cells run, results for CI systems."""
+"""`soma test`: assertion locations, cell selection and JUnit output."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `soma top` and `soma show` make of a node's JSON."""
+"""How `soma top` and `soma show` render a node's JSON."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Two served programs in processes of their own: WebSocket, `subscribe`, `link`, event streams."""
+"""Two served programs as subprocesses: WebSocket, `subscribe`, `link` and event streams."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def serving(folder: Path, name: str, source: str) -> Iterator[Server]:
 
 
 def eventually(get: Callable[[], Any], wanted: Any) -> None:
-    """Asks again until the answer is the wanted one; fails when it never is."""
+    """Poll `get` until it returns `wanted`, or fail at the timeout."""
     end = time.monotonic() + WAIT_SECONDS
     while (found := get()) != wanted and time.monotonic() < end:
         pass
@@ -95,11 +95,11 @@ def test_a_stream_has_only_the_events_it_asked_for(tmp_path: Path) -> None:
         urllib.request.urlopen(up.url + "/stream", timeout=WAIT_SECONDS) as stream,
     ):
         assert stream.headers["Content-Type"] == "text/event-stream"
-        ids, lines = [stream.readline().decode()], []  # from here on it hears what happens
+        ids, lines = [stream.readline().decode()], []  # now subscribed
         assert ids[0].startswith("id: ")
         for path in ("/say/a", "/pub/pass", "/pub/push"):
             up.call(path)
-        while len(lines) < 9:  # the empty lines that end them belong to the events
+        while len(lines) < 9:  # includes the blank line that ends each event
             line = stream.readline().decode()
             (ids if line.startswith("id: ") else lines).append(line)
     assert "".join(lines) == (

@@ -1,4 +1,4 @@
-"""What `verify` showed is kept, under everything that it depends on."""
+"""The results of `verify` are cached, keyed by everything that they depend on."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.fixture
 def runs(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """The files that are verified, and not looked up."""
+    """Return a list of the files that are verified instead of served from the cache."""
     found: list[str] = []
     report = verify._VerifyRun.report
 

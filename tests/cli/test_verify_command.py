@@ -44,7 +44,7 @@ def test_a_failed_property_is_exit_code_1(soma, cell) -> None:
 
 @pytest.mark.slow
 def test_strict_rejects_warnings(soma, cell) -> None:
-    assert soma("verify", cell(MACHINE), "--strict").code == 0  # no guard: true of many programs
+    assert soma("verify", cell(MACHINE), "--strict").code == 0  # "no guard" is informational
     assert soma("verify", cell(MACHINE.replace("a -> b", "a -> b -> c")), "--strict").code == 1
     path = cell(CLEAN)
     assert soma("verify", path, "--strict").code == 0
@@ -118,7 +118,7 @@ def test_a_program_that_cannot_be_read(soma, cell) -> None:
 
 @pytest.mark.slow
 def test_a_machine_of_ten_thousand_states(soma, cell) -> None:
-    """Wrong input that is only large: answered, not died of."""
+    """Invalid input that is merely large gets a report, not a crash."""
     arrows = "\n".join(f"s{i} -> s{i + 1}" for i in range(10_000))
     done = soma("verify", cell(f"cell A {{ state m {{\n{arrows}\n}} }}"))
     assert done.code == 0

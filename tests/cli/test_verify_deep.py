@@ -1,4 +1,4 @@
-"""A night of trying calls: it says how far it is, ends when told to, and bounds its memory."""
+"""A long-running search reports progress, stops on request and bounds its memory."""
 
 from __future__ import annotations
 
@@ -48,11 +48,11 @@ def test_it_reports_progress_and_ctrl_c_prints_partial_results(tmp_path: Path) -
     assert "interrupted after " in shown
     assert "no more than 1000000 — holds in all " in out.decode()
     assert process.returncode == 130
-    assert not list(tmp_path.glob("check-*.json"))  # it would be shown as the whole answer
+    assert not list(tmp_path.glob("check-*.json"))  # a partial result must not be cached
 
 
 def broken(most: int, pace: ExplorationMonitor) -> list[int]:
-    """The numbers of the steps that break the rule."""
+    """Return the step counts of the rule's counterexamples."""
     program = load_text(COUNTER % (most, most)).program
     assert program is not None
     found = explore(program, Manifest(), SearchBudget(5, pace=pace)).findings
@@ -60,7 +60,7 @@ def broken(most: int, pace: ExplorationMonitor) -> list[int]:
 
 
 def test_at_the_memory_limit_it_switches_to_random_search() -> None:
-    """States that are kept end in the first quarter of the way."""
+    """The stored states cover only the first quarter of the trace."""
     assert broken(30, ExplorationMonitor(memory=10**12)) == [31]
     [steps] = broken(30, ExplorationMonitor(memory=1))
     assert steps >= 31

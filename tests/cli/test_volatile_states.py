@@ -1,4 +1,4 @@
-"""A served program says at its start that a restart forgets its states."""
+"""A served program warns at startup if a restart would reset its states."""
 
 import pytest
 from servers import Server, python_module

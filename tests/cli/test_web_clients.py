@@ -1,4 +1,4 @@
-"""curl, requests and httpx against a node, as people call it from a shell and from Python."""
+"""curl, requests and httpx against a node."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ SENT = {"title": "Tea & cake", "name": "tea.png", "type": "image/png", "bytes": 
 
 @pytest.mark.skipif(shutil.which("curl") is None, reason="no `curl` on this machine")
 class TestCurl:
-    """Options as they stand in manuals and answers."""
+    """curl with the options commonly found in documentation."""
 
     def ask(self, server: Server, path: str, *options: str) -> str:
         command = ["curl", "-sS", "--max-time", str(TIMEOUT), *options, server.url + path]
@@ -109,7 +109,7 @@ def test_requests(server: Server, picture: Path) -> None:
 
 def test_requests_hears_events(server: Server) -> None:
     with requests.get(f"{server.url}/news", stream=True, timeout=TIMEOUT) as stream:
-        stream.encoding = "utf-8"  # as the standard has it for event streams
+        stream.encoding = "utf-8"  # event streams are always UTF-8
         lines = stream.iter_lines(decode_unicode=True)
         assert next(line for line in lines if "connected" in line)
         requests.post(f"{server.url}/note", json=NOTE, timeout=TIMEOUT)

@@ -1,4 +1,4 @@
-"""A program with a page, forms, files and streams, for the clients that people have."""
+"""A program with a page, forms, files and streams, for tests with real HTTP clients."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ SECONDS, RATE = 600, 8000
 
 @contextmanager
 def wall(folder: Path, *options: str) -> Iterator[Server]:
-    """A node that serves the program, a page and a long recording."""
+    """Run a node that serves the program, a page and a large media file."""
     (folder / "static").mkdir(exist_ok=True)
     (folder / "wall.cell").write_text(WALL)
     (folder / "static" / "index.html").write_text(PAGE)

@@ -1,4 +1,4 @@
-"""Appendix A of the core reference, with the mends applied: each line printed end to end."""
+"""A table of language expressions, each compiled, run and printed end to end."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ LINES = [
 
 
 def run(tmp_path: Path, source: str) -> None:
-    """Loads, generates, compiles in memory and calls `run`."""
+    """Compile a program in memory and call `run`."""
     path = tmp_path / "app.cell"
     path.write_text(source, encoding="utf-8")
     loaded = load(path)

@@ -1,6 +1,6 @@
-"""What is generated from a sample of all kinds of programs is clean Python.
+"""The Python generated from a broad sample of programs passes the linters.
 
-One run of each tool judges the whole sample. The settings are those that a package ships with.
+Each tool runs once on the whole sample, with the settings that a package ships with.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from somac.manifest import Manifest
 
 ROOT = Path(__file__).resolve().parents[2]
 CASES = ROOT / "tests" / "conformance" / "cases"
-EVERY = 7  # of the corpus; the areas are in alphabetical order, so each is met
+EVERY = 7  # sampling interval; cases are sorted by area, so every area is covered
 MODULES_AT_LEAST = 100
 
 
 def write_package(path: Path, folder: Path) -> int:
-    """Writes the formatted modules of a program that compiles; the number of modules."""
+    """Write a program's formatted modules, if it compiles, and return their number."""
     loaded = load(path)
     if loaded.program is None or native_errors(loaded.program):
         return 0
@@ -52,7 +52,7 @@ def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def run(folder: Path, *command: str) -> str:
-    """What a tool prints about the packages; empty when it is content."""
+    """Run a tool on the packages and return its complaints, or an empty string."""
     done = subprocess.run(
         [sys.executable, *command],
         cwd=folder,

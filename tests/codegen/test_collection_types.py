@@ -1,4 +1,4 @@
-"""Kinds of items and fields: Python's own operators where they are proven, and only there."""
+"""Items and fields use Python's own operators only where their types are proved."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from somart.values import text
 
 
 def run(body: str, tmp_path: Path) -> tuple[str, str]:
-    """The text of what `main` gives, and the generated module."""
+    """Return the result of `main` as a string, and the generated module."""
     path = tmp_path / "app.cell"
     path.write_text(f"cell A {{\n{body}\n}}\n", "utf-8")
     program = load(str(path)).program

@@ -1,4 +1,4 @@
-"""What follows a certain failure is not written: it would name what was never bound."""
+"""Code after a certain failure is not generated, because it would use unbound names."""
 
 from __future__ import annotations
 

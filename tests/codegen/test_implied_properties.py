@@ -1,4 +1,4 @@
-"""Properties of `cell property` take effect at run time; timers keep their order (§1.2-1.4, §3)."""
+"""Properties implied by `cell property` take effect at run time, and timers keep their order."""
 
 from __future__ import annotations
 

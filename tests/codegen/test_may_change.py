@@ -1,4 +1,4 @@
-"""What a handler may leave behind, as far as the compiler can tell."""
+"""The compiler's analysis of what a handler may modify."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which handlers the compiler calls `memory_only`: the runtime runs these where it reads them."""
+"""Which handlers are marked `memory_only`, so that the server can run them inline."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What native handlers are called with is made what they declare (core §6)."""
+"""Arguments of native handlers are converted to their declared types."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Results that recursive `[native]` handlers remember."""
+"""Memoization of recursive `[native]` handlers."""
 
 from __future__ import annotations
 
@@ -81,6 +81,6 @@ def test_the_newest_results_stay() -> None:
 
 
 def test_no_python_function_stands_between_two_levels(app: App) -> None:
-    """Each activation is one frame, so that a recursion is as deep as the limit allows."""
+    """Each call uses one frame, so recursion can use the whole recursion limit."""
     limit = sys.getrecursionlimit()
     assert app.call("C", "odd", [limit - 200]) == (limit % 2 == 1)

@@ -1,4 +1,4 @@
-"""Generated code says things as a Python programmer would: no double negation, no idle lines."""
+"""Generated code is idiomatic Python, without double negations or redundant lines."""
 
 from __future__ import annotations
 

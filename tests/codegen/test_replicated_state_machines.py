@@ -1,4 +1,4 @@
-"""The lifecycle of a cell with `scale` is the cluster's, as its slots are."""
+"""The state machine of a cell with `scale` is replicated, like its slots."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the compiler tells of a handler's answers: the type of its value, and other answers."""
+"""The inferred responses of a handler: its result type and its other responses."""
 
 import pytest
 

@@ -33,7 +33,7 @@ HANDLER = """\
 
 
 def program(lines: int) -> str:
-    """A program of about so many lines, in cells of twenty handlers that call each other."""
+    """Return a program of about `lines` lines, in cells of 20 handlers that call each other."""
     count = lines // 10
     cells = []
     for first in range(0, count, 20):
@@ -47,7 +47,7 @@ def program(lines: int) -> str:
 
 
 def seconds_per_line(work: Callable[[str], None], path: Path, lines: int, runs: int = 1) -> float:
-    """The best of a few runs, without what other tests have left for the collector to walk."""
+    """Return the best time of `runs` runs, excluding GC of objects left by other tests."""
     path.write_text(program(lines), "utf-8")
     times = []
     gc.collect()
@@ -77,7 +77,7 @@ def built(path: str) -> None:
 @pytest.mark.parametrize(("work", "runs"), [(checked, 3), (built, 1)])
 def test_time_per_line_is_constant(work: Callable[[str], None], runs: int, tmp_path: Path) -> None:
     path = tmp_path / "long.cell"
-    seconds_per_line(work, path, 20)  # imports and first uses
+    seconds_per_line(work, path, 20)  # warm-up
     short = seconds_per_line(work, path, SHORT, runs)
     long = seconds_per_line(work, path, LONG, runs)
     assert long < short * FACTOR, f"{short * 1e6:.0f} and {long * 1e6:.0f} us per line"

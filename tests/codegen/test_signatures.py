@@ -1,5 +1,6 @@
-"""Methods have the declared types of their parameters, unless the program itself fills them with
-something else: what it says to mypy is true."""
+"""Generated annotations are accurate: a parameter has its declared type unless the program itself
+passes something else.
+"""
 
 import re
 
@@ -11,7 +12,7 @@ from somac.manifest import Manifest
 
 
 def signature(source: str, name: str) -> str:
-    """What stands between the parentheses of a generated method."""
+    """Return the parameter list of a generated method."""
     program = load_text(source).program
     assert program is not None
     text = generate(program, Manifest()).modules[0].text

@@ -1,4 +1,4 @@
-"""Answers the requests of a `serve` case as a node would, without sockets."""
+"""Serves the requests of a `serve` case as a node would, without sockets."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from somart.http.message import Request, Response
 
 
 def check_served(argv: list[str], requests: list[dict[str, Any]], folder: Path) -> None:
-    """Starts the program on `folder`, sends the requests in order and compares each answer."""
+    """Start the program in `folder`, send the requests in order and check each response."""
     unit = read_runnable(argv[1])
     assert unit is not None
     spec = compile_in_memory(unit)

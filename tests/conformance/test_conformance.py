@@ -1,8 +1,8 @@
-"""Programs and what the language reference says they print.
+"""Programs and the output that the language specification requires.
 
-Each `cases/<area>/<name>.cell` has beside it `<name>.toml`: the commands to run in one folder, one
-after the other, and what each must give. A command is `run`, `test`, `check`, `parse`, `describe`,
-`props` or `serve` with its arguments; the file's name goes in behind the command.
+Each `cases/<area>/<name>.cell` has a `<name>.toml` that lists commands to run in order in one
+directory, and their expected results. A command is `run`, `test`, `check`, `parse`, `describe`,
+`props` or `serve` with its arguments. The file name is inserted after the command.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ WITHOUT_FILE = {"props", "explain"}
 
 @dataclass(frozen=True)
 class Outcome:
-    """What a command printed, and its exit code."""
+    """A command's output and exit code."""
 
     stdout: str
     stderr: str
@@ -35,7 +35,7 @@ class Outcome:
 
 
 def collect() -> list[Any]:
-    """One parameter per case; those that start processes are marked as slow."""
+    """Return one parameter per case. Cases that start processes are marked slow."""
     found = []
     for path in sorted(CASES.glob("*/*.cell")):
         expected = tomllib.loads(path.with_suffix(".toml").read_text(encoding="utf-8"))
@@ -77,14 +77,14 @@ def test_case(
 
 
 def command_line(args: list[str], file_name: str) -> list[str]:
-    """The arguments with the file's name behind the command."""
+    """Return `args` with the file name inserted after the command."""
     if args[0] in WITHOUT_FILE:
         return list(args)
     return [args[0], file_name, *args[1:]]
 
 
 def in_own_process(argv: list[str], folder: Path) -> Outcome:
-    """The same command in a process of its own."""
+    """Run a command as a subprocess."""
     done = subprocess.run(
         [sys.executable, "-m", "somac", *argv],
         cwd=folder,
@@ -98,7 +98,7 @@ def in_own_process(argv: list[str], folder: Path) -> Outcome:
 
 
 def compare(run: dict[str, Any], outcome: Outcome) -> None:
-    """Exact stdout (or parts of it, or JSON that contains the expected), parts of stderr, exit."""
+    """Check stdout (exactly, by substring or as a JSON subset), stderr and the exit code."""
     said = f"exit {outcome.code}, stderr:\n{outcome.stderr}"
     if "stdout" in run:
         assert outcome.stdout == run["stdout"], said
@@ -112,7 +112,7 @@ def compare(run: dict[str, Any], outcome: Outcome) -> None:
 
 
 def contains(got: Any, wanted: Any, where: str) -> None:
-    """Objects may have more members than wanted; everything else is equal."""
+    """Assert that `got` equals `wanted`, except that objects may have extra members."""
     if isinstance(wanted, dict):
         assert isinstance(got, dict), where
         for key, value in wanted.items():

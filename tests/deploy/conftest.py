@@ -1,4 +1,4 @@
-"""Real nodes, as the tests of clusters run them."""
+"""Fixtures for real nodes, shared with the cluster tests."""
 
 from __future__ import annotations
 

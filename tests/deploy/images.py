@@ -1,5 +1,7 @@
-"""An image that is built and run as its Dockerfile says, without Docker: the steps run in a folder
-with this machine's programs, read-only, and a fresh Python in place of the base image. Needs root.
+"""Builds and runs a Dockerfile without Docker. Requires root.
+
+The steps run in a directory that has the host's programs, read-only, and a fresh Python instead of
+the base image.
 """
 
 from __future__ import annotations
@@ -37,12 +39,13 @@ exec chroot "$1" setpriv --reuid "$2" --regid 0 --clear-groups --no-new-privs \\
     --bounding-set=-all,+dac_read_search --inh-caps=-all,+dac_read_search \\
     --ambient-caps=-all,+dac_read_search env --ignore-environment --chdir="$3" "${{@:4}}"
 """
-"""A root that cannot be written, but for the volume; a network of its own; a user that nobody
-knows. It may read everything, since the tests' Python may lie in somebody's home."""
+"""Runs the container with a read-only root, a writable volume, its own network and an unknown user.
+That user may read everything, since the tests' Python may be in a home directory.
+"""
 
 
 class Image:
-    """What the steps of a Dockerfile have made, in a folder."""
+    """A directory with the result of a Dockerfile's steps."""
 
     def __init__(self, dockerfile: Path, root: Path) -> None:
         self.root = root
@@ -65,7 +68,7 @@ class Image:
                 assert rest.startswith("python:")
                 python = f"{sys.base_prefix}/bin/python3"
                 self._run(f"{python} -m venv --without-pip /python")
-                pip = self.root / "python" / "bin" / "pip"  # quicker than one of its own
+                pip = self.root / "python" / "bin" / "pip"  # faster than installing pip
                 pip.write_text(
                     f'#!/bin/sh\nexec {python} -m pip --python /python/bin/python "$@"\n'
                 )
@@ -88,15 +91,17 @@ class Image:
 
     def _run(self, command: str) -> None:
         words = ["unshare", "--mount", "bash", "-c", _BUILD, "-", str(self.root), command]
-        environment = {**os.environ, **self.environment, "PIP_NO_COMPILE": "0"}  # which means yes
+        # "0" also disables it
+        environment = {**os.environ, **self.environment, "PIP_NO_COMPILE": "0"}
         done = subprocess.run(
             words, env=environment, capture_output=True, text=True, timeout=SECONDS
         )
         assert done.returncode == 0, f"{command}\n{done.stdout[-2000:]}{done.stderr[-2000:]}"
 
     def start(self, user: int) -> subprocess.Popen[str]:
-        """The image's process, as that user; what it logs can be read. It ends with the process
-        that is returned."""
+        """Start the image's process as `user`, with its log piped. It ends with the returned
+        process.
+        """
         apart = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child"]
         variables = [f"{name}={value}" for name, value in self.environment.items()]
         script = ["bash", "-c", _START, "-", str(self.root), str(user), self.folder]
@@ -106,13 +111,13 @@ class Image:
 
 
 def process_in(container: subprocess.Popen[str]) -> int:
-    """The id of the image's process, as this machine has it."""
+    """Return the host's process id of the container's process."""
     children = Path(f"/proc/{container.pid}/task/{container.pid}/children").read_text()
     return int(children)
 
 
 def inside(container: subprocess.Popen[str], *words: str) -> str:
-    """What a command prints that runs beside the image's process."""
+    """Run a command inside the container and return its output."""
     enter = ["nsenter", "--target", str(process_in(container)), "--mount", "--net", "--root"]
     done = subprocess.run([*enter, *words], capture_output=True, text=True, timeout=SECONDS)
     assert done.returncode == 0, done.stderr[-2000:]

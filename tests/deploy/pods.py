@@ -1,7 +1,7 @@
-"""What Kubernetes does with a written StatefulSet, played with processes in network namespaces.
+"""Emulates a generated StatefulSet with processes in network namespaces. Requires root.
 
-Each pod gets a new address at each start, and its name leads there; commands, variables, probes
-and the order of an upgrade are those of the files. Needs root.
+A pod gets a new address at each start, and its name resolves to it. Commands, variables, probes and
+the upgrade order come from the generated files.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ PORT = 8080
 
 
 def entrypoint(dockerfile: Path) -> list[str]:
-    """What the image starts."""
+    """Return the Dockerfile's ENTRYPOINT."""
     (line,) = re.findall(r"^ENTRYPOINT (.*)$", dockerfile.read_text(encoding="utf-8"), re.M)
     words: list[str] = json.loads(line)
     return words
@@ -39,7 +39,7 @@ class Pod:
     process: subprocess.Popen[bytes] | None = None
 
     def request(self, method: str, path: str) -> tuple[int, Any]:
-        """Raises OSError when nobody answers."""
+        """Send a request. Raises OSError if the pod is unreachable."""
         connection = http.client.HTTPConnection(self.address, PORT, timeout=10)
         try:
             connection.request(method, path)
@@ -53,7 +53,7 @@ class Pod:
 
 @dataclass
 class StatefulSet:
-    """The pods of a written file. `network` is that of the cluster."""
+    """The pods of a generated manifest. `network` is the cluster network."""
 
     files: Path
     folder: Path
@@ -74,7 +74,7 @@ class StatefulSet:
         ]
 
     def start(self, pod: Pod, package: Path) -> None:
-        """A container for the pod, on a new address, with the volume that it had."""
+        """Start the pod's container at a new address, with its existing volume."""
         pod.space, pod.address = self.network.machine()
         self._name_all()
         data = pod.folder / "data"
@@ -98,14 +98,14 @@ class StatefulSet:
             )
 
     def _name_all(self) -> None:
-        """The headless service: each pod's name, from every pod."""
+        """Emulate the headless service: make each pod's name resolve from every pod."""
         service = self.spec["serviceName"]
         self.network.name(
             {f"{pod.name}.{service}": pod.address for pod in self.pods if pod.address}
         )
 
     def ready(self, pod: Pod) -> bool:
-        """What the readiness probe finds."""
+        """Return the result of the readiness probe."""
         assert pod.process is not None
         assert pod.process.poll() is None, (pod.folder / "log").read_text()
         try:
@@ -114,13 +114,13 @@ class StatefulSet:
             return False
 
     def stop(self, pod: Pod) -> int:
-        """SIGTERM, and no more time than the file gives."""
+        """Send SIGTERM and wait for at most the manifest's grace period."""
         assert pod.process is not None
         pod.process.terminate()
         return pod.process.wait(self.template["terminationGracePeriodSeconds"])
 
     def upgrade(self, package: Path) -> None:
-        """The pods one after the other, from the last to the first; each has to be ready."""
+        """Restart the pods from last to first, waiting for each to become ready."""
         for pod in reversed(self.pods):
             assert self.stop(pod) == 0
             self.start(pod, package)

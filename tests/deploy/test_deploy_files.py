@@ -1,4 +1,4 @@
-"""The files of `soma deploy`: fit for their platforms, made from `scale`, and open to edits."""
+"""The files of `soma deploy` are valid for their platforms, follow `scale` and can be edited."""
 
 from __future__ import annotations
 
@@ -18,8 +18,9 @@ from somac.cli import run_command
 from somac.deploy.settings import host_name
 
 STRICT = json.loads((Path(__file__).parent / "kubernetes-1.33.json").read_text(encoding="utf-8"))
-"""What Kubernetes publishes (`api/openapi-spec/swagger.json`) of the kinds that are written here,
-closed to fields that it does not know, as `kubeconform -strict` has it."""
+"""The Kubernetes schemas (`api/openapi-spec/swagger.json`) of the generated kinds, with unknown
+fields forbidden as in `kubeconform -strict`.
+"""
 
 ALONE = "cell Notes { memory { notes: Map<String, String> [persistent] } on add(t: String) { t } }"
 CLUSTER = """

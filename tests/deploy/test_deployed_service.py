@@ -1,4 +1,4 @@
-"""What `soma deploy` wrote is run: the image's process as in a container, a rolling upgrade."""
+"""Runs the output of `soma deploy`: the image as a container, and a rolling upgrade."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_the_image_is_built_and_runs_as_any_user_with_one_directory_to_write(
 ) -> None:
     if os.geteuid() != 0 or not all(map(shutil.which, TOOLS)):
         pytest.skip(f"only root can play a container here, with {', '.join(TOOLS)}")
-    root = Path("/var/tmp") / f"soma-{os.getpid()}"  # other users may not enter the test's folder
+    root = Path("/var/tmp") / f"soma-{os.getpid()}"  # other users cannot enter tmp_path
     root.mkdir()
     program = "cell A { memory { n: Map<String, Int> [persistent] } on f() { n.set(1, 1)  n.len } }"
     build(program, tmp_path, MANIFEST, "vendored")
@@ -74,8 +74,10 @@ def network() -> Iterator[Network]:
 
 
 class Clients(threading.Thread):
-    """Writes one key after the other to whichever pod is ready; `stored` are those that it was told
-    to be. A refusal or a lost connection sends it to the next pod, with a key of its own."""
+    """Writes keys one at a time to any ready pod. `stored` holds the acknowledged keys.
+
+    After a rejection or a lost connection it moves to the next pod, with a new key.
+    """
 
     def __init__(self, cluster: StatefulSet) -> None:
         super().__init__()

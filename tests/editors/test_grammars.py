@@ -1,5 +1,6 @@
-"""The grammars for editors give the words of one fixture the same colours, and the tree-sitter
-grammar has a tree without errors for every program that the compiler can read."""
+"""The editor grammars highlight one fixture identically, and the tree-sitter grammar parses every
+program that the compiler parses.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +53,7 @@ COLOURS = {
     "every 1d": "keyword",
     "true }": "boolean",
 }
-"""A place in the fixture, by the text that begins there, and the colour of its first word."""
+"""Maps text in the fixture to the expected highlight of its first word."""
 
 
 # --- TextMate ------------------------------------------------------------------------------------
@@ -71,7 +72,7 @@ SCOPES = {
 
 
 class TextMate:
-    """As much of a TextMate engine as this grammar needs: one scope for each character."""
+    """A minimal TextMate engine that assigns one scope to each character."""
 
     def __init__(self, grammar: dict[str, Any]) -> None:
         self.repository = grammar["repository"]
@@ -90,7 +91,7 @@ class TextMate:
         return found
 
     def paint(self, text: str, at: int, patterns: list[Any], end: str, found: list[str]) -> int:
-        """Goes on to where `end` matches; the first rule wins that matches first."""
+        """Assign scopes until `end` matches. The earliest match wins, then the first rule."""
         rules = list(self.rules(patterns))
         while at < len(text):
             tries = [
@@ -130,7 +131,7 @@ def test_textmate(place: str, colour: str) -> None:
 
 @pytest.fixture(scope="module")
 def language(tmp_path_factory: pytest.TempPathFactory) -> Any:
-    """The generated parser, compiled as editors do it."""
+    """Compile the generated parser as editors do."""
     compiler = shutil.which("cc")
     if compiler is None:
         pytest.skip("no C compiler")
@@ -156,7 +157,7 @@ def test_tree_sitter(language: Any, editor: str) -> None:
     query = Query(language, (QUERIES[editor] / "highlights.scm").read_text("utf-8"))
     colours = [""] * len(text)
     matches = sorted(QueryCursor(query).matches(tree.root_node), key=lambda match: match[0])
-    for _, captures in matches:  # the last pattern that fits wins
+    for _, captures in matches:  # the last matching pattern wins
         for name, nodes in captures.items():
             for node in nodes:
                 for place in range(node.start_byte, node.end_byte):
@@ -171,7 +172,7 @@ def test_tree_sitter(language: Any, editor: str) -> None:
     [("neovim", {"indent.begin", "indent.branch", "indent.end"}), ("helix", {"indent", "outdent"})],
 )
 def test_indents(language: Any, editor: str, understood: set[str]) -> None:
-    """Each editor has words of its own for them, and passes over others in silence."""
+    """Each editor has its own capture names and silently ignores others."""
     from tree_sitter import Parser, Query, QueryCursor
 
     query = Query(language, (QUERIES[editor] / "indents.scm").read_text("utf-8"))
@@ -180,7 +181,7 @@ def test_indents(language: Any, editor: str, understood: set[str]) -> None:
 
 
 def test_zed(language: Any) -> None:
-    """Its extension has the grammar of this repository, and queries that fit it."""
+    """The Zed extension uses this repository's grammar, and its queries match it."""
     from tree_sitter import Parser, Query, QueryCursor
 
     about = tomllib.loads((ZED / "extension.toml").read_text("utf-8"))

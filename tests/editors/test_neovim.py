@@ -15,7 +15,7 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 SESSION = Path(__file__).parent / "neovim.lua"
-NEWEST = (0, 12)  # that shows lenses by `vim.lsp.codelens.enable`; the rest is there from 0.11 on
+NEWEST = (0, 12)  # needed for `vim.lsp.codelens.enable`; the rest works from 0.11
 SHOP = """cell type Address {
     street: String
     town: String
@@ -50,14 +50,14 @@ cell Shop {
 
 
 def blocks(language: str) -> list[str]:
-    """What docs/guides/editors.md tells people who use Neovim."""
+    """Return the code blocks in the Neovim section of docs/guides/editors.md."""
     text = (ROOT / "docs" / "guides" / "editors.md").read_text("utf-8")
     part = text.partition("\n## Neovim\n")[2].partition("\n## ")[0]
     return re.findall(rf"```{language}\n(.*?)```", part, re.DOTALL)
 
 
 def version() -> tuple[int, ...]:
-    """Of the Neovim here; (0,) for none."""
+    """Return the installed Neovim version, or (0,) if there is none."""
     if shutil.which("nvim") is None:
         return (0,)
     told = subprocess.run(["nvim", "--version"], capture_output=True, text=True, check=True).stdout
@@ -66,7 +66,7 @@ def version() -> tuple[int, ...]:
 
 @pytest.fixture
 def home(tmp_path: Path) -> Path:
-    """A home with the configuration of the page, and nothing else."""
+    """Create a home directory with only the documented configuration."""
     if version() < NEWEST or shutil.which("cc") is None:
         pytest.skip("no Neovim 0.12 or no C compiler here")
     config = tmp_path / ".config" / "nvim"
@@ -103,7 +103,7 @@ def session(home: Path) -> dict[str, Any]:
 
 @pytest.mark.slow
 def test_writing_a_program_in_neovim(home: Path) -> None:
-    """One session, since a server for each question would cost more than the answers."""
+    """Uses one session, because starting a server per request would dominate the time."""
     seen = session(home)
     assert (seen["colours"], seen["captures"]) == (True, ["keyword"])
     assert (seen["error"].split(" (")[0], seen["error_line"]) == ("undefined function: shwon", 20)

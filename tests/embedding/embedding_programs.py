@@ -1,4 +1,4 @@
-"""Programs for tests of what Python does with them, compiled as `soma run` does."""
+"""Programs for the embedding tests, compiled as by `soma run`."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ cell Stock {
 
 
 def compiled(text: str) -> ProgramSpec:
-    """The program of a source text."""
+    """Compile and load a program from source."""
     loaded = load_text(text)
     assert loaded.program is not None, loaded.diagnostics
     return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))

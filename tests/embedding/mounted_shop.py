@@ -13,7 +13,7 @@ application.mount("/shop", asgi)
 
 @application.middleware("http")
 async def sign(request: Request, proceed: Callable[[Request], Awaitable[Response]]) -> Response:
-    """What a team has of its own: a check before, a header after."""
+    """Act as typical host middleware: check the request, then add a response header."""
     if request.headers.get("x-blocked"):
         return Response(status_code=403)
     response = await proceed(request)
@@ -23,13 +23,13 @@ async def sign(request: Request, proceed: Callable[[Request], Awaitable[Response
 
 @application.get("/sum")
 async def both_levels() -> dict[str, int]:
-    """Calls handlers of the mounted program."""
+    """Call handlers of the mounted program."""
     return {"sum": sum([await asgi.app.acall("Shop", "level", n) for n in ("pen", "ink")])}
 
 
 @application.get("/refused")
 def refused() -> dict[str, str]:
-    """The same from a thread, as FastAPI runs what is not async."""
+    """Call a handler from a thread, where FastAPI runs non-async routes."""
     try:
         asgi.app.Shop.put("pen", -1)
     except SomaError as error:

@@ -1,4 +1,4 @@
-"""A built package behind real servers: processes that listen on a socket of the test."""
+"""Runs a built package under real ASGI servers, on a socket that the test opens."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ class Server:
     process: subprocess.Popen[bytes]
 
     def ask(self, method: str, target: str, body: bytes = b"", **headers: str) -> Answer:
-        """One request, on a connection of its own."""
+        """Send one request on a new connection."""
         client = http.client.HTTPConnection("127.0.0.1", self.port, timeout=30)
         try:
             named = {name.replace("_", "-"): value for name, value in headers.items()}
@@ -83,7 +83,7 @@ class Server:
 def serving(
     dist: Path, data: Path, command: list[str], name: str = "shop:asgi"
 ) -> Iterator[Server]:
-    """Starts `python -m command name` in the folder of a built package; ends it by SIGTERM."""
+    """Run `python -m command name` in a built package's directory, and stop it with SIGTERM."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
         words = [word.replace("FD", str(listener.fileno())) for word in command]
         process = subprocess.Popen(

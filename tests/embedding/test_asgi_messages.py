@@ -1,4 +1,4 @@
-"""How ASGI's view of a request becomes that of a site, and the life of the application."""
+"""Conversion of ASGI scopes to requests, and the application's lifespan."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def scope(path: str = "/", **more: Any) -> dict[str, Any]:
     [
         (scope("/a/b"), "/a/b"),
         (scope("/a b", raw_path=b"/a%20b"), "/a%20b"),
-        (scope("/a b"), "/a%20b"),  # servers need not tell what was sent
+        (scope("/a b"), "/a%20b"),  # `raw_path` is optional
         (scope("/shop/a/b", root_path="/shop", raw_path=b"/shop/a%2Fb"), "/a%2Fb"),
         (scope("/my shop/a", root_path="/my shop", raw_path=b"/my%20shop/a"), "/a"),
         (scope("/shop", root_path="/shop"), "/"),

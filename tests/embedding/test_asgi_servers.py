@@ -1,4 +1,4 @@
-"""The ASGI application of a built package, behind the servers and in the framework people use."""
+"""The ASGI application of a built package, under common servers and in FastAPI."""
 
 from __future__ import annotations
 
@@ -38,12 +38,12 @@ def server(
     data = tmp_path_factory.mktemp("data")
     with serving(dist, data, SERVERS[request.param]) as running:
         yield running
-    Database(data).close()  # it has been given up
+    Database(data).close()  # the data directory was released
 
 
 @pytest.fixture(scope="module")
 def node(dist: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """The same package on its own server."""
+    """Run the same package on its built-in server."""
     data = tmp_path_factory.mktemp("node")
     command = [sys.executable, "-m", "shop", "-p", "0", "--data", str(data)]
     process = subprocess.Popen(command, cwd=dist, stderr=subprocess.PIPE)
@@ -96,7 +96,7 @@ REQUESTS: list[tuple[str, str, bytes, dict[str, str]]] = [
 
 
 def told(answer: Answer) -> tuple[int, dict[str, str], bytes]:
-    """What the program has said; the rest is the server's."""
+    """Return a response without the headers that the server adds."""
     servers = {"date", "server", "connection", "transfer-encoding", "alt-svc"}
     return answer.status, {k: v for k, v in answer.headers.items() if k not in servers}, answer.body
 
@@ -121,7 +121,7 @@ def test_a_body_has_a_limit(server: Server) -> None:
 
 
 def check_events(server: Server, root: str = "") -> None:
-    """Events reach a reader as they happen, and it may leave."""
+    """Check that events arrive as they happen, and that the client can disconnect."""
     client = http.client.HTTPConnection("127.0.0.1", server.port, timeout=30)
     client.request("GET", f"{root}/feed")
     events = client.getresponse()
@@ -141,7 +141,7 @@ def check_events(server: Server, root: str = "") -> None:
 
 
 def check_websocket(server: Server, root: str = "") -> None:
-    """A client gets answers to its messages, and events."""
+    """Check that a WebSocket client receives replies and events."""
     with connect(f"ws://127.0.0.1:{server.port}{root}/any", subprotocols=["a", "b"]) as client:  # type: ignore[list-item]
         assert client.subprotocol == "a"
         client.send("hello")

@@ -1,4 +1,4 @@
-"""`open_app`: calls from threads, asyncio and trio, and the ends at which they must not hang."""
+"""`open_app`: calls from threads, asyncio and trio, and cases in which they must not hang."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def test_neither_side_can_change_what_the_other_holds(orders: ProgramSpec) -> No
 def test_calls_from_fifty_threads_are_serializable(
     orders: ProgramSpec, tmp_path: Path, handler: str
 ) -> None:
-    """Each addition sees all before it: the answers are 1, 2, 3 …, each once."""
+    """Each increment sees all earlier ones, so the results are 1, 2, 3 …, each once."""
     with open_app(orders, tmp_path / "data") as app:
         with ThreadPoolExecutor(50) as threads:
             answers = list(threads.map(lambda _: app.call("Orders", handler, "n"), range(500)))
@@ -142,7 +142,7 @@ def test_a_cancelled_task_cancels_its_call(orders: ProgramSpec) -> None:
         with trio.move_on_after(0.01) as scope:
             await app.acall("Orders", "rest", 60_000)
         assert scope.cancelled_caught
-        # The turn of the cell is free again: this would wait for a minute else.
+        # The cell lock was released; otherwise this would wait for a minute.
         with trio.fail_after(40):
             assert await app.acall("Orders", "add_slowly", "n") == 1
             assert await app.acall("Orders", "count", "rested") == 0
@@ -151,11 +151,11 @@ def test_a_cancelled_task_cancels_its_call(orders: ProgramSpec) -> None:
         trio.run(main, app)
 
 
-# --- where waiting would never end ---------------------------------------------------------------
+# --- calls that could never complete --------------------------------------------------------------
 
 
 def test_a_call_from_the_thread_of_the_app_is_rejected(orders: ProgramSpec) -> None:
-    """Such as that of a `print` which somebody has redirected, or of a finalizer."""
+    """Such a call can come from a redirected `print` or from a finalizer."""
     with open_app(orders, None) as app:
         said: list[str] = []
 
@@ -178,7 +178,7 @@ def test_closing_waits_for_calls_in_flight(orders: ProgramSpec) -> None:
         while not app.portal._calls:
             os.sched_yield()
         app.close()
-        app.close()  # again, for good measure
+        app.close()  # closing twice is harmless
         assert resting.result(timeout=60) == "rested"
     with pytest.raises(SomaError, match="app 'app' is closed"):
         app.Orders.add("n")
@@ -212,7 +212,7 @@ app.Orders.add("n")
 
 
 def python(script: str, data: Path) -> str:
-    """What a script prints that has opened an app; it must end by itself, and well."""
+    """Run a script that opens an app, require a clean exit, and return its output."""
     command = [sys.executable, "-c", PREFACE + script, str(data)]
     done = subprocess.run(command, cwd=HERE, capture_output=True, text=True, timeout=60)
     assert done.returncode == 0, done.stderr
@@ -227,7 +227,7 @@ def test_a_program_that_forgets_to_close_ends(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_a_forked_process_is_reported_and_is_harmless(tmp_path: Path) -> None:
-    """SQLite must not be used, nor closed, in a process that was forked: its log would go."""
+    """A forked process must not use or close SQLite, which would delete the WAL."""
     script = """
 child = os.fork()
 if not child:

@@ -1,4 +1,4 @@
-"""The clock of tests: it moves all that a program measures time by, and nothing else moves it."""
+"""The test clock controls all of a program's time, and only the test advances it."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def offers(tmp_path: Path) -> Iterator[TestApp]:
 
 
 def minute(line: str) -> tuple[str, float]:
-    """What a timer has noted, with the minutes since noon."""
+    """Parse a timer's record into its name and the minutes since noon."""
     name, milliseconds = line.split()
     return name, (int(milliseconds) / 1000 - NOON.timestamp()) / 60
 
@@ -150,7 +150,7 @@ def test_a_directory_can_be_opened_again(tmp_path: Path) -> None:
 
 
 NAMESAKES = "cell Testing { on one() { 1 } }  cell Asgi { on two() { 2 } }"
-"""Cells that are named like what each package has."""
+"""Cells whose names collide with modules of every package."""
 
 PROJECT = {
     "offers.cell": OFFERS + NAMESAKES,

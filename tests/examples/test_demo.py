@@ -1,4 +1,4 @@
-"""`make demo`, as it is shown to whoever looks at Soma for the first time."""
+"""`make demo`, end to end."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ ROOT = Path(__file__).resolve().parents[2]
 LIMIT_SECONDS = 240
 PHASES = ["1", "2", "3", "4", "5", "6", "6 again"]
 SEEN = {"2": 5, "3": 10, "4": 10, "5": 15, "6": 15, "6 again": 15}
-"""Jobs that every living node sees at the end of each phase of the paper."""
+"""The number of jobs that every live node sees at the end of each phase."""
 
 
 def phases(shown: str) -> dict[str, str]:
-    """What each phase has printed."""
+    """Split the demo's output by phase."""
     pieces = re.split(r"^== (?:.*\. )?Phase (\d(?: again)?)\b.*$", shown, flags=re.M)
     return dict(zip(pieces[1::2], pieces[2::2], strict=True))
 
@@ -36,7 +36,7 @@ def test_the_demonstration_ends_as_promised(tmp_path: Path) -> None:
         )
         try:
             code = demo.wait(LIMIT_SECONDS)
-        finally:  # its nodes as well, if it hangs
+        finally:  # also kill its nodes if it hangs
             with suppress(ProcessLookupError):
                 os.killpg(demo.pid, signal.SIGKILL)
             demo.wait()

@@ -112,12 +112,14 @@ def test_an_executed_trade_is_never_cancelled() -> None:
 def test_its_package_is_clean(
     name: str, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    """mypy --strict, ruff and black have nothing to say, with the package's own settings. Two
-    are checked with their runtime: one with cluster support and one without."""
+    """mypy --strict, ruff and black pass with the package's own settings.
+
+    Two packages are checked with their runtime: one with cluster support and one without.
+    """
     dist = tmp_path / "dist"
     assert run_command(["build", app(name), "-o", str(dist)]) == 0
     tools = [["ruff", "check", "."], ["black", "--check", "-q", "."]]
-    if name in ("pricing", "inventory"):  # 25 s for the first: what both have is remembered
+    if name in ("pricing", "inventory"):  # the first takes 25 s; they share a cache
         known = tmp_path_factory.getbasetemp().parent / "known types"
         tools.append(["mypy", "--strict", "--cache-dir", str(known), "-p", "app"])
     else:

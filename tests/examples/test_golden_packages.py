@@ -1,7 +1,7 @@
-"""What the compiler writes for the examples, kept as files to be read: tests/golden/NAME/.
+"""The generated code of the examples, kept as golden files in tests/golden/NAME/.
 
-A difference is not an error in itself: read it, and if it is what you meant, run the tests once
-more with UPDATE_GOLDEN=1 and commit the files.
+A difference is not necessarily an error. If it is intended, rerun the tests with UPDATE_GOLDEN=1
+and commit the files.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ NAMES = ["pricing", "jobqueue", "chat", "kv", "inventory", "orders"]
 
 
 def own_files(dist: Path) -> dict[str, str]:
-    """The text of what was generated from the program; the runtime and the digests are left out."""
+    """Return the generated files' contents, without the runtime and the digests."""
     skipped = {"certificate.json", "source_map.json"}
     return {
         path.relative_to(dist).as_posix(): path.read_text("utf-8")

@@ -1,7 +1,7 @@
-"""Programs derived from the grammar: whatever the grammar knows turns up, however rare it is.
+"""Random programs derived from the grammar, so that even rare productions occur.
 
-The grammar decides by looking ahead, so not every derivation is a program; those who use this keep
-what parses. Comments and line ends stand between any two tokens.
+The grammar uses lookahead, so not every derivation parses; callers discard those that do not.
+Comments and newlines may appear between any two tokens.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ def rules() -> dict[str, Any]:
 
 @cache
 def least(rule: str) -> int:
-    """How deep the shortest derivation of a rule is, roughly: its distance from tokens."""
+    """Return the approximate depth of a rule's shortest derivation."""
     return _depths()[rule]
 
 
@@ -107,7 +107,7 @@ def _depth(expression: Any, depths: dict[str, int], *, top: bool = False) -> int
 
 
 class Deriver:
-    """Derives texts; `budget` is how many rules it opens before it looks for an end."""
+    """Derives source text. After expanding `budget` rules it prefers short derivations."""
 
     def __init__(self, rng: random.Random, budget: int, comments: float) -> None:
         self.rng, self.budget, self.comments = rng, budget, comments
@@ -146,14 +146,14 @@ class Deriver:
         return "".join(self._text(expression.members[0]) for _ in range(count))
 
     def _token(self, expression: Regex) -> str:
-        """A token whose regular expression is one of a few words."""
+        """Pick a token whose regular expression is a choice of a few words."""
         found = _WORDS.match(expression.pattern)
         assert found is not None, expression.pattern
         return self.rng.choice(found[1].split("|"))
 
 
 def program(rng: random.Random, comments: float = 0.03) -> str:
-    """A text that often is a program."""
+    """Return random source text that is often a valid program."""
     deriver = Deriver(rng, rng.choice((20, 60, 150)), comments)
     wrap = rng.random()
     if wrap < 0.4:

@@ -1,4 +1,4 @@
-"""What holds of the formatter for every program there is."""
+"""Properties of the formatter that hold for every program."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def parsed(path: str, text: str) -> ParseResult:
 
 
 def parse_once(source: Source, _scanned: ScanResult | None = None) -> ParseResult:
-    """For the formatter, which reads the same texts as the laws."""
+    """Parse with a cache, since the formatter and the checks parse the same source."""
     return parsed(source.path, source.text)
 
 
@@ -30,7 +30,7 @@ def tree_of(text: str) -> n.Module | None:
 
 
 def comments(text: str) -> list[str]:
-    """The comments of a text in their order, found by leaving out all that is none."""
+    """Return the comments of `text` in order, found by skipping everything else."""
     found, position = [], 0
     while position < len(text):
         token = TOKEN.match(text, position)
@@ -56,7 +56,7 @@ def _block_end(text: str, start: int) -> int:
 
 
 def assert_formats(text: str) -> str | None:
-    """Checks a text against all laws; None when it is no program."""
+    """Check all properties on `text`. Return it formatted, or None if it does not parse."""
     with patch.object(formatter, "parse", parse_once):
         return _assert_formats(text)
 
@@ -67,7 +67,7 @@ def _assert_formats(text: str) -> str | None:
     if formatted is None:
         assert any(found.severity is Severity.ERROR for found in result.diagnostics)
         return None
-    if formatted == text:  # and so it is next time: the same program, the same comments
+    if formatted == text:  # unchanged, so the remaining properties hold trivially
         return text
     assert tree_of(formatted) == tree_of(text), "another program"
     assert comments(formatted) == comments(text), "other comments"
@@ -77,6 +77,6 @@ def _assert_formats(text: str) -> str | None:
 
 
 def _outside_texts(text: str) -> list[str]:
-    """The lines, when no text or comment of several lines stands in them."""
+    """Return the lines, or none if `text` has a multiline string or comment."""
     several = '"""' in text or "/*" in text or Counter(text)['"'] % 2
     return [] if several else text.splitlines()

@@ -1,4 +1,4 @@
-"""What the project shows to others is in the one style."""
+"""The programs that the project publishes are formatted."""
 
 from __future__ import annotations
 

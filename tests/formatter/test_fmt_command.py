@@ -1,4 +1,4 @@
-"""`soma fmt` as one types it."""
+"""The `soma fmt` command."""
 
 from __future__ import annotations
 

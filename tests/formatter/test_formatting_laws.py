@@ -1,4 +1,4 @@
-"""The same program, the same comments, and nothing to change at the second run."""
+"""Formatting preserves the program and its comments, and is idempotent."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_all_programs_of_the_repository_satisfy_the_invariants() -> None:
 
 
 def test_comments_of_neighbours_that_come_into_one_line() -> None:
-    """One behind the bracket, one before the number: the next time they belong together."""
+    """A comment after the bracket and one before the number are adjacent in the second run."""
     assert assert_formats("cell A { on f() { match 0 % (/* a */\n/* b\n */-2) { _ -> { } } } }")
 
 
@@ -51,7 +51,7 @@ def test_a_comment_may_stand_behind_every_token(comment: str) -> None:
     """All comments at once, then each alone in a file that has every production."""
     text = CORPUS.read_text(encoding="utf-8")
     ends = [token.end for token in scan(text).tokens]
-    for first in range(7):  # behind each seventh token, so that neighbours keep their lines
+    for first in range(7):  # every seventh token, so that neighbors keep their lines
         parts, start = [], 0
         for end in ends[first::7]:
             parts += [text[start:end], f" {comment} "]

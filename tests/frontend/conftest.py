@@ -1,4 +1,4 @@
-"""What the tests of the frontend share: parsing snippets of source text."""
+"""Shared fixtures for the frontend tests."""
 
 from __future__ import annotations
 
@@ -10,5 +10,5 @@ __all__ = ["body_of", "expr_of", "parse_text"]
 
 @pytest.fixture(scope="session", autouse=True)
 def _grammar_is_built() -> None:
-    """The first parse builds the grammar; no single test shall pay for it."""
+    """Build the grammar up front, so that its cost is not charged to one test."""
     parse_text("cell A { }")

@@ -50,7 +50,7 @@ WORDS = [
 
 
 def seeds() -> list[str]:
-    """Programs to begin with: the examples and the corpus."""
+    """Return the seed programs: the examples and the corpus."""
     folders = (ROOT / "examples", Path(__file__).parent / "corpus")
     return [p.read_text(encoding="utf-8") for f in folders for p in sorted(f.rglob("*.cell"))]
 
@@ -91,7 +91,7 @@ def _mutate_tokens(text: str, rng: random.Random) -> str:
 
 
 def assert_only_diagnostics(text: str) -> LoadResult:
-    """The oracle: a program or errors with places inside the text, all of which can be shown."""
+    """Assert that loading yields a program, or renderable errors located inside `text`."""
     loaded = load_text(text, "fuzz.cell")
     assert (loaded.program is None) == bool(loaded.diagnostics)
     assert len(loaded.diagnostics) <= limits.DIAGNOSTICS

@@ -101,7 +101,7 @@ def _each(size: int, name: str, iterable: n.Expr) -> n.Each:
 
 
 def _block(statements: list[n.Stmt]) -> n.Block:
-    """A block, in which each `each` has what follows it as its rest."""
+    """Build a block in which each `each` holds the following statements as its rest."""
     found: tuple[n.Stmt, ...] = ()
     for statement in reversed(statements):
         if isinstance(statement, n.Each) and found:

@@ -1,4 +1,4 @@
-"""Cells and their sections (core 2.1 to 2.7), with golden files for all productions."""
+"""Cells and their sections, with golden files for all productions."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ BLANKS = st.sampled_from(["", " ", "\n", " // -> { \n", "/* -> */"])
 def test_transitions_in_a_row_are_read_one_by_one(
     lines: list[tuple[str, list[str]]], data: st.DataObject
 ) -> None:
-    """Rows of plain arrows have a rule of their own; chains, blocks and comments may interrupt."""
+    """Runs of `a -> b` have their own rule; chains, blocks and comments may interrupt them."""
     lines = [("start", ["a"]), *lines]
     text, wanted = "", []
     for source, (first, *others) in lines:

@@ -1,4 +1,4 @@
-"""Precedence, pipes, newlines, postfixes, patterns (core 1.2, 2.8 to 2.10, mend 16)."""
+"""Precedence, pipes, newlines, postfix operators and patterns."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Random and mutated texts: only diagnostics come out."""
+"""Random and mutated source: only diagnostics come out."""
 
 from __future__ import annotations
 

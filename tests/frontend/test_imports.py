@@ -1,4 +1,4 @@
-"""Reading files and following `use` (core 2.1)."""
+"""Reading files and following `use`."""
 
 from __future__ import annotations
 

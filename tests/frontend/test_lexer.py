@@ -1,4 +1,4 @@
-"""Tokens, numbers, names and lexical errors (core 1)."""
+"""Tokens, numbers, names and lexical errors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Our reader of grammars builds what parsimonious builds."""
+"""Soma's PEG notation parser builds the same expressions as parsimonious."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from somac.frontend.parser.peg_notation import read_grammar
 
 
 def shape(expression: object, below_rule: bool = True) -> object:
-    """An expression as data, names of rules in the place of their content."""
+    """Convert an expression to plain data, with nested rules replaced by their names."""
     name = getattr(expression, "name", "")
     if name and not below_rule:
         return name

@@ -1,4 +1,4 @@
-"""The quick reader of the grammar makes the trees that parsimonious makes."""
+"""The fast matcher builds the same parse trees as parsimonious."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from grammar_programs import program  # noqa: E402
 
 
 def meaning(tree: ParseTree) -> object:
-    """The nodes that a tree becomes, with their places."""
+    """Return the AST nodes built from a parse tree, with their spans."""
     try:
         node = AstBuilder(Source("app.cell", tree.source), tree.source).build(tree)
     except InvalidSyntax as rejected:
@@ -32,7 +32,7 @@ def meaning(tree: ParseTree) -> object:
 
 
 def items(text: str) -> Iterator[tuple[str, TokenStream, int]]:
-    """What the parser asks the readers for: the uses, cells and protocols of a text."""
+    """Yield the top-level items that the parser matches: uses, cells and protocols."""
     scanned = scan(text)
     if scanned.problems:
         return
@@ -47,7 +47,7 @@ def items(text: str) -> Iterator[tuple[str, TokenStream, int]]:
 
 
 def assert_one_tree(text: str) -> int:
-    """The quick reader agrees or refuses; how many items it has read."""
+    """Assert that the fast matcher agrees or gives up. Return how many items it parsed."""
     read = 0
     for rule, tokens, index in items(text):
         quick = fast_matcher.match_fast(rule, tokens, index)
@@ -96,7 +96,7 @@ def test_tokens_that_only_their_neighbours_decide(text: str) -> None:
 
 
 def test_calls_in_blocks_in_calls_take_no_longer_than_their_text() -> None:
-    """A call at the start of a statement is read twice, and so would be all that it contains."""
+    """A call that starts a statement is parsed twice, which must not compound with nesting."""
     depth = 20
     text = "cell A { on f() { " + "g(x => { " * depth + "1" + " })" * depth + " } }"
     tokens = fast_matcher.token_stream(scan(text))

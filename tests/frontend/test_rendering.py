@@ -1,4 +1,4 @@
-"""The layout of diagnostics (core 4.4), and the catalogue of codes."""
+"""The layout of diagnostics, and the catalog of codes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Escapes, triple-quoted strings and holes (core 1.5, mend 2)."""
+"""Escapes, triple-quoted strings and interpolation."""
 
 from __future__ import annotations
 

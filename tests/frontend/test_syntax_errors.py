@@ -1,4 +1,4 @@
-"""Texts of syntax errors, hints, and going on after an error (core 4.2)."""
+"""Syntax error messages, hints and error recovery."""
 
 from __future__ import annotations
 
@@ -133,6 +133,6 @@ def test_at_most_twenty_diagnostics() -> None:
 
 @pytest.mark.parametrize("value", ["/ab/ + 1", "1 + /a b/", "g(x, /a/)"])
 def test_patterns_between_slashes(value: str) -> None:
-    """No function takes them here, so that no habit explains them."""
+    """These are not arguments of a known function, so no foreign-syntax suggestion applies."""
     found = parse_text(f"cell A {{ on f() {{ let a = {value} }} }}")
     assert "found '/'" in found.diagnostics[0].message

@@ -61,7 +61,7 @@ class Shop(Cell):
 
     @handler("hold", "ms")
     async def hold(self, ms: Value) -> Value:
-        """Waits without giving others its turn."""
+        """Wait without releasing the cell lock."""
         await trio.sleep(ms / 1000)
         return "held"
 
@@ -88,7 +88,7 @@ PROGRAM = ProgramSpec("shop", (Shop,))
 
 
 def opening_of_a_bus() -> bytes:
-    """What a node or a command sends first that was told the HTTP address."""
+    """Return the first bytes that a bus client sends if given the HTTP address by mistake."""
     handshake = Handshake(Hello("status", "x"), True, None, bytes(NONCE_BYTES), lambda _: None)
     first = handshake.start()
     assert first is not None
@@ -96,7 +96,7 @@ def opening_of_a_bus() -> bytes:
 
 
 class Client:
-    """Talks HTTP over any stream."""
+    """An HTTP client over any stream."""
 
     def __init__(self, stream: trio.abc.Stream) -> None:
         self.stream = stream
@@ -106,7 +106,7 @@ class Client:
         await self.stream.send_all(data)
 
     async def until(self, mark: bytes) -> bytes:
-        """What comes up to and including the mark. Fails when the stream ends before it."""
+        """Read up to and including `mark`. Fails if the stream ends first."""
         while mark not in self.buffer:
             data = await self.stream.receive_some(65536)
             assert data, f"ended with {self.buffer!r}"
@@ -115,7 +115,7 @@ class Client:
         return found + mark
 
     async def answer(self, body: bool = True) -> tuple[int, dict[str, str], bytes]:
-        """The next response: status, headers in lower case, body."""
+        """Read the next response as (status, lowercase headers, body)."""
         lines = (await self.until(b"\r\n\r\n")).decode().split("\r\n")
         headers = dict(line.split(": ", 1) for line in lines[1:-2])
         headers = {name.lower(): value for name, value in headers.items()}
@@ -128,7 +128,7 @@ class Client:
     async def ask(
         self, method: str, target: str, body: bytes = b"", *headers: str
     ) -> tuple[int, dict[str, str], bytes]:
-        """One request and its response."""
+        """Send one request and return its response."""
         lines = [f"{method} {target} HTTP/1.1", "Host: here", *headers]
         if body:
             lines.append(f"Content-Length: {len(body)}")
@@ -136,12 +136,12 @@ class Client:
         return await self.answer(method != "HEAD")
 
     async def json(self, method: str, target: str, value: Any = None) -> Any:
-        """The decoded body of the response."""
+        """Send a request and return the decoded JSON response."""
         body = b"" if value is None else json.dumps(value).encode()
         return json.loads((await self.ask(method, target, body))[2])
 
     async def ended(self) -> bytes:
-        """What is left until the server closes the connection."""
+        """Read until the server closes the connection."""
         rest = self.buffer
         while data := await self.stream.receive_some(65536):
             rest += data
@@ -150,7 +150,7 @@ class Client:
 
 
 def socket_pair() -> tuple[trio.SocketStream, trio.SocketStream]:
-    """Connected sockets whose data arrives without delay, so that virtual time cannot overtake."""
+    """Return connected sockets that deliver immediately, so virtual time cannot skip ahead."""
     ours, theirs = trio.socket.socketpair()
     return trio.SocketStream(ours), trio.SocketStream(theirs)
 
@@ -180,7 +180,7 @@ class Harness:
         return Client(ours)
 
     async def hang_up(self) -> None:
-        """Ends all clients that have not ended."""
+        """Close all clients."""
         for stream in self._ours:
             await trio.aclose_forcefully(stream)
 
@@ -193,7 +193,7 @@ async def serving(
     log: ServerLog | None = None,
     engine: StandaloneEngine | None = None,
 ) -> AsyncIterator[Harness]:
-    """A server with its reaper, without a port."""
+    """Run a server and its timeout reaper without listening on a port."""
     limits = limits or ServeLimits()
     with App(program, engine or StandaloneEngine(None)) as app:
         options = options or SiteOptions(limits=limits)
@@ -213,7 +213,7 @@ async def serving(
 
 
 class Listener(trio.abc.Listener[trio.abc.Stream]):
-    """Accepts the streams that it is handed."""
+    """A listener that accepts the streams handed to it."""
 
     def __init__(self) -> None:
         self._send, self._receive = trio.open_memory_channel[trio.abc.Stream](100)
@@ -234,9 +234,11 @@ def run(
     virtual: bool = True,
     quiet: float = 0,
 ) -> None:
-    """Runs a test under virtual time: waiting costs nothing, hanging fails. Files are read, and
-    commits written, in threads, which take real time: `quiet` is for how many seconds of it
-    nothing may happen before the clock jumps."""
+    """Run a test in virtual time, where waiting is free and hanging fails.
+
+    File reads and commits run in threads, which take real time. `quiet` is the number of idle real
+    seconds before the clock jumps.
+    """
 
     async def bounded() -> None:
         with trio.fail_after(seconds):

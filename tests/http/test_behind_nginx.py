@@ -50,7 +50,7 @@ http {
 
 
 def configuration(folder: Path, port: int, running: RunningNode) -> str:
-    """What the page says, for these ports, in a server that listens on loopback."""
+    """Return the documented nginx configuration, adapted to these ports and to loopback."""
     shown = re.search(r"^```nginx\n(.*?)^```$", PAGE.read_text("utf-8"), re.M | re.S)
     assert shown is not None
     sockets = running.line("websocket:").rpartition(":")[2]
@@ -61,7 +61,7 @@ def configuration(folder: Path, port: int, running: RunningNode) -> str:
 
 @contextmanager
 def nginx_before(running: RunningNode, folder: Path) -> Iterator[int]:
-    """nginx as a process of its own; gives its port."""
+    """Run nginx as a subprocess and yield its port."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port: int = probe.getsockname()[1]
     file = folder / "nginx.conf"
@@ -96,12 +96,12 @@ def test_a_node_behind_nginx(tmp_path: Path) -> None:
                 connection.close()
 
         assert ask("GET", "/add/1/2") == (200, b'{"result": 3}')
-        # The page is for this machine, and who is behind a proxy may be anywhere.
+        # The dashboard is for local callers, and a proxied client may be anywhere.
         assert running.get("/__soma/")[0] == running.get("/__soma/cluster")[0] == 200
         for path in ("/__soma/", "/__soma/cluster"):
             status, told = ask("GET", path)
             assert (status, b"forbidden" in told) == (403, True)
-        # Pages of the site may change something, others not.
+        # Only same-origin pages may write.
         own = {"Host": "shop.example", "Origin": "https://shop.example"}
         assert ask("POST", "/put/pen/3", **own)[0] == 200
         assert ask("POST", "/put/pen/4", **own | {"Origin": "https://evil.example"})[0] == 403

@@ -1,4 +1,4 @@
-"""A node runs where `ulimit` gives it less address space than its stack takes elsewhere."""
+"""A node runs when `ulimit` allows less address space than its usual stack size."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="others do not k
 
 
 def bounded(option: str, *words: str) -> str:
-    """What Python prints that has 512 MiB."""
+    """Run Python with a 512 MiB limit and return its output."""
     shell = ["sh", "-c", f'ulimit {option} 524288 && exec "$@"', "sh"]
     ran = subprocess.run([*shell, sys.executable, *words], capture_output=True, timeout=60)
     assert (ran.returncode, ran.stderr) == (0, b"")

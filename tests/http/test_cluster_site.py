@@ -1,4 +1,4 @@
-"""What the HTTP server makes of a cluster: errors, tokens, readiness, the page of the members."""
+"""The HTTP server in a cluster: errors, causal tokens, readiness and the member list."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def test_the_program_rejects_or_fails() -> None:
 
 
 class Standing:
-    """A node of a causal cluster, as a test likes it."""
+    """A configurable stub for a node of a causal cluster."""
 
     causal = True
 
@@ -159,12 +159,12 @@ def test_the_log_reports_why_a_node_is_not_ready_for_long() -> None:
     readiness = ReadinessLogger()
     reasons = [
         (1_000, "catching up"),
-        (3_000, ""),  # it was soon over: no news
+        (3_000, ""),  # too brief to be logged
         (4_000, "no leader"),
         (8_000, "no leader"),
         (9_000, "no leader"),
         (10_000, "no leader"),
-        (11_000, "catching up"),  # to and fro
+        (11_000, "catching up"),  # flapping
         (69_000, "catching up"),
         (70_000, ""),
         (71_000, ""),
@@ -186,13 +186,13 @@ def test_the_log_says_once_an_hour_that_a_clock_was_far_ahead() -> None:
 
 
 def test_connections_accepted_before_shutdown_are_served() -> None:
-    """Else the client could not know whether its request was carried out."""
+    """Otherwise the client could not know whether its request took effect."""
 
     async def test() -> None:
         async with serving() as server:
             await server.client().json("GET", "/add/1/1")
             waiting, silent = server.client(), server.client()
-            server.server.stop()  # before anybody has accepted them
+            server.server.stop()  # before they are accepted
             await waiting.send(b"GET /add/1/2 HTTP/1.1\r\nHost: here\r\n\r\n")
             status, headers, body = await waiting.answer()
             assert (status, body) == (200, b'{"result": 3}')

@@ -1,4 +1,4 @@
-"""The dashboard under `/__soma/` (system reference §8.5)."""
+"""The dashboard at `/__soma/`."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ THREE = b'{"result": 3}'
 
 @pytest.fixture(params=["memory", "sockets"], autouse=True)
 def transport(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
-    """Each test runs twice: by the tasks of connections alone, and in place for sockets."""
+    """Run each test twice: with per-connection tasks only, and with inline socket handling."""
     monkeypatch.setattr(Harness, "transport", request.param)
     monkeypatch.setattr(socket_streams, "_is_loopback", lambda _: True)
     return str(request.param)
@@ -422,7 +422,7 @@ def test_origins_are_allowed_only_where_the_program_says() -> None:
 
 
 def test_cross_origin_pages_change_nothing() -> None:
-    """Browsers hold back the answers to such requests, not the requests."""
+    """Browsers block the responses to such requests, but still send the requests."""
 
     async def test() -> None:
         async with serving(SiteOptions(cors=("https://a.example",))) as server:
@@ -545,7 +545,7 @@ def test_an_event_stream_filters_by_name_and_stays_alive() -> None:
 
 
 def without_id(frame: bytes) -> bytes:
-    """A frame without its first line, which is its id."""
+    """Strip the first line, the id, from an event frame."""
     first, _, rest = frame.partition(b"\n")
     assert first.startswith(b"id: ")
     return rest
@@ -569,7 +569,7 @@ def test_a_client_that_comes_back_gets_what_it_has_missed() -> None:
             seen = (await chunk(client)).splitlines()[0]
             await client.stream.aclose()
             await other.ask("GET", "/put/pen/2")
-            await other.ask("GET", "/shout/x")  # which it has not asked for
+            await other.ask("GET", "/shout/x")  # not subscribed to
             await other.ask("GET", "/put/pen/3")
             for last, numbers in ((seen, (2, 3)), (begun, (1, 2, 3)), (b"id: other-1", ())):
                 client = await listen(f"Last-Event-ID: {last[4:].decode()}")

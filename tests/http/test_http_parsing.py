@@ -1,4 +1,4 @@
-"""Bytes to requests: what is refused, and that splits make no difference."""
+"""Request parsing: rejected input, and independence from how the bytes are split."""
 
 from __future__ import annotations
 
@@ -253,7 +253,7 @@ HEADS = st.sampled_from([b"", b"Expect: 100-continue\r\n", b"Connection: close\r
 @settings(max_examples=50, deadline=None)
 @given(st.lists(st.tuples(BODIES, HEADS), min_size=1, max_size=6))
 def test_a_cached_head_parses_the_same(messages: list[tuple[bytes, bytes]]) -> None:
-    """A connection reads each request as a new connection would, until one ends it."""
+    """A reused connection parses each request as a new one would, until it is closed."""
     old = RequestParser(ServeLimits())
     for body, more in messages:
         data = POST + more + b"Content-Length: %d\r\n\r\n" % len(body) + body

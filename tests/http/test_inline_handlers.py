@@ -1,4 +1,4 @@
-"""Requests that are answered where they were read: groups, order, failures, clients that leave."""
+"""Requests that run inline: group commit, ordering, failures and client disconnects."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def put(name: str, number: int = 1) -> bytes:
 
 
 async def silent(client: Client) -> bool:
-    """Whether no answer has come."""
+    """Return whether no response has arrived."""
     await trio.testing.wait_all_tasks_blocked()
     with trio.move_on_after(0.01):
         await client.stream.receive_some(100)
@@ -72,7 +72,7 @@ def test_requests_that_come_together_share_a_commit_and_wake_nobody(
     async def test() -> None:
         engine = Gated(tmp_path)
         async with serving(engine=engine) as server:
-            monkeypatch.setattr(server.site, "respond", None)  # what connections' tasks would call
+            monkeypatch.setattr(server.site, "respond", None)  # disable the non-inline path
             clients = [server.client() for _ in range(CLIENTS)]
             for number, client in enumerate(clients):
                 await client.send(put(f"k{number}", number))
@@ -104,7 +104,7 @@ def test_each_request_of_a_failed_group_commit_gets_an_error(
             assert {(status, body) for status, _, body in answers} == {
                 (500, b'{"error": "storage error: no room for 1"}')
             }
-            for client in clients:  # and goes on
+            for client in clients:  # the server keeps working
                 assert await client.json("GET", "/all_stock") == {"kept": 1}
 
     run(test, quiet=QUIET)
@@ -118,7 +118,7 @@ async def become_alone(client: Client) -> None:
 def test_the_only_client_has_its_commit_written_at_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The gate, which the settler would wait for, stays shut."""
+    """The gate stays shut, so the response cannot come from the task that awaits commits."""
     monkeypatch.setattr(limits, "LONE_COMMIT_SECONDS", 100.0)
 
     def refuse(_: Database, changes: Changes) -> None:
@@ -246,7 +246,7 @@ HEADS: tuple[tuple[str, ...], ...] = (
 @pytest.mark.slow
 @pytest.mark.parametrize("target", ["/add", "/add?a=1", "/add/1", "/signal/add", "/nothing", "/#x"])
 def test_a_cached_head_decides_nothing_that_depends_on_the_body(target: str) -> None:
-    """What a connection knows of a head changes no answer."""
+    """Caching a request head never changes a response."""
 
     async def test() -> None:
         async with serving() as server:

@@ -1,4 +1,4 @@
-"""Who wants to connect while the server stops: nobody is accepted by the system and then reset."""
+"""During shutdown, no connection is accepted by the kernel and then reset."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def test_all_that_have_connected_are_accepted_however_long_that_takes() -> None:
 
         async def handle(stream: trio.abc.Stream) -> None:
             accepted.append(stream)
-            clock.jump(1)  # other programs keep the machine busy
+            clock.jump(1)  # simulate a busy machine
             await stream.aclose()
 
         async with serving() as harness:

@@ -1,4 +1,4 @@
-"""The log of a node: what each line says, for people and for machines, and what it survives."""
+"""A node's log: the text and JSON formats, and resilience to failures."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What Prometheus reads: both formats, taken by the parsers of its own client library."""
+"""Both Prometheus text formats, validated with the parsers of its client library."""
 
 from __future__ import annotations
 

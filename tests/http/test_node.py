@@ -26,12 +26,12 @@ RUN += "sys.exit(main(PROGRAM, sys.argv[1:]))"
 
 
 def said(line: str) -> str:
-    """A line of the log without its time, its node and how grave it is."""
+    """Strip the time, node and level from a log line."""
     return line.rstrip("\n").partition(": ")[2]
 
 
 class RunningNode:
-    """A node in a process of its own."""
+    """A node running as a subprocess."""
 
     def __init__(self, process: subprocess.Popen[str], lines: list[str]) -> None:
         self.process = process
@@ -121,14 +121,15 @@ def test_a_second_signal_ends_a_node_at_once(tmp_path: Path) -> None:
             running.process.send_signal(signal.SIGTERM)
             while said(running.process.stderr.readline()) != "stopping":
                 assert running.process.poll() is None
-            assert running.stop() == 0  # long before the grace is over
+            assert running.stop() == 0  # well before the grace period ends
             assert client.recv(4096) == b""
 
 
 @pytest.mark.slow
 def test_sighup_and_logrotate(tmp_path: Path) -> None:
-    """SIGHUP stops a node like SIGTERM, unless it was started to outlive that (nohup); SIGUSR1,
-    with which tools ask for new log files, changes nothing."""
+    """SIGHUP stops a node like SIGTERM, unless it runs under nohup. SIGUSR1, which log rotation
+    tools send, is ignored.
+    """
     before = signal.signal(signal.SIGHUP, signal.SIG_DFL)  # nodes inherit it, and so do tests
     try:
         with node(tmp_path / "data") as running:
@@ -164,7 +165,7 @@ run_on_deep_stack(body)
 
 @pytest.mark.slow
 def test_a_signal_that_another_thread_gets_is_heard() -> None:
-    """The kernel chooses the thread; here the main one cannot be chosen."""
+    """The kernel chooses which thread gets a signal; here it cannot choose the main thread."""
     process = subprocess.Popen([sys.executable, "-c", ELSEWHERE], stdout=subprocess.PIPE)
     assert process.stdout is not None
     with process:

@@ -1,4 +1,4 @@
-"""`/openapi.json` says what the server takes and answers; `/docs` shows it without a network."""
+"""`/openapi.json` describes requests and responses, and `/docs` renders it offline."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What operators do over HTTP to calls that were given up, and who is not let in."""
+"""Operator actions on the dead-letter queue over HTTP, and their access control."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ Test = Callable[["Desk"], Awaitable[None]]
 
 
 class Desk:
-    """A served till whose one stored call was given up, and the key of an operator."""
+    """A served program with one job in the dead-letter queue, and an operator's key."""
 
     def __init__(self, client: Client, keys: dict[str, str]) -> None:
         self.client = client
@@ -45,7 +45,7 @@ class Desk:
         return await self.client.json("GET", "/__soma/state")
 
     async def until(self, holds: Callable[[Any], bool]) -> Any:
-        """The first state of which that holds; `run` bounds the time."""
+        """Poll until the state satisfies `holds`, and return it. `run` sets the timeout."""
         while True:
             state = await self.state()
             if holds(state):
@@ -62,7 +62,7 @@ class Desk:
 
 @pytest.fixture
 def at_the_desk(tmp_path: Path) -> Callable[[Test], None]:
-    """Runs a test beside a server that carries out stored calls."""
+    """Return a function that runs a test against a server that dispatches jobs."""
     loaded = load_text(SOURCE, "till.cell")
     assert loaded.program is not None, loaded.diagnostics
     spec = load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
@@ -77,7 +77,7 @@ def at_the_desk(tmp_path: Path) -> Callable[[Test], None]:
             async with serving(options, program=spec) as harness:
                 await _given_up(harness, test, {user: shown for user, (shown, _) in made.items()})
 
-        run(main, seconds=30, virtual=False)  # states are kept for half a real second
+        run(main, seconds=30, virtual=False)  # the state is cached for 0.5 real seconds
 
     return begin
 
@@ -92,12 +92,12 @@ async def _given_up(harness: Harness, test: Test, keys: dict[str, str]) -> None:
 
 
 def calls(state: Any) -> list[Any]:
-    """The stored calls that need attention."""
+    """Return the jobs that need attention."""
     return [item for item in state["attention"] if item["kind"] == "call"]
 
 
 def stopped(state: Any) -> Any:
-    """The key of the one that was given up."""
+    """Return the key of the job in the dead-letter queue."""
     [item] = calls(state)
     assert item["stopped"]
     assert "the till is shut" in item["message"]

@@ -1,4 +1,4 @@
-"""Handlers that call their own server over HTTP: no dead-lock, no lost update, an end."""
+"""Handlers that call their own server over HTTP terminate, without deadlock or lost updates."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from somart.http.server import HttpServer
 
 
 class Caller(Cell):
-    """Calls the server that it is served by."""
+    """A cell that calls its own server."""
 
     soma_name = "Caller"
     numbers = SlotDecl("numbers", "Map<String, Int>")
@@ -50,7 +50,7 @@ class Caller(Cell):
 
     @handler("through", "name", "key")
     async def through(self, name: Value, key: Value) -> Value:
-        """Reads, lets the server change what was read, and reads again."""
+        """Read, let the server change what was read, and read again."""
         type(self).runs += 1
         before = [self.numbers.get(key) or 0, self.numbers.len(), self.numbers.values()]
         got = await std.http_post(f"{self.url}/{name}/{key}", {})
@@ -58,7 +58,7 @@ class Caller(Cell):
 
     @handler("request", "name", "key")
     async def request(self, name: Value, key: Value) -> Value:
-        """The same by `http_request`, whose connections are kept."""
+        """Like `through`, but with `http_request` and its pooled connections."""
         before = self.numbers.get(key) or 0
         got = await std.http_request("PUT", f"{self.url}/{name}/{key}")
         return [before, got["body"]["result"], self.numbers.get(key)]
@@ -87,7 +87,7 @@ Body = Callable[[App, str], Awaitable[None]]
 
 
 def serve(body: Body, opened: bool = True) -> None:
-    """Serves the program on a free port while the body runs, for ten seconds at most."""
+    """Serve the program on a free port while `body` runs, for at most ten seconds."""
 
     async def main() -> None:
         Caller.runs = 0

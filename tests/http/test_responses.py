@@ -1,4 +1,4 @@
-"""Spec 3 §8.3: values as responses, and responses as bytes that nothing can break out of."""
+"""Conversion of values to responses, and response serialization that prevents injection."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Spec 3 §8.2: which handler, which arguments."""
+"""Routing: selecting the handler and binding its arguments."""
 
 from __future__ import annotations
 
@@ -198,7 +198,7 @@ def test_a_compressed_body_is_not_text() -> None:
         PLAIN.route(Request("POST", "/one", headers, gzip.compress(b'{"v": 1}')))
     assert refused.value.status == 415
     assert refused.value.headers == (("Accept-Encoding", "identity"),)
-    plain = PLAIN.route(Request("POST", "/one", headers, b'{"v": 1}'))  # it was not packed at all
+    plain = PLAIN.route(Request("POST", "/one", headers, b'{"v": 1}'))  # not actually compressed
     assert plain == HandlerCall("one", [1])
 
 
@@ -325,7 +325,7 @@ TWO_CELLS = Router(
     "Shop",
     [Info("add", ("a", "b")), Info("init", ()), Info("Stock", ("v",))],
     others=[
-        ("Shop", Info("init", ())),  # lists of all cells have the served one, too
+        ("Shop", Info("init", ())),  # the list includes the served cell
         ("Stock", Info("put", ("item", "level"), ("String", "Int"))),
         ("Store", Info("put", ("item", "level"), ("String", "Int"))),
         ("Store", Info("init", ())),
@@ -350,7 +350,7 @@ TWO_CELLS = Router(
             "/Store/init",
             b"",
             HandlerCall("init", [], "Store"),
-        ),  # no hook but of the served cell
+        ),  # only the served cell's `init` is a hook
         ("GET", "/Stock/put", b"", HandlerCall("Stock", ["put"])),  # paths of the served cell win
     ],
 )

@@ -67,7 +67,7 @@ async def sockets(
 
 
 async def connect(harness: Harness, server: SocketServer, *headers: tuple[bytes, bytes]) -> Any:
-    """A client, and the answer to its handshake."""
+    """Connect, and return the client and the handshake response."""
     ours, theirs = memory_stream_pair()
     harness.nursery.start_soon(server.handle, theirs)
     client = SocketClient(ours)
@@ -119,7 +119,7 @@ def test_a_message_is_validated_against_its_type() -> None:
 
 
 class Told:
-    """Notes pieces of work: name, kind, and the trace that each belongs to."""
+    """Records each span's name, kind and trace."""
 
     def __init__(self) -> None:
         self.work: list[tuple[str, str, str | None, str | None]] = []

@@ -1,4 +1,4 @@
-"""`soma lint`: each rule on code that it means and on code that it must leave alone."""
+"""`soma lint`: each rule on code that it must flag and on code that it must not."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_redundant_to_json(body: str) -> None:
 
 def test_to_json_elsewhere_is_fine() -> None:
     assert in_handler("let t = to_json(v) print(t) s.set(k, v) to_json(v)") == []
-    assert in_handler("let s = map() s.set(k, to_json(v))") == []  # a local wins over the slot
+    assert in_handler("let s = map() s.set(k, to_json(v))") == []  # a local shadows the slot
     assert in_handler("s.set(to_json(v), k)") == []
 
 
@@ -170,7 +170,7 @@ def test_the_command_always_succeeds_on_a_program(
     assert invoke(["lint", str(path)]) == 1
 
 
-# A transition before these reads vouches for the key; the rule does not know that.
+# An earlier transition guarantees that the key exists, but the rule cannot know that.
 @pytest.mark.parametrize(
     ("name", "lines"),
     [

@@ -1,4 +1,4 @@
-"""Whatever is typed, the language server goes on: random edits of programs, from a seed."""
+"""The language server survives seeded random edits of programs."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ PIECES = [
 
 
 def edit(text: str, rng: Random) -> tuple[str, int]:
-    """A text after one random edit, and where it was made."""
+    """Apply one random edit, and return the new text and the edit's offset."""
     at = rng.randrange(len(text) + 1)
     kind = rng.random()
     if kind < 0.4:
@@ -48,7 +48,7 @@ def edit(text: str, rng: Random) -> tuple[str, int]:
 
 
 def survive(path: Path, edits: int, seed: int, studied_each: int) -> None:
-    """Edits a program again and again, and asks all questions after each edit."""
+    """Edit a program repeatedly, making every kind of request after each edit."""
     rng = Random(seed)
     original = path.read_text("utf-8")
     document = Document(str(path), original)

@@ -1,4 +1,4 @@
-"""Garbage is collected while nobody types, and at the latest after some studies."""
+"""Garbage is collected while the user is idle, or at the latest after several analyses."""
 
 import asyncio
 

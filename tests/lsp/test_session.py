@@ -1,4 +1,4 @@
-"""A session with the language server, as an editor has it: a process, and the protocol."""
+"""An editor session with the language server, as a subprocess over the real protocol."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ SHOP = """cell Shop {
 
 
 class Editor:
-    """One file, open in an editor. Places are named by the text around them, with a `|`."""
+    """One open file. A position is given as its surrounding text, with `|` at the cursor."""
 
     def __init__(self, client: LanguageClient, path: Path) -> None:
         self.client = client
@@ -79,7 +79,7 @@ class Editor:
         return await self.diagnostics()
 
     def write(self, old: str, new: str) -> None:
-        """Replaces a text that stands there once."""
+        """Replace `old`, which must occur exactly once."""
         assert self.text.count(old) == 1
         self.text = self.text.replace(old, new)
         self.version += 1
@@ -126,7 +126,7 @@ async def editing(path: Path) -> AsyncIterator[Editor]:
 
 
 def test_an_hour_in_an_editor(tmp_path: Path) -> None:
-    """All that it offers, in one session: to start a process for each costs more than the rest."""
+    """Covers all features in one session, because starting a process for each is slow."""
     path = tmp_path / "shop.cell"
     path.write_text(SHOP, "utf-8")
     asyncio.run(_session(path))
@@ -173,7 +173,7 @@ async def _look_up(editor: Editor) -> None:
 
 
 async def _complete(editor: Editor) -> None:
-    """While somebody types, the text is broken."""
+    """Check completion on incomplete source."""
     editor.write('transition(id, "paid")', 'transition(id, "')
     assert await editor.proposals('transition(id, "|\n') == ["open", "paid", "shipped", "cancelled"]
     assert (await editor.diagnostics())[0].severity == lsp.DiagnosticSeverity.Error
@@ -191,7 +191,7 @@ async def _complete(editor: Editor) -> None:
 
 
 async def _last(editor: Editor) -> list[lsp.Diagnostic]:
-    """What is told of the newest text: the answer to a question about it comes after that."""
+    """Return the latest diagnostics. They arrive before the response to a later request."""
     await editor.client.text_document_document_symbol_async(
         lsp.DocumentSymbolParams(editor.document)
     )
@@ -202,7 +202,7 @@ async def _last(editor: Editor) -> list[lsp.Diagnostic]:
 
 
 async def _change(editor: Editor) -> None:
-    """The handlers of its results go by the name of a stored call."""
+    """Check that renaming a job handler also renames its callbacks."""
     asked = lsp.RenameParams(editor.document, editor.place("later cha|rge"), "collect")
     found = await editor.client.text_document_rename_async(asked)
     text = editor.applied(found.changes[editor.uri])

@@ -1,4 +1,4 @@
-"""Programs that make pages: what `check` says of them, and what they answer."""
+"""Helpers that check and run programs which produce HTML."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from somart.http.response_builder import reply
 
 
 def codes(text: str) -> list[str]:
-    """What `check` finds in a program."""
+    """Return the diagnostic codes of a program."""
     program = load_text(text).program
     assert program is not None
     return [found.code for found in check(program, Manifest())]
 
 
 def app_of(text: str, folder: str | None = None) -> App:
-    """The program, on a folder or on empty memory."""
+    """Return an app for the program, on a data directory or with empty memory."""
     program = load_text(text).program
     assert program is not None
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
@@ -30,11 +30,11 @@ def app_of(text: str, folder: str | None = None) -> App:
 
 
 def page(template: str) -> App:
-    """A program whose handler `show(v)` makes markup of this text."""
+    """Return an app whose handler `show(v)` passes `template` to `markup`."""
     return app_of(f'cell A {{ on show(v: String) {{ markup("""{template}""") }} }}')
 
 
 def served(value: Any) -> tuple[int, str, str]:
-    """Status, type and body of the answer to a handler's value."""
+    """Return the status, content type and body of the response for a handler's result."""
     response = reply(value)
     return response.status, response.content_type, response.body.decode()

@@ -1,4 +1,4 @@
-"""Each hole of `markup("…")` is known by its place in HTML, or refused."""
+"""Each interpolation in `markup("…")` is assigned an HTML context or rejected."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ REFUSED = [
 def test_a_context_without_safe_escaping_is_rejected(code: str, template: str) -> None:
     program = f'cell A {{ on show(v: String) {{ markup("""{template}""") }} }}'
     assert set(codes(program)) == {code}
-    with pytest.raises(SomaError):  # a program that was not checked makes no such page either
+    with pytest.raises(SomaError):  # an unchecked program fails at run time
         app_of(program).call("A", "show", ["x"])
 
 

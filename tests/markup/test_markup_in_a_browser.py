@@ -35,5 +35,5 @@ def test_a_browser_sees_what_was_written() -> None:
     for value, shape in zip(values, shapes, strict=True):
         assert shape["tags"] == shapes[0]["tags"], repr(value)
         assert shape["code"] == [], repr(value)
-        if value.isprintable():  # a browser reads line ends and U+0000 as something else
+        if value.isprintable():  # browsers normalize newlines and U+0000
             assert shape["value"] == value

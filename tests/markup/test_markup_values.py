@@ -1,4 +1,4 @@
-"""Markup is a value: it is stored, handed on, put into other markup, and answered as a page."""
+"""Markup values can be stored, passed, nested in other markup and returned as a page."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_stored_markup_stays_markup(tmp_path: Path) -> None:
 
 
 def test_data_never_count_as_markup() -> None:
-    """Not even those that look as a slot writes markup down, or as `html` answers."""
+    """This includes data shaped like stored markup or like the result of `html`."""
     app = app_of(GUESTS)
     fields = {"__kind__": "tuple", "__name__": "markup", "__fields__": ["<script>"]}
     for forged in (
@@ -122,7 +122,7 @@ def test_tests_may_ask_what_a_page_says() -> None:
 def test_others_get_its_text() -> None:
     app = app_of('cell A { on f() { markup("<p>") } }')
     page = app.call("A", "f", [])
-    assert json_or_text(page) == "<p>"  # in event streams, for pages that take parts from them
+    assert json_or_text(page) == "<p>"  # event streams can carry HTML fragments
     assert to_python([page, {"page": page}]) == ["<p>", {"page": "<p>"}]
     assert type(to_python(page)) is str
     assert debug(page) == 'Markup("<p>")'

@@ -1,4 +1,4 @@
-"""Whatever a value is, the page has the tags and attributes that the program has written."""
+"""No interpolated value can add a tag or an attribute to a page."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ PIECES = [
 
 
 class Shape(HTMLParser):
-    """What a page consists of, apart from its texts and the values of its attributes."""
+    """The structure of a page, without its text and attribute values."""
 
     def __init__(self, text: str) -> None:
         super().__init__(convert_charrefs=True)

@@ -1,4 +1,4 @@
-"""The house style, executed: sizes, forbidden words and shortcuts, in all code that ships."""
+"""Style rules for all shipped code: size limits, forbidden words and shortcuts."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def test_only_the_command_line_prints() -> None:
 
 @pytest.mark.slow
 def test_data_is_never_executed() -> None:
-    """`exec` has one place: the loader of generated modules."""
+    """Only the loader of generated modules may use `exec`."""
     found = [hit for path in SHIPPED for hit in calls(path, {"eval", "exec"})]
     assert all(
         h.startswith("somac/compiled_program.py:") and h.endswith("exec()") for h in found

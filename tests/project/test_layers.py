@@ -1,4 +1,4 @@
-"""Who may import whom. The same rules stand in pyproject.toml for import-linter."""
+"""Import layering. pyproject.toml has the same rules for import-linter."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_the_runtime_knows_nothing_of_the_compiler() -> None:
 
 
 def test_each_file_of_the_runtime_has_a_place_in_its_order() -> None:
-    """The order is a contract of import-linter, which leaves out files that it does not name."""
+    """import-linter ignores files that its layer contract does not name."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
     contracts = project["tool"]["importlinter"]["contracts"]
     (order,) = (c["layers"] for c in contracts if c["name"] == "the layers of the runtime")

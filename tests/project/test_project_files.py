@@ -1,4 +1,4 @@
-"""The Makefile, the CI script and the package data say what is true."""
+"""The Makefile, the CI script and the package data match the repository."""
 
 from __future__ import annotations
 

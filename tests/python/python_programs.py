@@ -1,4 +1,4 @@
-"""Programs with modules of Python beside them, in a folder of the test."""
+"""Programs with accompanying Python modules, written to the test's directory."""
 
 from __future__ import annotations
 
@@ -21,8 +21,10 @@ Open = Callable[..., App]
 
 @contextmanager
 def opened_in(folder: Path) -> Iterator[Open]:
-    """Opens programs in a folder. `MODULE` in their texts is the module of the program: no two of
-    one process have the same name."""
+    """Yield a function that opens programs in `folder`.
+
+    `MODULE` in the source is replaced by the program's module name, which is unique in the process.
+    """
     apps: list[App] = []
 
     def open_program(text: str, python: str, data: Path | None = None) -> App:

@@ -1,4 +1,4 @@
-"""Bytes: made, compared, cut, stored and shown."""
+"""Bytes: construction, comparison, slicing, storage and display."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def test_stored_values_come_back(value: object) -> None:
 
 
 def test_older_versions_can_keep_them() -> None:
-    """They know variants, and write what they do not know as they have read it."""
+    """Older versions store unknown variants unchanged."""
     tag, stored = encode(b"hi")
     assert tag == "variant"
     assert json.loads(stored) == {

@@ -1,4 +1,4 @@
-"""Handlers that are functions of Python: types on both sides, errors, limits, transactions."""
+"""Python handlers: argument and result types, errors, limits and transactions."""
 
 from __future__ import annotations
 
@@ -128,7 +128,7 @@ def test_coroutines_are_run(open_program: Open) -> None:
     assert open_program('cell A { on f() [python("MODULE:f")] }', python).call("A", "f") == 5
 
 
-# --- where it runs -------------------------------------------------------------------------------
+# --- threads and processes ------------------------------------------------------------------------
 
 SLEEPY = """
 import os, threading
@@ -190,10 +190,10 @@ def test_others_of_the_cell_continue_meanwhile(open_program: Open) -> None:
 
     trio.run(run)
     assert waited[0] < 0.1
-    assert app.call("A", "count") == 11  # the first has run again: what it had read was changed
+    assert app.call("A", "count") == 11  # the first call reran after a conflict
 
 
-# --- what is told of it --------------------------------------------------------------------------
+# --- reporting ------------------------------------------------------------------------------------
 
 
 def test_a_recorded_call_is_replayed_without_the_function(open_program: Open) -> None:

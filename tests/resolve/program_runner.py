@@ -1,4 +1,4 @@
-"""Programs as texts, and what `check`, `verify` and the run make of them."""
+"""Helpers that check, verify and run a program given as source text."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from somart.protocols.capabilities import delivers
 
 
 def loaded(text: str) -> Program:
-    """The program of a text without syntax errors."""
+    """Load a program that has no syntax errors."""
     found = load_text(text, "app.cell")
     assert found.program is not None, (text, found.diagnostics)
     return found.program
 
 
 def run(text: str, name: str, *args: object) -> object:
-    """What a handler of cell A returns, or its error as a text."""
+    """Return the result of a handler of cell A, or its error message."""
     spec = load_in_memory(generate(loaded(text), Manifest(), runtime="somart"))
     with App(spec, StandaloneEngine(None)) as app:
         try:
@@ -42,14 +42,14 @@ def advice(text: str) -> list[str]:
 
 
 def about_termination(text: str) -> list[str]:
-    """What `verify` says of whether handlers end; it asks cells without a lifecycle, too."""
+    """Return the termination results of `verify`, even for cells without a state machine."""
     program = loaded(text)
     endings = TerminationChecker(program)
     return [c.message for cell in program.live for c in endings.checks(cell)]
 
 
 def refinement_doubts(text: str) -> list[str]:
-    """What `verify` does not take as proven of the handlers' transitions."""
+    """Return the refinement checks that `verify` could not prove."""
     blocks = verify([loaded(text)], Manifest(), delivers).blocks
     checks = [check for block in blocks for check in block.checks]
     return [c.message for c in checks if "refinement" in c.message and c.status != "pass"]

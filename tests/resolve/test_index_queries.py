@@ -1,4 +1,4 @@
-"""What of a program an index may answer, and how `soma explain` tells it."""
+"""Which queries can use an index, and how `soma explain` reports them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from somart.model import query as told
 
 
 def program(handler: str) -> Program:
-    """A handler of a cell with orders and their lives."""
+    """Wrap a handler in a cell with orders and their state machine."""
     text = f"""cell Shop {{
     memory {{ orders: Map<String, Map> names: Map<String, String> }}
     state life {{ initial: queued queued -> done }}
@@ -44,14 +44,14 @@ FOUND = {
 FOUND['on f() { orders.values |> agg("kind", "kind:count") }'] = ("kind",)
 NOT_FOUND = [
     'on f() { orders.values |> agg("kind", "price:sum") }',
-    "on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }",  # fails first
+    "on f(c: String) { orders.values |> filter(o => fits(o) && o.customer == c) }",  # may fail
     "on f(c: String) { orders.values |> filter(o => o.customer == c || o.total > 1) }",
     "on f() { orders.values |> filter(o => o.customer == o.payer) }",
-    "on f() { orders.values |> filter(o => o.total == random()) }",  # another one for each row
+    "on f() { orders.values |> filter(o => o.total == random()) }",  # differs for each row
     "on f() { orders.values |> filter(o => o.total == next_id()) }",
     "on f() { orders.values |> filter(o => o.len == 2) }",  # the size of the Map
     "on f() { orders.values |> filter(o => o.customer != 1) }",
-    "on f(o: Map) { for x in orders.values { if x.a == 1 { orders.delete(x.id) } } }",  # goes on
+    "on f(o: Map) { for x in orders.values { if x.a == 1 { orders.delete(x.id) } } }",  # writes
     'on f() { orders.values |> filter(o => fits(o)) |> sort_by("due") |> top(3) }',
     "on f(orders: Map) { orders.values |> filter(o => o.a == 1) }",  # a variable
 ]

@@ -1,6 +1,6 @@
-"""Laws on small random programs: what `check` says of names and calls is what the run meets.
+"""On small random programs, the name errors of `check` match those at run time.
 
-All statements of these programs are reached, unless an earlier one fails.
+Every statement of these programs is reached unless an earlier one fails.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def test_check_foresees_each_name_that_the_run_does_not_know(text: str) -> None:
     met = str(run(program, "go", 1))
     found = NAME_ERROR.search(met) if met.startswith("error: ") else None
     if found is not None and not _depends(found.group(), text):
-        few = f"{found.group().partition(': ')[2]}() takes"  # so check says it of builtins
+        few = f"{found.group().partition(': ')[2]}() takes"  # the wording for builtins
         said = errors(program)
         assert any(found.group() in line or few in line for line in said), (program, met)
     if foreseen:
@@ -63,8 +63,11 @@ def test_check_foresees_each_name_that_the_run_does_not_know(text: str) -> None:
 
 
 def _depends(message: str, text: str) -> bool:
-    """Whether only the run can tell: what a variable holds that is called, and whether each way to
-    a use leads past the statement `x = …` that makes a variable for the whole handler."""
+    """Return whether an error is detectable only at run time.
+
+    That is so if it depends on the value of a called variable, or on whether every path to a use
+    passes the `x = …` that creates a handler-wide variable.
+    """
     kind, _, unknown = message.partition(": ")
     binding = r"\b{0} =" if kind == "undefined function" else r"(?<!let )\b{0} = "
     return re.search(binding.format(unknown), text) is not None

@@ -1,8 +1,7 @@
 """A call means the same to `check`, to `verify` and to the running program.
 
-Each of the three is asked in its own words whether a call reaches a handler that has the name of a
-builtin: `check` counts the handler's parameters, `verify` sees a recursion, and the run returns
-what the handler returns.
+Each reveals in its own way whether a call reaches a handler named like a builtin: `check` counts
+the handler's parameters, `verify` sees recursion, and the program returns the handler's result.
 """
 
 from __future__ import annotations
@@ -36,12 +35,12 @@ def handler(name: str, count: int, body: str) -> str:
 
 
 def reached(name: str, call: str, count: int) -> dict[str, bool]:
-    """Whether the call reaches the handler of that name, by each of the three."""
+    """Return whether the call reaches the handler, according to each of the three."""
     go = f"on go() {{ let r = {call.format(name)} r }}"
     too_many = handler(name, count + 1, "0")
     circle = handler(name, count, f"let r = {call.format(name)} r")
     plain = handler(name, count, 'return "reached"')
-    wrong = f"E203 {name}() expected"  # that a handler takes another number
+    wrong = f"E203 {name}() expected"  # the handler's argument count error
     return {
         "check": any(text.startswith(wrong) for text in errors(f"cell A {{ {too_many} {go} }}")),
         "verify": any("recursive" in text for text in about_termination(f"cell A {{ {circle} }}")),
@@ -73,7 +72,7 @@ def test_any_other_builtin_hides_a_handler_when_it_has_its_arguments(name: str) 
 
 @pytest.mark.parametrize("name", [*LEFT_OUT, *LAMBDA_ONLY, "accept"])
 def test_what_a_handler_of_any_name_does_is_known(name: str) -> None:
-    """Endless recursion, wrong counts, and transitions that it makes for its caller."""
+    """Covers infinite recursion, wrong argument counts and transitions made for a caller."""
     endless = f"cell A {{ on {name}(id: String) {{ {name}(id) }} }}"
     assert about_termination(endless) == [
         f"handler `{name}`: recursive call without provable decreasing argument"

@@ -1,4 +1,4 @@
-"""Programs on which the parts of the compiler once gave different answers, with the right one."""
+"""Regression tests for programs on which compiler stages disagreed."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ def test_an_interior_is_reached_from_its_own_parent_only() -> None:
 
 
 def test_a_handler_may_keep_the_list_that_it_gets() -> None:
-    """Lists are appended to in place only where nobody else holds them."""
+    """A list is appended to in place only if it has no other reference."""
     text = """cell A { on count(xs: List) { xs }
         on f() { let xs = list(1)  let kept = count(xs)  xs = push(xs, 2)  [kept, xs] }
         on g() { let xs = list(1)  let m = "k" |> map(xs)  xs = push(xs, 2)  [m, xs] } }"""

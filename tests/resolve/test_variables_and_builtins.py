@@ -1,4 +1,4 @@
-"""A variable that may hold a function keeps the name of a late builtin; others leave it alone."""
+"""A variable shadows a newer builtin only if it may hold a function."""
 
 import pytest
 
@@ -12,7 +12,7 @@ from somart.executor.app import App
 
 
 def value(cell):
-    """What `run` of a cell gives, which `check` has nothing against."""
+    """Check a cell and return the result of its `run` handler."""
     program = load_text(f"cell A {{ {cell} }}").program
     assert not [found for found in check(program, Manifest()) if found.code.startswith("E")]
     compiled = load_in_memory(generate(program, Manifest(), runtime="somart"))

@@ -1,4 +1,4 @@
-"""The tables of the builtins reference, row by row: calls with their results or errors."""
+"""Table-driven tests of builtins: calls with their results or errors."""
 
 from __future__ import annotations
 

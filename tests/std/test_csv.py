@@ -1,4 +1,4 @@
-"""CSV from spreadsheets and banks, and for them."""
+"""Reading and writing CSV as spreadsheets and banks use it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Files as Windows tools and spreadsheets write them: the clean result, or the cause."""
+"""Files from Windows tools and spreadsheets are read correctly or fail with the cause."""
 
 import json
 import os

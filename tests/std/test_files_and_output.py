@@ -1,4 +1,4 @@
-"""Builtins that touch the world: output, files, time, randomness; and the async twins."""
+"""Builtins with side effects (output, files, time, randomness) and their async variants."""
 
 from __future__ import annotations
 

@@ -12,13 +12,13 @@ import trio
 from somart import std
 from somart.errors import SomaError
 
-Script = list[bytes]  # what the server answers, connection after connection
+Script = list[bytes]  # the server's response for each successive connection
 
 
 async def _session(
     script: Script, client: Callable[[str], Awaitable[Any]], piecewise: bool = False
 ) -> tuple[Any, list[bytes]]:
-    """Runs a client against a server that plays the script; gives the result and the requests."""
+    """Run a client against a scripted server, and return its result and the requests."""
     requests: list[bytes] = []
     answers = iter(script)
 

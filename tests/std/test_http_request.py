@@ -1,4 +1,4 @@
-"""`http_request` against a server on 127.0.0.1 that shows what it was asked."""
+"""`http_request` against a server on 127.0.0.1 that echoes requests."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from somart.std.http_request import body_of
 
 
 class Peer(BaseHTTPRequestHandler):
-    """Answers by the path; `/seen` tells the request."""
+    """Responds according to the path; `/seen` echoes the request."""
 
     protocol_version = "HTTP/1.1"
     connections = 0
@@ -128,7 +128,7 @@ def test_forms_and_strings(peer: str) -> None:
 
 
 def parsed(seen: dict[str, Any]) -> Message:
-    """A form as a parser of mail reads it."""
+    """Parse a multipart form with the email parser."""
     head = f"Content-Type: {seen['headers']['content-type']}\r\n\r\n"
     return message_from_string(head + seen["body"])
 
@@ -299,7 +299,7 @@ def test_bytes_are_base64() -> None:
 
 
 def certificate(folder: Path) -> ssl.SSLContext:
-    """A server's certificate for 127.0.0.1 that only itself has signed."""
+    """Return a server context with a self-signed certificate for 127.0.0.1."""
     files = [str(folder / "key.pem"), str(folder / "cert.pem")]
     command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2"
     names = ["-subj", "/CN=localhost", "-addext", "subjectAltName=IP:127.0.0.1"]
@@ -314,7 +314,7 @@ def certificate(folder: Path) -> ssl.SSLContext:
 
 
 def test_certificates_are_checked(tmp_path: Path) -> None:
-    """Nobody whom the system trusts has signed that of this server."""
+    """This server's certificate is not signed by a trusted authority."""
     context = certificate(tmp_path)
 
     async def serve(stream: Any) -> None:

@@ -25,7 +25,7 @@ from somart.values import Value
 
 
 class Hub(Cell):
-    """A cell that opens connections and remembers what reaches it."""
+    """A cell that opens connections and records what it receives."""
 
     soma_name = "Hub"
     heard: list[tuple[str, Value]]
@@ -88,7 +88,7 @@ async def _until(condition: Callable[[], bool]) -> None:
 
 
 async def _peer(stream: trio.SocketStream, received: list[Signal]) -> None:
-    """The other end of a link: says what the program has handlers for, and more."""
+    """Act as the link's peer, sending signals with and without a matching handler."""
     me, config = Hello("link", "peer", "peer-1"), ClusterConfig()
     channel = await perform_handshake(
         stream, me, BusSecurity(), config, lambda _hello: None, dials=False
@@ -121,7 +121,7 @@ def test_linked_peers_exchange_events(capsys: pytest.CaptureFixture[str]) -> Non
 
     async def client(app: App, port: int) -> None:
         address = f"127.0.0.1:{port}"
-        for _ in range(2):  # a second link with the same address is the first one
+        for _ in range(2):  # a second link to the same address reuses the first
             result = await app.invoke("Hub", "open", ["link", address])
             assert result == {"status": "connected", "peer": address}
         hub: Any = app.top_level[0]
@@ -146,7 +146,7 @@ def test_linked_peers_exchange_events(capsys: pytest.CaptureFixture[str]) -> Non
 
 
 def _websocket_server(script: list[str], received: list[str]) -> Serve:
-    """A server that accepts, sends a script of texts, and keeps what it gets."""
+    """Return a server that sends the messages in `script` and records those it receives."""
 
     async def serve(stream: trio.SocketStream) -> None:
         connection = WSConnection(ConnectionType.SERVER)

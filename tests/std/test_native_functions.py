@@ -1,4 +1,4 @@
-"""What `[native]` handlers call: the differences from ordinary builtins (core §6, builtins §20)."""
+"""How the functions of `[native]` handlers differ from ordinary builtins."""
 
 from __future__ import annotations
 

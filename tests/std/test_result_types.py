@@ -1,4 +1,4 @@
-"""What a builtin gives may be passed to anything in generated code, unless its kind is certain."""
+"""In generated code, a builtin's result can be passed anywhere unless its type is certain."""
 
 from typing import NoReturn
 

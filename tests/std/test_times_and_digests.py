@@ -1,4 +1,4 @@
-"""Times as text, hashes, base64, names and the environment, as programs call them."""
+"""Builtins for time formatting, hashes, base64, names and the environment."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Declared types against what clients send: converted without loss, or refused with a reason."""
+"""Client input is converted to the declared type without loss, or rejected with a reason."""
 
 import pytest
 from hypothesis import given
@@ -138,7 +138,7 @@ JSON = st.recursive(
 @pytest.mark.slow
 @given(JSON, st.sampled_from(["Int", "Float", "String", "Bool", "List<Int>", "Map<String, Int>"]))
 def test_accepted_values_have_the_type_and_conversion_is_idempotent(sent, declared):
-    """A law: accepting twice changes nothing, and only a Mismatch comes out."""
+    """Conversion is idempotent and raises only validation errors."""
     wanted = type_of(declared)
     try:
         once = wanted.accept(sent)

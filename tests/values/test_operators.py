@@ -1,4 +1,4 @@
-"""Operators, comparison, truth and members: the tables of core §3.3-3.13."""
+"""Operators, comparison, truthiness and member access."""
 
 from __future__ import annotations
 

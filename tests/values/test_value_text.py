@@ -1,4 +1,4 @@
-"""The text form of values (core §3.2), and laws that hold for all of them."""
+"""The string form of values, and properties that hold for all values."""
 
 from __future__ import annotations
 

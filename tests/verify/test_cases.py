@@ -1,7 +1,7 @@
-"""Lifecycles as people write them, right and with a known bug, and what `soma verify` says of each.
+"""Realistic state machines, correct or with a known bug, and the verdicts of `soma verify`.
 
-The first lines of a program in `cases/` are its verdict: `// EXPECT exit=N`, `// EXPECT has: TEXT`
-and `// EXPECT not: TEXT`, of what stdout and stderr show together.
+The first lines of a program in `cases/` state the expectation: `// EXPECT exit=N`, `// EXPECT has:
+TEXT` and `// EXPECT not: TEXT`. The text is matched against stdout and stderr together.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""docs/contributing/claims.md has every line that passes and all promises of the manual, and names
-tests that
-exist."""
+"""docs/contributing/claims.md covers every passing check and every guarantee in the manual, and the
+tests that it names exist.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ PROMISED = (
     "reference/replication.md",
     "reference/command-line.md",
 )
-"""Pages whose sections have a table of promises each."""
+"""Pages for which every section needs a table of claims."""
 SECTION = re.compile(r"^#{2,3} (.+)\n\n(?!#)", re.M)
 TABLE = re.compile(
     r"^### \[(.+)\]\(\.\./([\w/-]+\.md)#(.+)\)\n\n\| Promise \| Test \|\n\|---\|---\|\n", re.M
@@ -51,13 +51,12 @@ def test_the_page_names_tests_that_exist() -> None:
 
 
 def anchor(heading: str) -> str:
-    """What a heading is called in links, as GitHub makes it."""
+    """Return a heading's link anchor, as GitHub generates it."""
     return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
 
 
 def test_each_section_of_the_manual_has_its_promises() -> None:
-    """A section without text of its own, which only holds others, has none. Of other pages those
-    have a table that somebody has written one for."""
+    """A section with only subsections needs no table. On other pages, tables are optional."""
     tables = {(page, heading): link for heading, page, link in TABLE.findall(CLAIMS)}
     sections = {
         (page, heading): anchor(heading)
@@ -103,7 +102,7 @@ def test_every_line_that_passes_is_a_claim_of_the_page() -> None:
 
 
 def test_every_text_of_a_pass_in_the_source_is_on_the_page() -> None:
-    """Also those that no example prints: the first words of each are enough to find it."""
+    """Includes messages that no example prints. Each is matched by its first words."""
     missing = []
     for path in sorted((ROOT / "somac" / "verify").glob("*.py")):
         for text in SOURCE.findall(path.read_text("utf-8")):

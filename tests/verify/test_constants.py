@@ -1,4 +1,4 @@
-"""Targets that are parameters of private handlers: known when every call gives a literal."""
+"""A private handler's parameter is a known transition target if every call passes a literal."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def program(*handlers: str, more: str = "") -> str:
 
 
 def known(text: str, name: str = "_go") -> dict[str, list[str]]:
-    """The parameters of a handler whose values are known, with these."""
+    """Return the possible values of each handler parameter whose values are known."""
     loaded = load_text(text)
     assert loaded.program is not None, loaded.diagnostics
     handlers = [h for c in loaded.program.all_cells for h in handlers_of(c).values()]
@@ -89,7 +89,7 @@ def test_ways_to_call(more: str, values: str) -> None:
 @pytest.mark.parametrize(
     "more",
     [
-        "on f(id: String, t: String) { _go(id, t) }",  # anybody may call it with anything
+        "on f(id: String, t: String) { _go(id, t) }",  # public, so any argument is possible
         "on f(id: String, t: String) { let u = t _go(id, u) }",
         'on f(id: String) { _go(id, "go{id}") }',
         'on f(id: String) { _go(id, lower("GONE")) }',
@@ -146,7 +146,7 @@ def test_more_values_than_a_person_reads_count_as_computed() -> None:
 def test_values_are_those_that_some_chain_of_calls_brings(
     edges: list[tuple[int, int]], data: st.DataObject
 ) -> None:
-    """Private handlers that hand their parameter on to each other, in circles, too."""
+    """Private handlers pass their parameter to each other, including in cycles."""
     given_to = data.draw(st.dictionaries(st.integers(0, 4), st.sampled_from("abc"), max_size=3))
     handlers = []
     for at in range(5):

@@ -1,5 +1,4 @@
-"""What soma.toml can demand (reference §5.3, §7), with sound answers and mistakes that have a
-place."""
+"""Properties declared in soma.toml: sound verdicts, and errors with locations."""
 
 from __future__ import annotations
 
@@ -16,7 +15,7 @@ JOB = machine(
 
 
 def verdicts(toml: str, program: str = JOB) -> list[tuple[str, bool, str, str]]:
-    """Property, verdict, message and counter-example of all but `deadlock_free`."""
+    """Return (property, passed, message, counterexample) for all but `deadlock_free`."""
     found = report_on(program, toml).verdicts[1:]
     return [(v.property, v.passed, v.message, " → ".join(v.counter_example)) for v in found]
 
@@ -171,7 +170,7 @@ def test_final_states_of_one_machine_leave_the_other_alone() -> None:
     assert report.passed
 
 
-# --- warnings and mistakes -----------------------------------------------------------------------
+# --- warnings and errors --------------------------------------------------------------------------
 
 
 def messages(report: VerifyReport) -> list[str]:

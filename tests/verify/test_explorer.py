@@ -1,4 +1,4 @@
-"""The explorer: published counts of states, shortest traces, and the limit."""
+"""State-space search: published state counts, shortest traces and the state limit."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ Commit = tuple[tuple[str, ...], str, frozenset[int], frozenset[tuple[str, int]]]
 
 
 def two_phase(managers: int) -> Commit:
-    """The beginning of Lamport's TwoPhase: managers work, the coordinator has heard nothing."""
+    """Return the initial state of Lamport's TwoPhase specification."""
     return ("working",) * managers, "init", frozenset(), frozenset()
 
 

@@ -1,4 +1,4 @@
-"""Findings about data in the report for programs: text, JSON, tally and the exit code."""
+"""Findings about data in machine-readable output: text, JSON, counts and the exit code."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_a_broken_rule_fails_the_program() -> None:
         2,
         ['refund("a", 1)'],
     )
-    assert summary(report)["rules"][1]["file"] == "app.cell"  # no path of the machine that builds
+    assert summary(report)["rules"][1]["file"] == "app.cell"  # no path of the build machine
 
 
 def test_strict_rejects_only_what_counts() -> None:

@@ -1,4 +1,4 @@
-"""The text of formulas."""
+"""The syntax of CTL formulas."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What follows from the free lifecycle is what a search of the replicas themselves finds."""
+"""The generic replica model gives the same results as a direct search of the replicas."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from somac.verify.state_space import SearchSummary, search, walk
 
 
 def lifecycle(seed: int) -> HistoryObserver:
-    """A random lifecycle, every other one with a property that is watched."""
+    """Return a random state machine. Every second one has an observed property."""
     rng = random.Random(seed)
     size = rng.randint(2, 4)
     arrows = [
@@ -64,7 +64,7 @@ def test_replicas_that_share_a_log(setting: ModelBounds) -> None:
     for seed in range(2):
         observer = lifecycle(seed)
         beyond = observer.reachable_sets
-        observer = HistoryObserver(  # what one node refutes is not watched
+        observer = HistoryObserver(  # skip properties that fail on one node
             observer.graph, [w for w in observer.watches if w.start and not beyond[1][w.forbidden]]
         )
         system = LogSystem(observer, setting)
@@ -98,7 +98,7 @@ def test_replicas_converge_whatever_their_state_machine(
 
 
 def test_a_replica_with_a_log_is_as_fair_as_one_node() -> None:
-    """With constraints of the user, too, a formula has the verdict that it has on one node."""
+    """A formula has the same verdict as on one node, even with user-defined fairness."""
     fair = [
         FairnessConstraint(frozenset({(0, 1)})),
         FairnessConstraint(frozenset({(1, 2), (2, 0)})),

@@ -1,4 +1,4 @@
-"""The structural lines on machines (reference §5.2), and handlers against them (§5.4 to §5.6)."""
+"""Structural checks of state machines, and checks of handlers against them."""
 
 from __future__ import annotations
 
@@ -339,8 +339,9 @@ BUMP = "on f(i: String) { bump(i) } on bump(i: String)"
     ],
 )
 def test_recursion_through_what_runs_without_a_call(sections: str, doubtful: list[str]) -> None:
-    """A transition runs guards and effects, a write runs invariants: a circle through these ends in
-    a stack overflow, too."""
+    """Transitions run guards and effects, and writes run invariants. A cycle through these also
+    overflows the stack.
+    """
     found = about(report_on(f"cell A {{ {sections} }}"), "terminat") + about(
         report_on(f"cell A {{ {sections} }}"), RECURSION
     )
@@ -409,7 +410,7 @@ def test_nothing_may_rest_when_final_is_empty() -> None:
 
 
 def test_a_final_state_that_is_gone_lets_no_other_be_one() -> None:
-    """Not even when it was the only one: the sinks that are left are none of the user's."""
+    """Even if it was the only final state, the remaining sinks do not become final."""
     report = report_on(machine("initial: a a -> b"), '[verify]\nfinal = ["done"]')
     assert "F deadlock states: [b]" in lines(report)
     assert not report.passed

@@ -1,8 +1,8 @@
-"""Which steps count: a table of small programs, each judged by the verifier and by running it.
+"""The verifier's model of handler steps, compared with running small programs.
 
-In every program an entity `e` is led through all that clients, timers and other cells can do with
-it. What the verifier says of each pair of states (can one still be reached from the other, and
-does one ever come after the other) must be what happened.
+An entity `e` is taken through everything that clients, timers and other cells can do to it. For
+each pair of states, the verifier's verdicts (whether one stays reachable from the other, and
+whether one ever follows the other) must match the runs.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ TRIES = "initial: new new -> running -> failed -> new running -> done"
 RUN = 'on run(id: String) { transition(id, "running") }'
 DONE = 'on done(id: String) { transition(id, "done") }'
 
-# name: (arrows of the machine `m`, what else is in its cell, other cells)
+# name: (transitions of the machine `m`, the rest of its cell, other cells)
 PROGRAMS: dict[str, tuple[str, str, str]] = {
     "a way back that nobody takes": (ROOM, HOLD, ""),
     "a way back that a handler takes": (
@@ -207,7 +207,7 @@ def program_of(arrows: str, body: str, others: str = "") -> Program:
 
 
 def calls(app: App) -> Iterator[tuple[Any, tuple[Any, ...]]]:
-    """All that can be asked of a program from outside, and its timers."""
+    """Yield every possible external call of a program, and its timers."""
     for cell in app.top_level:
         for info in cell.soma_handlers.values():
             if not info.private:
@@ -220,13 +220,13 @@ def calls(app: App) -> Iterator[tuple[Any, tuple[Any, ...]]]:
 
 
 def stay(cell: Any, state: str, body: Callable[[str], Any]) -> None:
-    """What an `after` of a state does about the entity."""
+    """Run a state timeout's body if the entity is in that state."""
     if cell.soma_bound[0].status("e") == state:
         body("e")
 
 
 def runs(program: Program, monkeypatch: pytest.MonkeyPatch) -> dict[str, list[list[str]]]:
-    """By state in which the entity can be left: the states that single runs take it through."""
+    """Map each state in which the entity can rest to the state sequences of single calls."""
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
     steps: list[str] = []
     store = Machine._store
@@ -255,11 +255,11 @@ def runs(program: Program, monkeypatch: pytest.MonkeyPatch) -> dict[str, list[li
                 try:
                     app.run_sync(*possible[number])
                 except SomaError:
-                    continue  # refused, and undone
+                    continue  # rejected and rolled back
                 left = app.top_level[0].soma_bound[0]
                 with app.transaction():
                     last = left.status("e")
-            while steps and steps[-1] != last:  # a `try` has undone these
+            while steps and steps[-1] != last:  # rolled back by a `try`
                 steps.pop()
             found[state].append(list(steps))
             if last not in ways:
@@ -269,7 +269,7 @@ def runs(program: Program, monkeypatch: pytest.MonkeyPatch) -> dict[str, list[li
 
 
 def later(found: dict[str, list[list[str]]], state: str) -> set[str]:
-    """The states that an entity can come to after it was left in one."""
+    """Return the states that an entity can reach after resting in `state`."""
     seen: set[str] = set()
     left, todo = {state}, [state]
     while todo:
@@ -282,8 +282,9 @@ def later(found: dict[str, list[list[str]]], state: str) -> set[str]:
 
 
 def occasions(found: dict[str, list[list[str]]], state: str) -> list[set[str]]:
-    """What can follow each time that an entity is in a state: left there, or passing through. Runs
-    that were the same until then are one occasion."""
+    """Return the states that can follow each visit to `state`, whether the entity rests there or
+    passes through. Runs with the same prefix count as one visit.
+    """
     seen: dict[tuple[str, ...], set[str]] = {}
     if state in found:
         seen[()] = later(found, state)
@@ -310,7 +311,7 @@ def test_verdicts_match_execution(name: str, monkeypatch: pytest.MonkeyPatch) ->
 
 
 def compare(program: Program, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Holds the verdicts about each pair of states against what happened."""
+    """Compare the verdicts for each pair of states with the runs."""
     states = state_names(sections(program.cells[0], n.Machine)[0])
     found = runs(program, monkeypatch)
     report = judged(program, states)
@@ -329,7 +330,7 @@ STATES = "abcd"
 
 
 def body_of(rng: random.Random, depth: int = 2) -> str:
-    """A few statements that move the entity `id`, or look where it is, or leave."""
+    """Generate a few statements that transition the entity `id`, read its state or return."""
     a, b = rng.choice(STATES), rng.choice(STATES)
     move = f'transition(id, "{a}")'
     if not depth:
@@ -365,7 +366,7 @@ def random_program(seed: int) -> Program:
 def test_verdicts_match_execution_on_random_handlers(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """No step that happens may be missing, and no property may pass that a run breaks."""
+    """The model includes every real step, and no property that a run violates passes."""
     program = random_program(seed)
     states = state_names(sections(program.cells[0], n.Machine)[0])
     found = runs(program, monkeypatch)
@@ -393,7 +394,7 @@ STUCK = {
 
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_states_without_an_exit_are_reported(name: str) -> None:
-    """As a doubt; as a failure once the user wants no deadlocks."""
+    """They are a warning, or a failure with `deadlock_free`."""
     program = program_of(*PROGRAMS[name])
     for toml, status in (("", "warning"), ("[verify]\ndeadlock_free = true", "fail")):
         report = verify([program], manifest_of(toml), delivers)

@@ -1,4 +1,4 @@
-"""What a person is told who writes a property wrongly: the place, and what was probably meant."""
+"""Diagnostics for invalid properties: the location and a suggestion."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Instances that only a stored call leads on: is one under way, and do its ends move them?"""
+"""States that only a job can leave: a job must be pending, and each outcome must transition."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def statuses(report: VerifyReport) -> set[str]:
 
 
 def left(report: VerifyReport) -> list[str]:
-    """Why instances may stay where they are; and it must be so that the demands are refuted."""
+    """Return the reasons why entities may get stuck, asserting that the verdicts agree."""
     found = [d.message for d in report.diagnostics if d.code == "N285"]
     assert statuses(report) == ({"fail"} if found else {"pass"})
     return [text.partition("for good: ")[2] for text in found]
@@ -47,7 +47,7 @@ def left(report: VerifyReport) -> list[str]:
     [
         (PAY, DONE, FAILED),
         (PAY.replace("charge(id)", "charge(id) [tries forever]"), DONE),
-        # whichever branch
+        # on every branch
         (
             PAY,
             "on charge_done(id: String, answer: Map) {"
@@ -55,14 +55,14 @@ def left(report: VerifyReport) -> list[str]:
             'on _end(id: String) { let n = 1 transition(id, "paid") }',
             FAILED,
         ),
-        # by a helper that all callers use with a call
+        # through a helper whose callers all enqueue a job
         (
             'on _go(id: String) { transition(id, "paying") }',
             "on pay(id: String) { _go(id) later charge(id) }",
             DONE,
             FAILED,
         ),
-        # a client may help, or a timer
+        # a client or a timer can also leave the state
         (PAY, DONE, 'on give_up(id: String) { transition(id, "refused") }'),
         (
             'on pay(id: String) { transition(id, "paying") }',
@@ -70,7 +70,7 @@ def left(report: VerifyReport) -> list[str]:
             DONE,
             FAILED,
         ),
-        # the next try is stored by who hears of the last one
+        # the failure callback enqueues the next job
         (PAY, DONE, "on charge_failed(id: String, error: Map) { later give_up(id) [in 1h] }",
          'on give_up(id: String) { transition(id, "refused") }'),
     ],

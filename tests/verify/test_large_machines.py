@@ -1,4 +1,4 @@
-"""Size: linear work, no recursion over states."""
+"""Large state machines take linear time and cause no recursion over states."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The cluster itself: what its model shows, and that it would show a broken rule."""
+"""The cluster membership model: its claims hold, and it detects a broken rule."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ LEVELS = ("strong", "causal", "eventual")
 
 
 def refuted(level: str, *sizes: int) -> dict[str, tuple[str, ...]]:
-    """The claims that do not hold, by the rules as they are now, each with its diagram."""
+    """Return each claim that the current rules violate, with its diagram."""
     _, findings = cluster_model.check_membership.__wrapped__(level, sizes or (2, 3))
     return {finding.claim: finding.diagram for finding in findings if finding.diagram}
 
@@ -91,7 +91,7 @@ def test_a_broken_rule_refutes_its_claim(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(cluster_model, name, broken)
-    if name == "required_members":  # the rules of the module speak of each other
+    if name == "required_members":  # the module's other rules call it
         monkeypatch.setattr(rules, name, broken)
     found = refuted(level, 2)
     assert claim in found

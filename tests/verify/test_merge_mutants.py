@@ -1,4 +1,4 @@
-"""Seeded defects in the rules by which replicas settle: the model of replicas must catch each."""
+"""Seeded defects in conflict resolution: the replica model must catch each."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ Entry = LwwRegister[Any]
 
 
 def kinds(system: MergeSystem | LogSystem) -> set[object]:
-    """The kinds of what goes wrong in a system; a client's begin with "client"."""
+    """Return the types of violation in a system. Those seen by a client start with "client"."""
     steps: Any = system.steps
     breaks: Any = system.breaks
     found: Any = explore(system.initial(), steps, breaks, 5_000)  # some mutants never end
@@ -93,7 +93,7 @@ def whoever_asks(known: Vector, token: Vector) -> bool:
     return True
 
 
-# a mutant, what it stands in for, where, and the kind of finding that gives it away
+# Each entry has a mutant, the function it replaces, the model, and the expected violation.
 MUTANTS: list[tuple[Callable[..., object], str, Kripke, str, ModelBounds, str]] = [
     (without_ties, "latest", FORK, "eventual", ModelBounds(2, 2), "diverged"),
     (without_counter, "latest", CHAIN, "eventual", ModelBounds(2, 2), "diverged"),
@@ -159,7 +159,7 @@ def test_replicas_that_are_never_told_do_not_converge(
     assert found is not None
     if (
         name == "find_conflicting_key"
-    ):  # replicas agree on a log whatever is in it; here one entry undoes another
+    ):  # replicas agree on any log, so look for an entry that undoes another
         assert any(
             action[0] == "takes" and action[2] != state.tail[-1]
             for state, leaving in zip(found[1].states, found[1].steps, strict=True)

@@ -1,4 +1,4 @@
-"""Models are explored once, and again when a rule or a question changes."""
+"""Model results are cached, and recomputed when a rule or a property changes."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def test_cells_of_one_shape_are_explored_once(monkeypatch: pytest.MonkeyPatch) -
 
 @pytest.mark.slow
 def test_shipped_results_match_the_rules() -> None:
-    """Where this fails, a rule of the cluster or its model has changed: UPDATE_GOLDEN=1."""
+    """A failure means that a cluster rule or its model changed: rerun with UPDATE_GOLDEN=1."""
     text = precomputed_models.recompute_results()
     if os.environ.get("UPDATE_GOLDEN"):
         precomputed_models.FILE.write_text(text, "utf-8")
@@ -84,7 +84,7 @@ def test_of_other_rules_nothing_is_shipped(monkeypatch: pytest.MonkeyPatch) -> N
 
 @pytest.mark.slow
 def test_a_broken_rule_of_the_runtime_shows_at_once(tmp_path: Path) -> None:
-    """The same cache, the same program, another runtime."""
+    """The cache and the program are unchanged; only the runtime differs."""
     (tmp_path / "app.cell").write_text(cell("A"), "utf-8")
     for package in (somac, somart):
         source = Path(str(package.__file__)).parent

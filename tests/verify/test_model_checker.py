@@ -61,9 +61,9 @@ def random_constraints(rng: random.Random, graph: Kripke) -> list[FairnessConstr
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")  # of what its parser imports
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")  # raised by its parser's imports
 def test_it_agrees_with_another_model_checker() -> None:
-    """pyModelChecking knows only graphs in which every state has a successor."""
+    """pyModelChecking supports only graphs in which every state has a successor."""
     from pyModelChecking import CTL as ctl
     from pyModelChecking import Kripke as OtherKripke
 
@@ -82,7 +82,7 @@ def test_it_agrees_with_another_model_checker() -> None:
 
 
 def translated(formula: Formula, ctl):  # type: ignore[no-untyped-def]
-    """The same formula in the words of pyModelChecking."""
+    """Translate a formula for pyModelChecking."""
     if formula.op in ("true", "false"):
         return ctl.Bool(formula.op == "true")
     if formula.op == "atom":

@@ -1,7 +1,7 @@
-"""Seeded defects: no line that passed survives a mutant which breaks it at run time.
+"""Seeded defects: no check passes on a mutant that violates it at run time.
 
-Mutants of the examples' lifecycles are judged twice: by the verifier, and by an enumeration of
-the paths that the runtime's rule for `transition` allows. Mutants of handlers must change the
+Mutants of the examples' state machines are evaluated twice: by the verifier, and by enumerating the
+paths that the runtime's rule for `transition` allows. Mutants of handlers must change the report
 lines about them.
 """
 
@@ -35,7 +35,7 @@ def original(name: str) -> n.Machine:
 
 
 def mutants(name: str) -> Iterator[Arrows]:
-    """The arrows of a lifecycle with one defect: one missing, turned round, led astray, added."""
+    """Yield the transitions with one defect: one removed, reversed, redirected or added."""
     machine = original(name)
     arrows = [(t.source, t.target) for t in machine.transitions]
     states = MachineGraph(machine).names
@@ -51,12 +51,12 @@ def mutants(name: str) -> Iterator[Arrows]:
 
 
 def targets(arrows: Arrows, state: str) -> list[str]:
-    """The runtime's rule: an arrow from here, or from anywhere, even to where one is (§2.3)."""
+    """Apply the runtime's rule: allow transitions from `state` or `*`, including self-loops."""
     return [target for source, target in arrows if source in (state, "*")]
 
 
 def can_avoid(arrows: Arrows, start: str, goals: set[str]) -> bool:
-    """Whether some path from a state never meets a goal: it ends, or comes back to itself."""
+    """Return whether some path from `start` ends or loops without reaching a goal."""
     if start in goals:
         return False
     paths = [[start]]
@@ -74,7 +74,7 @@ def can_avoid(arrows: Arrows, start: str, goals: set[str]) -> bool:
 
 
 def reached(arrows: Arrows, start: str) -> set[str]:
-    """The states after one step or more."""
+    """Return the states reachable in one or more steps."""
     found: set[str] = set()
     todo = [start]
     while todo:
@@ -86,7 +86,7 @@ def reached(arrows: Arrows, start: str) -> set[str]:
 
 
 def demands(states: list[str], initial: str) -> dict[str, object]:
-    """Every kind of property, over all states."""
+    """Build every type of property, over all states."""
     ctl = {f"ef_{s}": f"EF {s}" for s in states}
     ctl |= {f"ag_{s}": f"AG !{s}" for s in states}
     ctl |= {f"leads_{s}": f"AG({s} -> AF {states[-1]})" for s in states}
@@ -100,7 +100,7 @@ def demands(states: list[str], initial: str) -> dict[str, object]:
 
 
 def expected(arrows: Arrows, states: list[str], initial: str) -> dict[str, bool]:
-    """The truth about each property, by its text."""
+    """Return the expected verdict of each property, keyed by its text."""
     alive = {initial} | reached(arrows, initial)
     truth = {
         f"eventually(state in [{', '.join(states[1:3])}])": not can_avoid(
@@ -156,7 +156,7 @@ LITERAL = re.compile(r'(transition\([^()]*,\s*")(\w+)("\))')
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["pricing", "jobqueue", "chat", "inventory"])
 def test_mutants_of_handlers_are_caught(name: str) -> None:
-    """A misspelt target fails; a target taken from a handler leaves an arrow that nobody takes."""
+    """A misspelled target fails, and removing a target leaves an unused transition."""
     text = (EXAMPLES / name / "app.cell").read_text("utf-8").partition("cell test")[0]
     for found in LITERAL.finditer(text):
         misspelt = text[: found.end(2)] + "x" + text[found.end(2) :]
@@ -167,7 +167,7 @@ def test_mutants_of_handlers_are_caught(name: str) -> None:
 
 
 def about(text: str) -> list[str]:
-    """What is doubtful on one node: what replicas do has nothing to do with handlers."""
+    """Return the single-node warnings, since replica results do not depend on handlers."""
     program = load_text(re.sub(r"replicas: \d+", "replicas: 1", text)).program
     assert program is not None
     report = verify([program], Manifest(), lambda _: False)

@@ -1,9 +1,9 @@
-"""No ✓ survives a mutant that breaks it at run time: the mutants' programs are generated and run.
+"""No check passes on a mutant that violates it when the mutant is compiled and run.
 
-The lifecycle of each mutant becomes a program of its own. An entity of the running program is led
-to each state that it can reach, and every transition is tried there. What the runtime did is the
-truth that the verdicts are held against: `never` and `after … never` by where entities came, the
-rest by the definitions of `verify_reference`, carried out on the steps that were taken.
+Each mutant state machine becomes a program. An entity is taken to every reachable state, and every
+transition is attempted there. The runtime's behavior is the oracle: `never` and `after … never` are
+compared with the states reached, and other properties with the definitions in `verify_reference`,
+applied to the observed steps.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from somac.verify.state_graph import MachineGraph
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
 
-Steps = Mapping[str, Sequence[str]]  # by state, where entities went from there
+Steps = Mapping[str, Sequence[str]]  # the observed successors of each state
 
 
 def program_of(arrows: Arrows, initial: str) -> Program:
@@ -43,7 +43,7 @@ def program_of(arrows: Arrows, initial: str) -> Program:
 
 
 def walked(program: Program, states: Sequence[str]) -> dict[str, list[str]]:
-    """The steps that entities of the running program take from each state that they reach."""
+    """Return the transitions that the running program allows from each reachable state."""
     spec = load_in_memory(generate(program, Manifest(), runtime="somart"))
     with App(spec, StandaloneEngine(None)) as app:
         ways: dict[str, list[str]] = {app.call("A", "at", ("nobody",)): []}
@@ -62,7 +62,7 @@ def walked(program: Program, states: Sequence[str]) -> dict[str, list[str]]:
 
 
 def arrives(app: App, entity: str, way: Sequence[str]) -> bool:
-    """Whether an entity can be led along a way; only its last step may be refused."""
+    """Return whether an entity can follow a path. Only the last step may be rejected."""
     *known, last = way
     for target in known:
         app.call("A", "go", (entity, target))
@@ -77,7 +77,7 @@ def arrives(app: App, entity: str, way: Sequence[str]) -> bool:
 
 
 def reached(steps: Steps, start: str) -> set[str]:
-    """The states that entities came to from one, after one step or more."""
+    """Return the states that entities reached from `start` in one or more steps."""
     found: set[str] = set()
     todo = [start]
     while todo:
@@ -90,8 +90,9 @@ def reached(steps: Steps, start: str) -> set[str]:
 def graph_of(
     steps: Steps, arrows: Arrows, states: Sequence[str], initial: str, final: Sequence[str]
 ) -> Kripke:
-    """The steps as a graph. In a state that is left by nothing else, `* -> x` from x to x is rest
-    (docs/guides/verification.md, assumptions)."""
+    """Convert the steps to a graph. A state whose only exit is the self-loop of `* -> x` counts as
+    resting (see the assumptions in docs/guides/verification.md).
+    """
 
     def onward(state: str) -> list[str]:
         targets = list(steps.get(state, ()))
@@ -114,7 +115,7 @@ FORMULAS = {  # s is each state in turn, t the last
 
 
 def check_walks(steps: Steps, passed: Mapping[str, bool], states: Sequence[str], at: str) -> int:
-    """Holds `never` and `after … never` against where entities came; counts the refuted ones."""
+    """Compare `never` and `after … never` with the states reached; count the violations."""
     came = {at} | reached(steps, at)
     refuted = 0
     for state in states:
@@ -151,7 +152,7 @@ def expected(
     states: Sequence[str],
     fair: Sequence[FairnessConstraint],
 ) -> dict[str, bool]:
-    """The truth of all but the nevers, by the formula that each of them means."""
+    """Return the expected verdicts of all properties but `never`, from their CTL formulas."""
     meant = {f"eventually(state in [{', '.join(states[1:3])}])": f"AF({' | '.join(states[1:3])})"}
     meant[f"always(state == '{graph.names[graph.initial]}')"] = f"AG {graph.names[graph.initial]}"
     for s in states:
@@ -165,15 +166,16 @@ def expected(
 
 
 def stuck(graph: Kripke, steps: Steps, final: Sequence[str]) -> bool:
-    """Whether an entity came to where it can do nothing and may not rest."""
+    """Return whether an entity reached a non-final state without successors."""
     return any(not graph.successors[graph.index[state]] and state not in final for state in steps)
 
 
 def manifests(
     arrows: Arrows, states: Sequence[str], initial: str, terminal: Sequence[str], turn: int
 ) -> Iterator[tuple[dict[str, Any], list[str], list[tuple[str, str]]]]:
-    """Every property: as it is, with the original's ends as `final`, and with a fair arrow; each
-    with what is final and fair. Mutants take turns with the arrow."""
+    """Yield all properties with their final states and fair transitions, in three variants: plain,
+    with the original's sinks as `final`, and with one fair transition chosen by `turn`.
+    """
     yield demands(states, initial), [], []
     yield demands(states, initial, final=list(terminal)), list(terminal), []
     plain = [(a, b) for a, b in arrows if a not in ("*", b)]

@@ -1,4 +1,4 @@
-"""The paper's applications (reference §5.10): its lines where they are true, its bug, our mends."""
+"""The Soma paper's applications: its valid results, its bug, and the corrected versions."""
 
 from __future__ import annotations
 

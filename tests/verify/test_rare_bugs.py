@@ -1,7 +1,7 @@
-"""Bugs that small data, one node or an undisturbed process do not show: none gets a check mark.
+"""Bugs that need large inputs, several nodes or a fault must not get a passing verdict.
 
-The first line of each program in `elusive` is how one of its findings begins. Searches end by the
-number of their states, so that a slow machine finds the same.
+The first line of each program in `elusive` is the start of an expected finding. Searches are
+bounded by state count, so a slow machine gets the same results.
 """
 
 from dataclasses import replace
@@ -120,7 +120,7 @@ APPROVALS = """cell Approvals {
 
 @pytest.mark.parametrize(("key", "states"), [("by:", 3), ("by", 5)])
 def test_ids_change_places_within_keys_or_not_at_all(key: str, states: int) -> None:
-    """That `a` has approved `a` is like `b` for `b`, and not like `b` for `a`."""
+    """ "`a` approved `a`" is symmetric to "`b` approved `b`", but not to "`b` approved `a`"."""
     program = load_text(APPROVALS.replace("KEY", key)).program
     assert program is not None
     place = ProgramExplorer(program, Manifest())

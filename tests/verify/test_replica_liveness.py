@@ -1,4 +1,4 @@
-"""Replicas that go on for ever: properties of whole paths, and what they owe to fairness."""
+"""Liveness on replicas: properties of infinite paths, and their dependence on fairness."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ LEVELS = ("strong", "causal", "eventual")
 
 
 def lines_of(arrows: str, level: str, toml: str) -> list[str]:
-    """What the report says of a machine on three replicas that the runtime is said to keep."""
+    """Return the report for a machine on three replicas, assuming all runtime guarantees."""
     text = f"cell A {{ state m {{ {arrows} }} scale {{ replicas: 3 consistency: {level} }} }}"
     program = load_text(text).program
     assert program is not None
@@ -38,7 +38,7 @@ def test_the_model_decides_by_the_code_of_the_runtime() -> None:
     for name in ("latest", "tick", "deliverable", "find_conflicting_key"):
         assert getattr(replica_liveness_model, name) is getattr(
             conflict_resolution, name
-        )  # as the runtime: test_replicas
+        )  # the runtime's functions; see test_replicas
 
 
 @pytest.mark.slow
@@ -105,7 +105,7 @@ def test_what_cannot_be_examined_is_named(monkeypatch: pytest.MonkeyPatch) -> No
 
 @pytest.mark.parametrize("causal", [False, True])
 def test_it_has_what_the_bounded_model_has(causal: bool) -> None:
-    """What two replicas show at once after two transitions, they show here, too."""
+    """Every pair of states that the bounded model reaches in two transitions occurs here too."""
     graph = Kripke(["a", "b", "c"], [[1, 2], [2], []])
     bounded = MergeSystem(HistoryObserver(graph, []), ModelBounds(2, 2, cuts=False), causal)
     start = next(state for state in bounded.initial() if bounded.view(state) == ["a", "a"])
@@ -133,7 +133,7 @@ def test_every_counterexample_can_be_walked_and_is_fair() -> None:
             again = trace[loop][1]
             assert again in [after for _, after in model.steps(trace[-1][1])]
             kinds = {action[0] for action, _ in trace[loop + 1 :]}
-            assert kinds & {"acknowledges"}  # somebody calls
+            assert kinds & {"acknowledges"}  # a client makes calls
 
 
 FORMULAS = """AF b, AF c, AG(b -> AF c), EF c, EG !b, EG !c, A[a U b], E[a U c], AG EF a,
@@ -146,7 +146,7 @@ AG EF c, AG !c, AF AG c, EF EG b, EF AG (b | c)"""
 def test_under_strong_a_replica_shows_what_one_node_does(
     arrows: list[set[int]], rests: set[int]
 ) -> None:
-    """Each formula without EX and AX has the verdict that it has on the lifecycle itself."""
+    """A formula without EX and AX has the same verdict as on the state machine itself."""
     targets = [sorted(found - {state}) for state, found in enumerate(arrows)]
     graph = Kripke(["a", "b", "c"], targets, rests=rests)
     alone = CtlChecker(graph)

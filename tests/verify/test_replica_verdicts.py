@@ -1,4 +1,4 @@
-"""Properties that the user states, of machines that the user distributes."""
+"""Verdicts for user-stated properties of replicated state machines."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lifecycles on replicas: what survives which consistency, and what it takes to show it."""
+"""Replicated state machines: which properties hold under each consistency level."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ USERS: dict[str, Any] = {
     "find_conflicting_key": state,
     "covers": version_vector,
 }
-"""Where the runtime calls what the models call."""
+"""The runtime module that calls each function used by the models."""
 
 TRADE = """\
 cell Pricing {{
@@ -64,7 +64,7 @@ def statuses(report: VerifyReport) -> list[str]:
 
 
 def graph(*arrows: str) -> Kripke:
-    """A graph from arrows such as "ab"; it begins with "a"."""
+    """Build a graph from edges such as "ab". The initial state is "a"."""
     names = sorted({name for arrow in arrows for name in arrow})
     number = {name: at for at, name in enumerate(names)}
     return Kripke(names, [[number[a[1]] for a in arrows if a[0] == name] for name in names])
@@ -151,7 +151,7 @@ def test_the_model_decides_by_the_code_of_the_runtime() -> None:
 
 
 def test_the_runtime_decides_by_it_too(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whoever breaks one of these functions breaks both, and `test_merge_mutants` tells."""
+    """Breaking one of these functions breaks both, which `test_merge_mutants` detects."""
     early, late = (
         key_versions.KeyState(key_versions.Version(conflict_resolution.HlcTimestamp(n, 0, "a")), n)
         for n in (1, 2)
@@ -254,12 +254,12 @@ def test_a_search_that_stops_proves_nothing(monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(replica_safety, "STATES_MAX", 20)
     monkeypatch.setattr(
         replica_instantiation, "NAMINGS_MAX", 0
-    )  # as of a lifecycle with too many arrows
+    )  # as if the machine had too many transitions
     machine, _ = trade("strong", delivered=True).survivals
     stopped, *others = [check for check, _ in machine.checks]
     assert stopped.status == "warning"
     assert "what lies beyond is not examined" in stopped.message
-    assert [check.message for check in others] == [CONVERGE]  # proved by a walk of its own
+    assert [check.message for check in others] == [CONVERGE]  # proved by a separate search
 
 
 def test_a_huge_machine_is_not_examined() -> None:
@@ -324,7 +324,7 @@ def test_it_is_enough_that_the_first_replica_begins(arrows: list[str]) -> None:
 
 @pytest.mark.parametrize(("level", "survives"), [("eventual", False), ("causal", True)])
 def test_a_property_that_only_a_switching_client_sees_broken(level: str, survives: bool) -> None:
-    """Reads may be stale under `eventual`: a warning, and the verdict stays."""
+    """Reads may be stale under `eventual`, so this is a warning and the verdict is unchanged."""
     text = f"cell A {{ state m {{ a -> b }} scale {{ replicas: 2 consistency: {level} }} }}"
     program = load_text(text).program
     assert program is not None

@@ -1,4 +1,4 @@
-"""Rules over data: real bugs are found, and right programs are left alone."""
+"""Rules over data: real bugs are found, and correct programs pass."""
 
 from pathlib import Path
 
@@ -143,7 +143,7 @@ def test_a_rule_violation_can_be_saved_as_a_test(name: str, tmp_path: Path) -> N
     exec(compile(text, tmp_path / file, "exec"), names := {"__file__": str(tmp_path / file)})
     names[file.removesuffix(".py")]()
     names["SOURCE"] = source.with_name("right.cell")
-    with pytest.raises((AssertionError, ValueError)):  # a step may be none that is possible there
+    with pytest.raises((AssertionError, ValueError)):  # a step may be impossible there
         names[file.removesuffix(".py")]()
 
 

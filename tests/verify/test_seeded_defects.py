@@ -1,7 +1,7 @@
-"""Seeded defects in scale sections, endings and the fit of cells: each gets a line of its own.
+"""Seeded defects in scale sections, termination and composition: each gets a report line.
 
-A mutant is caught when the verifier doubts or refutes something that it did not doubt before.
-Lifecycles and the targets of handlers are in test_mutants.py.
+A mutant is caught if the verifier reports a warning or failure that the original lacks. State
+machines and transition targets are covered by test_mutants.py.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def is_caught(judge: Judge, original: str, mutant: str) -> bool:
     return bool(doubts(judge, mutant) - doubts(judge, original))
 
 
-# --- endings -------------------------------------------------------------------------------------
+# --- termination ----------------------------------------------------------------------------------
 
 HANDLER = re.compile(r"^    on (\w+)\(([^)]*)\) \{", re.MULTILINE)
 
@@ -54,7 +54,7 @@ def endings(program: Program) -> Iterator[CheckResult]:
 
 
 def endless(text: str) -> Iterator[str]:
-    """A handler that loops for ever, that calls itself, and that calls itself with more."""
+    """Yield mutants in which a handler loops forever, recurses, or recurses on a larger value."""
     for found in HANDLER.finditer(text):
         params = [param.split(":")[0].strip() for param in found[2].split(",") if param.strip()]
         grown = [*(f"{param} + 1" for param in params[:1]), *params[1:]]
@@ -80,7 +80,7 @@ def test_handlers_that_need_not_end_are_caught() -> None:
 
 
 def distribution(program: Program) -> Iterator[CheckResult]:
-    """The lines as on a runtime that keeps every promise: what is left to doubt is the text."""
+    """Yield the checks for a runtime with every guarantee, so only the source can be at fault."""
     for cell in program.live:
         block = distribution_block(cell, lambda _: True)
         if block is not None:
@@ -117,7 +117,7 @@ def test_a_shard_that_does_not_last_is_caught(name: str) -> None:
 def test_weaker_consistency_and_too_small_a_majority_are_caught(name: str) -> None:
     text = text_of(name)
     assert is_caught(distribution, text, text.replace("strong", "eventual"))
-    for tolerance in (25, 30, 49):  # fewer than all replicas, and more than a majority can spare
+    for tolerance in (25, 30, 49):  # below the replica count, but too many for a quorum
         defect = re.sub(r"tolerance: \d+", f"tolerance: {tolerance}", text)
         assert is_caught(distribution, text, defect), tolerance
 
@@ -152,7 +152,7 @@ def composition(program: Program) -> Iterator[CheckResult]:
 
 
 def strayed(text: str) -> Iterator[str]:
-    """One word of a signal, message, role or cell misspelt, or one parameter too many."""
+    """Yield mutants with a misspelled signal, message, role or cell, or an extra parameter."""
     for found in re.finditer(r"emit (\w+)|(?<=on )(\w+)\(|: (\w+)\(|-> (\w+):|= (\w+)", text):
         if found[2] == "buy" and found.start() < INSIDE:
             continue  # the parent's own handler takes part in nothing

@@ -1,4 +1,4 @@
-"""What is no plain ✓ although the graph has nothing against it, and what is judged for whom."""
+"""Properties that are inconclusive although the graph satisfies them, and their scope."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def test_json_reports_inconclusive_results() -> None:
     ("toml", "status"),
     [
         ('never = ["lost"]', "pass"),  # a restart leads to no new state
-        ('eventually = ["used"]', "pass"),  # from the beginning one gets there again
+        ('eventually = ["used"]', "pass"),  # reached again from the initial state
         ('[verify.after.used]\neventually = ["used"]', "pass"),
         ('[verify.after.fresh]\nnever = ["lost"]', "pass"),
         ('ctl = { can = "EF used" }', "pass"),
@@ -111,7 +111,7 @@ def test_an_interior_in_an_interior_is_checked_too() -> None:
     report = report_on(f"{program} interior {{ {inner} }} }}", f"[verify.after.void]\n{VOID}")
     (temporal,) = report.temporal
     assert (temporal.machine, temporal.drawn) == ("pay", "")
-    assert status_of(temporal.verdicts[1]) == "pass"  # nobody asks the desk to `buy`
+    assert status_of(temporal.verdicts[1]) == "pass"  # no caller sends `buy` to the desk
 
 
 def test_what_fits_another_machine_is_not_about_an_interior() -> None:
@@ -132,7 +132,7 @@ def test_properties_without_any_machine_are_reported() -> None:
     assert (report.passed, report.has_warnings, report.is_empty) == (True, True, True)
 
 
-# --- what is judged, and what is said of it ------------------------------------------------------
+# --- what is checked and reported -----------------------------------------------------------------
 
 
 def test_the_declared_graph_is_checked_where_steps_are_unknown() -> None:
@@ -152,7 +152,7 @@ def test_the_declared_graph_is_checked_where_steps_are_unknown() -> None:
 
 
 def test_a_transition_that_nobody_takes_is_not_fair() -> None:
-    """The poison message: it fails, is tried again, and no handler ever gives it up."""
+    """A poison message fails and is retried, and no handler ever dead-letters it."""
     arrows = "initial: queued queued -> done queued -> failed -> queued failed -> dead"
     body = (
         f'{LOG} on done(id: String) {{ transition(id, "done") }}'

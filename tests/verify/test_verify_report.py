@@ -1,4 +1,4 @@
-"""The report: the worked example of the reference, its JSON, and the order of everything."""
+"""The verification report: a worked example, its JSON form and its ordering."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The page that a terminal shows: golden files for the examples, and how it behaves with others."""
+"""The terminal summary: golden files for the examples, and its behavior on other programs."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def laid_out(shown: VerifySummary, width: int = 80) -> list[str]:
 @pytest.mark.slow
 @pytest.mark.parametrize("example", EXAMPLES)
 def test_the_examples_fit_a_screen(example: str) -> None:
-    """UPDATE_GOLDEN=1 writes the files anew."""
+    """UPDATE_GOLDEN=1 rewrites the files."""
     found = page(example)
     for width in (80, 120):
         lines = laid_out(found, width)

@@ -1,4 +1,4 @@
-"""Programs for the tests of the verifier, and a way to verify a text."""
+"""Programs and helpers for the verifier's tests."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ never = ["packed"]
 
 
 def manifest_of(text: str) -> Manifest:
-    """The manifest of the text of a soma.toml; `[package]` is added when it is missing."""
+    """Parse the text of a soma.toml, adding `[package]` if it is missing."""
     if "[package]" not in text:
         text = f'[package]\nname = "app"\n{text}'
     manifest, diagnostics = parse_manifest(text, Path("soma.toml"), "app")
@@ -44,7 +44,7 @@ def manifest_of(text: str) -> Manifest:
 
 
 def report_on(program: str, toml: str = "") -> VerifyReport:
-    """What the verifier says of a program's text under a manifest's text."""
+    """Verify a program's source with the given soma.toml text."""
     loaded = load_text(program)
     assert loaded.program is not None, loaded.diagnostics
     return verify([loaded.program], manifest_of(toml), delivers)

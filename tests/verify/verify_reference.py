@@ -1,4 +1,4 @@
-"""What the model checker is compared with: definitions carried out literally, and slowly."""
+"""A slow, literal implementation of the CTL definitions, as the model checker's oracle."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ LETTERS = "abcdefgh"
 
 
 def random_graph(rng: random.Random, size: int, total: bool = False) -> Kripke:
-    """A graph of `size` states with a few edges each; `total`: none without successors."""
+    """Return a sparse graph of `size` states. With `total`, every state has a successor."""
     successors = [[t for t in range(size) if rng.random() < 1.6 / size] for _ in range(size)]
     if total:
         successors = [targets or [state] for state, targets in enumerate(successors)]
@@ -40,7 +40,7 @@ def random_formula(rng: random.Random, size: int, depth: int) -> Formula:
 
 
 def holds_in(graph: Kripke, formula: Formula, fair: Sequence[FairnessConstraint] = ()) -> set[int]:
-    """The states in which a formula holds, by fixpoints over sets and nothing else."""
+    """Return the states that satisfy a formula, using only fixpoints over sets."""
     everything = set(range(len(graph)))
     op = formula.op
     if op == "true":
@@ -122,7 +122,7 @@ def _exists_globally(
 
 
 def _visits_for_ever(graph: Kripke, visited: set[int], fair: Sequence[FairnessConstraint]) -> bool:
-    """Whether a fair path can visit exactly these states again and again."""
+    """Return whether a fair path can visit exactly these states infinitely often."""
     for start in visited:
         reached: set[int] = set()
         todo = [start]
@@ -141,7 +141,7 @@ def _visits_for_ever(graph: Kripke, visited: set[int], fair: Sequence[FairnessCo
 
 
 def rewalk(graph: Kripke, trace: Trace, start: int) -> None:
-    """Fails unless a trace begins at `start` and takes an edge of the graph at each step."""
+    """Assert that a trace begins at `start` and follows the graph's edges."""
     assert trace.states[0] == start
     steps = list(zip(trace.states, trace.states[1:], strict=False))
     if trace.loop is not None:
@@ -152,7 +152,7 @@ def rewalk(graph: Kripke, trace: Trace, start: int) -> None:
 
 
 def is_maximal(graph: Kripke, trace: Trace, fair: Sequence[FairnessConstraint] = ()) -> bool:
-    """Whether a trace is a whole path: it rests at its end, or goes round a fair cycle."""
+    """Return whether a trace is maximal: it ends in a resting state or loops in a fair cycle."""
     if trace.loop is None:
         return bool(graph.ends[trace.states[-1]])
     cycle = trace.states[trace.loop :]
