@@ -1,6 +1,7 @@
-"""Whether a node is in no cluster, and how it shows itself then: as the only member.
+"""Decides whether a node is standalone, and reports such a node as a cluster of one.
 
-Such a node starts without importing replication and consensus, so nothing here may.
+A standalone node starts without importing replication or consensus, so this module must not import
+them.
 """
 
 from __future__ import annotations
@@ -17,30 +18,32 @@ if TYPE_CHECKING:
     from ..node.options import ServeOptions
 
 ID_FILE = "node.id"
-"""The file in which a member of a cluster keeps its id."""
+"""The file that stores a cluster member's id."""
 
 
 class NodeAddresses(NamedTuple):
-    """Where others find the bus and the HTTP server of this node."""
+    """The advertised addresses of a node's bus and HTTP server."""
 
     bus: str
     http: str
 
 
 def replicas_of(spec: ProgramSpec) -> int:
-    """The most replicas that a cell declares; 0 when no cell has a `scale` section."""
+    """Return the largest `replicas` of any cell, or 0 if no cell has a `scale` section."""
     return max((c.soma_scale.replicas for c in spec.all_cells if c.soma_scale), default=0)
 
 
 def in_cluster(spec: ProgramSpec, options: ServeOptions) -> bool:
-    """Whether the node is one of a cluster: asked to join, declared to have replicas, or one
-    already by its data (spec 3 §6 [do])."""
+    """Return whether the node runs in cluster mode.
+
+    It does if it has seeds, several replicas, etcd, or the data directory of a member.
+    """
     wanted = bool(options.cluster.join) or replicas_of(spec) > 1 or options.etcd is not None
     return wanted or (options.data / ID_FILE).exists()
 
 
 class StandaloneStatus:
-    """What a site asks of a standalone node (`serve.site.Standing`)."""
+    """The cluster status that the HTTP server sees for a standalone node."""
 
     causal = False
 
@@ -50,23 +53,22 @@ class StandaloneStatus:
         self._trouble = trouble
 
     def unready(self) -> str:
-        """Why the node should get no requests now: it waits for nobody, but its data may be
-        damaged."""
+        """Return why the node should get no requests, such as damaged data, or ""."""
         return self._trouble()
 
     def outside(self) -> str:
-        """Always empty: there is no cluster that the node has yet to join."""
+        """Return "", since there is no cluster to join."""
         return ""
 
     def token(self) -> str:
-        """Always empty: a client has no other node to carry a token to."""
+        """Return "", since there is no other node to carry a token to."""
         return ""
 
     async def seen(self, token: str) -> None:
-        """Returns at once: whatever a client has seen, it has seen here."""
+        """Return at once, since this node has everything that a client has seen."""
 
     def status(self) -> dict[str, object]:
-        """The same form as that of a member of a cluster."""
+        """Return the status in the same format as a cluster member."""
         member = {
             "id": self._node,
             "address": self._addresses.bus,

@@ -1,16 +1,15 @@
-"""Which node runs an `every` or `after` block, and why a former leader can do no harm.
+"""Decides which node runs an `every` or `after` block, and fences off former leaders.
 
-For strong cells it is the leader of the log. Each tick (run of a block) is an entry with its due
-time, the leader's term, and the due time before it. When the entry is applied it is refused if
-another tick has run since that one, or if a leader of a later term has run any. So each due time
-has one effect in any partition, and an `after` runs once even if several nodes thought that it was
-theirs. Due times are the multiples of the interval since the epoch, the same for all leaders. A new
-leader makes up for those that were missed, up to `CATCH_UP_MS` back, and in any case for the last
-one.
+For strong cells it is the Raft leader. Each tick (one run of a block) is a log entry with its due
+time, the leader's term and the previous due time. It is rejected when applied if another tick has
+run since that previous one, or if a leader of a later term has run any. So each due time takes
+effect once despite partitions, and an `after` runs once even if several nodes attempt it. Due times
+are multiples of the interval since the Unix epoch, so all leaders agree on them. A new leader
+catches up on ticks missed in the last `CATCH_UP_MS`, and always on the latest one.
 
-For other cells with `scale` it is the live node with the lowest id, as each node sees it (paper
-4.1): in a partition each side has one. Cells without `scale` run their blocks on every node, since
-each has its own memory.
+For other cells with `scale` it is the live node with the lowest id in each node's view, so each
+side of a partition has one. Cells without `scale` run their blocks on every node, since each node
+has its own memory.
 """
 
 from __future__ import annotations
@@ -27,12 +26,11 @@ if TYPE_CHECKING:
     from ..model.program_spec import ScaleSpec, TimerInfo
 
 CATCH_UP_MS = 60_000
-"""How far back a new leader makes up for ticks that nobody has run. It always makes up for the last
-one."""
+"""How far back a new leader catches up on missed ticks. The latest one is always run."""
 
 
 def next_due(last: int, now: int, timer: TimerInfo) -> int:
-    """The due time after the one that was served last, in ms since the epoch."""
+    """Return the next due time to run after `last`, as a Unix time in ms."""
     due = timer.due_after(last)
     if due <= now - CATCH_UP_MS:
         due = min(timer.latest_due(now), timer.due_after(now - CATCH_UP_MS))
@@ -40,7 +38,7 @@ def next_due(last: int, now: int, timer: TimerInfo) -> int:
 
 
 class TimerLeadership:
-    """The gate through which a node's timers go (`timers.Gate`)."""
+    """Decides whether this node runs each of its timers."""
 
     def __init__(self, core: ClusterCore, order: Sequencer, clock: Clock) -> None:
         self._core = core
@@ -49,7 +47,7 @@ class TimerLeadership:
         self._started = clock.wall()
 
     def judge(self, timer: Timer) -> TimerDecision:
-        """What to do about a timer whose time has come here."""
+        """Decide whether to run, skip or postpone a timer that is due."""
         scale: ScaleSpec | None = type(timer.cell).soma_scale
         if scale is None:
             return RUN
@@ -63,8 +61,10 @@ class TimerLeadership:
         return self._decide_after(timer)
 
     def _is_leader(self, scale: ScaleSpec) -> bool:
-        """Whether this node runs `after … in STATE`, which is stored for each entity. In strong
-        cells two nodes that think so do no harm: the one that commits second finds the run done."""
+        """Return whether this node runs state timeouts, which are stored per entity.
+
+        In strong cells two leaders are harmless: the second to commit finds the work done.
+        """
         if scale.consistency != "strong":
             return self._core.schedules.leads
         fence = self._order.fence()
@@ -94,7 +94,7 @@ class TimerLeadership:
         soon = min(limits.TIMER_RETRY_MS, timer.info.milliseconds or limits.TIMER_RETRY_MS)
         if not fence.leads:
             return TimerDecision(run=False, then=soon)
-        if not last:  # of a new schedule all due times after this one count, whoever leads then
+        if not last:  # anchor a new schedule, so that any leader runs all later due times
             return TimerDecision(run=False, tick=Tick(timer.name, now, term, 0), then=soon)
         due = next_due(last, now, timer.info)
         if due > now:
@@ -104,8 +104,7 @@ class TimerLeadership:
         return TimerDecision(run=True, tick=tick, then=min(max(0, following), limits.CLOCK_LOOK_MS))
 
     def finished(self, timer: Timer) -> None:
-        """A block has run here. If it was an `after`, the others are told that they need not run
-        it."""
+        """Record that a block has run. For an `after`, tell the peers not to run it."""
         scale = type(timer.cell).soma_scale
         if timer.info.kind == "after" and scale is not None and not self._has_failed(timer, scale):
             message = self._core.schedules.after_ran(timer.name)
@@ -114,6 +113,5 @@ class TimerLeadership:
             self._core.context.wake()
 
     def _has_failed(self, timer: Timer, scale: ScaleSpec) -> bool:
-        """Whether an `after` that ran here was not committed, so that the next leader has to run
-        it."""
+        """Return whether an `after` ran here without committing, so the next leader must run it."""
         return scale.consistency == "strong" and self._decide_fenced(timer) != SKIP

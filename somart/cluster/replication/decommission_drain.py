@@ -1,5 +1,4 @@
-"""How a node leaves its cluster for good without taking along the last copy of anything (decision
-012, 34)."""
+"""Ensures that a decommissioned node does not hold the last copy of any entry (decision 012)."""
 
 from __future__ import annotations
 
@@ -8,7 +7,7 @@ from .core import ClusterCore
 
 
 def decommission_blocker(core: ClusterCore) -> str:
-    """Why a node cannot leave for good; empty if it can."""
+    """Return why the node cannot be decommissioned, or "" if it can."""
     if len(core.membership.live()) < 2:
         return "it is the only one alive: nobody would have the data"
     replica = core.context.replica
@@ -19,8 +18,7 @@ def decommission_blocker(core: ClusterCore) -> str:
 
 
 def _unreachable_member(core: ClusterCore) -> str:
-    """Names a member that may lack entries which otherwise only this node has; empty if there is
-    none."""
+    """Describe a member that may lack entries that only this node has, or return ""."""
     for id in core.context.others():
         state = core.membership.members[id].state
         if state.status != ALIVE:
@@ -33,9 +31,11 @@ def _unreachable_member(core: ClusterCore) -> str:
 
 
 class DepartureDrain:
-    """Waits until the other members have all that lies here. Acknowledged batches do not prove
-    that: a member that has come back, or has got new segments, may never have been sent some
-    entries that it is to hold. So this node compares everything with each of them."""
+    """Tracks whether the other members have all of this node's data.
+
+    Acknowledged batches do not prove that: a member that has returned or gained segments may never
+    have been sent some entries. So this node runs a full sync with each member.
+    """
 
     def __init__(self, core: ClusterCore) -> None:
         self._core = core
@@ -43,10 +43,12 @@ class DepartureDrain:
         self._ring = core.context.ring.ids
 
     def waiting_for(self) -> list[str]:
-        """The members that have yet to confirm, or to acknowledge batches. To be called again until
-        there are none: each call begins the comparisons that are missing."""
+        """Start the missing syncs and return the members with a sync or batches outstanding.
+
+        Call this repeatedly until the list is empty.
+        """
         core = self._core
-        if core.context.ring.ids != self._ring:  # others hold other segments now
+        if core.context.ring.ids != self._ring:  # segment ownership has changed
             self._ring, self._before = core.context.ring.ids, dict(core.last_sync)
         streams = core.outbox.streams
         waiting = []

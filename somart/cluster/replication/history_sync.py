@@ -1,8 +1,8 @@
-"""Histories with a gap, and asking others for them (decision 031).
+"""Fills gaps in entity histories by fetching them from peers (decision 031).
 
-A batch has only the newest step of an entity. If the one before it is in no batch that will come,
-comparing cannot find that out any more: the states are the same. So whoever gets a step that does
-not follow upon what it has asks for the whole history.
+A batch carries only an entity's latest transition. If the previous one is never delivered,
+anti-entropy cannot notice, because the states are equal. So a node that receives a transition that
+does not follow its own history requests the whole history.
 """
 
 from __future__ import annotations
@@ -14,26 +14,28 @@ from ...protocols.wire.messages import Get, GetReply
 from .context import ReplicationContext
 
 Entity = tuple[str, str]
-"""The table of its state, and its key."""
+"""An entity's state table and key."""
 
 
 class HistorySync:
-    """The entities whose histories this node is to ask for."""
+    """Tracks and fetches the histories that have gaps."""
 
     def __init__(self, context: ReplicationContext) -> None:
         self._context = context
         self._lacking: dict[Entity, str] = {}
-        """Each with a peer that has its history; the one that was asked for last is at the end."""
+        """Per entity, a peer that has its history. The most recently requested is last."""
         self._asked: dict[int, Entity] = {}
 
     def lacks(self, peer: str, entities: list[Entity]) -> None:
-        """These have made steps that a peer knows of, and that have not come here."""
+        """Record that `peer` knows of transitions of `entities` that are missing here."""
         if len(self._lacking) < limits.LACKING_HISTORIES:
             self._lacking.update(dict.fromkeys(entities, peer))
 
     def step(self) -> None:
-        """Asks for some of them, another member if that peer is away. Who is not answered until
-        the next step is asked for again later."""
+        """Request some of the histories, from another member if the peer is disconnected.
+
+        Requests without a response by the next step are retried later.
+        """
         context, self._asked = self._context, {}
         linked = (
             [peer for peer in context.others() if peer in context.linked] if self._lacking else []
@@ -45,7 +47,7 @@ class HistorySync:
             context.send(peer if peer in linked else linked[0], Get(request, *entity, {}))
 
     def answered(self, reply: GetReply) -> bool:
-        """Takes the history in an answer. False if that was to another question."""
+        """Merge the history in a response. Return False if it belongs to another request."""
         entity = self._asked.pop(reply.request, None)
         if entity is None:
             return False

@@ -1,4 +1,4 @@
-"""What a node remembers of itself and of the other members, to find its cluster again."""
+"""The persisted membership records with which a node finds its cluster after a restart."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ from .batch_log import STATE
 from .system_rows import ReplicationEngine, SystemRowCache
 
 MEMBERS = "members"
-"""System table: a row per member, this node's own under `#me`."""
+"""The system table with one row per member. This node's row has the key `#me`."""
 
 CLUSTER = "cluster"
-"""Row of STATE: the name of the cluster that this node belongs to."""
+"""The STATE row with the name of this node's cluster."""
 
 _ME = "#me"
 _encode = msgspec.json.Encoder().encode
@@ -32,27 +32,26 @@ _decode = msgspec.json.Decoder(MemberState).decode
 
 
 def stored_record(engine: ReplicationEngine) -> MemberState | None:
-    """This node's own record, as it was in its last life; None in its first one."""
+    """Return this node's record from its previous run, or None on the first start."""
     row = SystemRowCache(engine, (MEMBERS,)).row(MEMBERS, _ME)
     return None if row is None else _decode(row)
 
 
 def stored_members(engine: ReplicationEngine) -> list[MemberState]:
-    """The other members that this node knew in its last life."""
+    """Return the other members known in the previous run."""
     rows = SystemRowCache(engine, (MEMBERS,)).rows(MEMBERS)
     return [_decode(row) for key, row in sorted(rows.items()) if key != _ME]
 
 
 def stored_cluster(engine: ReplicationEngine) -> str:
-    """The name of the cluster that this node belonged to in its last life; empty if it had none."""
+    """Return the stored cluster name, or "" if there is none."""
     return SystemRowCache(engine, (STATE,)).row(STATE, CLUSTER) or ""
 
 
 def membership_rows(
     changes: Iterable[Change], state: Callable[[str], MemberState | None]
 ) -> SystemRows:
-    """The rows to store when the membership has changed. `state` returns what is known of a member
-    now."""
+    """Return the rows that persist `changes`. `state` looks up a member's current state."""
     rows: dict[tuple[str, str], str | None] = {}
     for change in changes:
         match change:

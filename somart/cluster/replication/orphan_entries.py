@@ -1,9 +1,8 @@
-"""Entries that a node which was out of the ring still has, although others own them now (decision
-012, 29).
+"""Recovery of orphans: quarantined entries that other members now own (decision 012).
 
-They may be the last copies, if the owners of a segment have been taken out or emptied one after the
-other. So the node compares them with an owner. Entries that the owner lacks, and that nobody can
-have deleted, count again and are handed over.
+They may be the last copies if a segment's owners were removed or wiped one after another. The node
+therefore compares them with an owner. Entries that the owner lacks and that cannot have been
+deleted are reinstated and handed off.
 """
 
 from __future__ import annotations
@@ -17,8 +16,7 @@ from .quarantine import Quarantine
 
 
 class OrphanSegments:
-    """The segments that lie aside and belong to others, each with the owners that do not have
-    it."""
+    """The quarantined segments that other members own, each with the owners known to lack it."""
 
     def __init__(
         self,
@@ -36,8 +34,11 @@ class OrphanSegments:
         self._open: dict[str, dict[int, set[str]]] = {}
 
     def begin(self) -> None:
-        """This node has fetched its own segments. What lies aside in them is out of date, and
-        dropped; for all other segments the owners are to be asked."""
+        """Start recovery once this node has fetched its own segments.
+
+        Entries still quarantined in those segments are stale and are dropped. The other segments
+        are queued for comparison with their owners.
+        """
         context, aside = self._context, self._aside
         self._open = {}
         for table in context.replica.tables:
@@ -52,7 +53,7 @@ class OrphanSegments:
             context.note(note)
 
     def step(self) -> None:
-        """Asks the owners that can be asked now. To be called again and again."""
+        """Compare the remaining segments with their connected owners. Call repeatedly."""
         for table, segments in list(self._open.items()):
             asked: dict[str, list[int]] = {}
             for segment, without in list(segments.items()):
@@ -89,7 +90,7 @@ class OrphanSegments:
         comparison.compare_segments(table, segments, through, None)
 
     def _adopt_last_copies(self, table: str, segment: int, collected: int) -> None:
-        """No owner has a segment: the entries here are the last copies."""
+        """Reinstate the entries of a segment that no owner has."""
         del self._open[table][segment]
         writes = list(self._aside.take_surviving(table, segment, collected))
         if writes:

@@ -1,11 +1,10 @@
-"""What a node held when it was taken out of the ring. It is taken back where others still have it.
+"""The entries that a node held when it was removed from the ring.
 
-Since then others may have deleted some of these entries, and forgotten the deletions. So none of
-them counts, and nobody is shown any. But an entry that a serving member has under the very same
-version need not travel again. Comparisons that fetch send digests of what the replica holds and
-what lies aside together; where the peer's digests are the same, the entries are taken from here. So
-a node that was away for long costs what has changed meanwhile. The rest is dropped when all has
-been fetched, or with the process.
+They may have been deleted since and their tombstones purged, so none is served. But an entry that a
+serving member has at the same version need not be transferred again. Fetches send digests of the
+replica and the quarantine combined, and reinstate the entries whose digests match. Rejoining thus
+costs only as much as has changed. The rest is dropped when the fetch completes or the process
+exits.
 """
 
 from __future__ import annotations
@@ -19,25 +18,25 @@ from .segment_digests import GROUP
 
 
 class Quarantine:
-    """Entries by table and key, with digests like those of the replica."""
+    """Quarantined entries by table and key, with the same kind of digests as the replica."""
 
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
         self._versions: dict[str, VersionsInMemory] = {}
         self._writes: dict[tuple[str, str], Write] = {}
         self.taken = 0
-        """How many entries have been taken back since `told` was last called."""
+        """The number of entries reinstated since the last call to `told`."""
         self.dropped = 0
         self.seen: VectorWire = {}
-        """Causal: the vector that this node had when it laid the entries aside. They may show
-        effects of anything up to it."""
+        """Under `causal`, the version vector at the time of the quarantine. The entries may reflect
+        any batch in it.
+        """
 
     def __len__(self) -> int:
         return len(self._writes)
 
     def fill(self, stays: Callable[[Write], bool]) -> int:
-        """Lays aside all entries of the replica but those for which `stays` is true, and returns
-        how many stay."""
+        """Quarantine all replica entries except those that satisfy `stays`. Return how many stay."""
         replica, kept = self._replica, 0
         for table in replica.tables:
             for segment in replica.segments(table):
@@ -49,7 +48,7 @@ class Quarantine:
         return kept
 
     def put(self, writes: Iterable[Write]) -> None:
-        """Lays aside entries that are no longer in the replica."""
+        """Add entries that are being removed from the replica."""
         for write in writes:
             versions = self._versions.get(write.table)
             if versions is None:
@@ -58,24 +57,23 @@ class Quarantine:
             self._writes[write.table, write.key] = write
 
     def has(self, table: str, key: str) -> bool:
-        """Whether an entry lies aside."""
+        """Return whether a key is quarantined."""
         return (table, key) in self._writes
 
     def segments(self, table: str) -> frozenset[int]:
-        """The segments with entries of a table."""
+        """Return the segments of `table` that have quarantined entries."""
         versions = self._versions.get(table)
         return frozenset(versions.segments()) if versions is not None else frozenset()
 
     def discard(self, table: str, segment: int) -> None:
-        """Drops what still lies aside of a segment: it is out of date, or may have been deleted."""
+        """Drop a segment's remaining entries, which are stale or may have been deleted."""
         versions = self._versions.get(table)
         for key in versions.keys_of(segment) if versions is not None else ():
             self.dropped += 1
             self._pop(self._versions[table], table, key)
 
     def told(self) -> str:
-        """A log line about entries taken back and dropped since the last call; empty if there were
-        none."""
+        """Return a log line on the entries reinstated and dropped since the last call, or ""."""
         if not self.taken and not self.dropped:
             return ""
         told = f"cluster: {self.taken} entries were up to date, {self.dropped} were not"
@@ -83,8 +81,10 @@ class Quarantine:
         return told
 
     def digests(self, table: str) -> Mapping[int, int]:
-        """A digest per segment of what is in the replica or aside. Of a key in both only the
-        replica's entry counts, and the other one is dropped."""
+        """Return per-segment digests of the replica and the quarantine combined.
+
+        If a key is in both, the quarantined entry is dropped.
+        """
         mine = self._replica.digests(table)
         versions = self._versions.get(table)
         if versions is None:
@@ -102,11 +102,10 @@ class Quarantine:
             if self._replica.version(table, key) is not None:
                 self._pop(versions, table, key)
 
-    # --- taking back -----------------------------------------------------------------------------
+    # --- reinstating ------------------------------------------------------------------------------
 
     def equal(self, table: str, holds: Callable[[int], bool]) -> Iterator[Write]:
-        """Takes out the entries of those segments for which `holds` is true: a peer has the
-        same."""
+        """Remove and yield the entries of the segments that `holds` says match a peer's."""
         versions = self._versions.get(table)
         for segment in versions.segments() if versions is not None else ():
             if holds(segment):
@@ -114,16 +113,18 @@ class Quarantine:
                     yield self._take(table, key)
 
     def take_matching(self, table: str, theirs: Mapping[str, VersionWire]) -> Iterator[Write]:
-        """Takes out the entries that a peer has under the same version."""
+        """Remove and yield the entries that a peer has at the same version."""
         for key, version in theirs.items():
             write = self._writes.get((table, key))
             if write is not None and write.version == version:
                 yield self._take(table, key)
 
     def take_surviving(self, table: str, segment: int, collected: int) -> Iterator[Write]:
-        """Takes out the entries of a segment that an owner lacks though nobody can have deleted
-        them: they are later than any deletion that the owner has forgotten (`collected`, ms since
-        the epoch)."""
+        """Remove and yield the entries of a segment that cannot have been deleted.
+
+        Those are the ones newer than `collected`, the Unix time in ms of the latest tombstone that
+        the owner has purged.
+        """
         versions = self._versions.get(table)
         for key in versions.keys_of(segment) if versions is not None else ():
             if not collected or self._writes[table, key].version.stamp[0] > collected:
@@ -139,6 +140,6 @@ class Quarantine:
 
 
 def outside_groups(groups: Iterable[int]) -> Callable[[int], bool]:
-    """A test whether a segment is in none of these groups."""
+    """Return a predicate that is true for the segments outside `groups`."""
     differing = frozenset(groups)
     return lambda segment: segment // GROUP not in differing

@@ -1,5 +1,7 @@
-"""How a node asks others about one key: it asks all owners, takes the newest state, and sends that
-to owners that have an older one. Questions about all entries of a table are in `remote_scans.py`.
+"""Remote reads of a single key, with read repair.
+
+The node queries all owners, takes the newest state and sends it to the owners with an older one.
+Table scans are in `remote_scans.py`.
 """
 
 from __future__ import annotations
@@ -28,13 +30,13 @@ if TYPE_CHECKING:
     from .remote_reads import ReadCoordinator
 
 WHOLE = -1
-"""Stands for all segments of a table that lies on every member."""
+"""A pseudo-segment for the whole of a fully replicated table."""
 
 _LISTED = 5
 
 
 def unavailable(nodes: Iterable[str], table: str, segments: Iterable[int]) -> SomaError:
-    """The error for segments for which no node has answered. The call may be repeated."""
+    """Return the retryable error for segments that no node responded for."""
     slot = table.rpartition(".")[2]
     named = ", ".join(f"'{node}'" for node in sorted(nodes)) or "any node"
     some = sorted(s for s in segments if s != WHOLE)
@@ -46,7 +48,7 @@ def unavailable(nodes: Iterable[str], table: str, segments: Iterable[int]) -> So
 
 
 def newest(mine: Write | None, other: Write | None) -> Write | None:
-    """The state of a key after merging what two nodes know of it."""
+    """Return the merge of two replicas' states of a key."""
     if mine is None or other is None:
         return mine or other
     known = (lacks(mine.version, other.version), lacks(other.version, mine.version))
@@ -65,7 +67,7 @@ def _state(write: Write) -> key_versions.KeyState:
 
 
 class KeyRead:
-    """A question about one key, sent to all its owners at once."""
+    """A read of one key, sent to its owners in parallel."""
 
     def __init__(
         self,
@@ -98,7 +100,7 @@ class KeyRead:
             )
         )
         owners.pop(context.me, None)
-        if context.replica.copies(self._table) is None:  # any one will do
+        if context.replica.copies(self._table) is None:  # any one replica suffices
             ready = [m for m in context.ready_ring.ids if m in owners and m in context.linked]
             self._silent.update(dict.fromkeys(owners, True))
             owners = dict.fromkeys(ready[:1])
@@ -147,22 +149,26 @@ class KeyRead:
             nodes = [*self._silent, *self._open]
             self._answer(unavailable(nodes, self._table, [self._segment]))
             return
-        # What lies here is looked at now: what was here before may have been lost by the disk.
+        # Read the local entry only now: a failed commit may have rolled back an earlier one.
         self._found = newest(self._context.replica.write_of(self._table, self._key), self._found)
         self._read_repair()
         self._reads.causality.wait(self._seen, self._on_caught_up)
 
     def _on_caught_up(self, ok: bool) -> None:
-        """Answers when this node has seen as much as the owners that it asked (causal): otherwise
-        it could show an effect before its cause."""
+        """Respond once this node has seen everything that the queried owners had (`causal`).
+
+        Responding earlier could expose an effect before its cause.
+        """
         if ok:
             self._answer(self._found)
         else:
             self._answer(unavailable(self._versions, self._table, [self._segment]))
 
     def _read_repair(self) -> None:
-        """Sends the newest state to owners that had an older one, and stores it here if this node
-        is one. Not under `causal`: there only batches keep the order of causes and effects."""
+        """Write the newest state to the stale owners, including this node if it is one.
+
+        This is skipped under `causal`, where only batches preserve causal order.
+        """
         found, context = self._found, self._context
         if found is None or context.causal:
             return

@@ -1,8 +1,8 @@
-"""Reads of keys that lie on other nodes, and the answers to those of others (decision 012, 8).
+"""Coordinates reads of keys on other nodes, and serves the reads of peers (decision 012).
 
-A read of one key (`read_repair.py`) or of a whole table (`remote_scans.py`) sees the newest state
-that any owner with a link knows. If no node answers for some segment, the read fails with an error
-that names the nodes and the segments: it never returns a shorter list.
+A read of one key (`read_repair.py`) or of a table (`remote_scans.py`) returns the newest state
+known to any connected owner. If no node responds for a segment, the read fails with an error that
+names the nodes and segments. It never returns a partial result.
 """
 
 from __future__ import annotations
@@ -23,8 +23,7 @@ from .segment_handoff import SegmentHandoff
 
 
 class ReadCoordinator:
-    """The questions of this node (it is the engine's `engines.remote.Remote`), and its answers to
-    others."""
+    """Performs remote reads for the engine and responds to the reads of peers."""
 
     def __init__(
         self,
@@ -42,38 +41,38 @@ class ReadCoordinator:
         self._viewed: frozenset[int] = frozenset()
         self._plan = ScanPlan([], {}, [], {})
 
-    # --- questions -------------------------------------------------------------------------------
+    # --- outgoing reads ---------------------------------------------------------------------------
 
     def serves(self, table: str, segment: int) -> bool:
-        """Whether this node can speak for a segment now."""
+        """Return whether this node can currently serve a segment."""
         if not self.causality.caught_up():
             return False
         return self._fetching.serves(table, segment)
 
     def settled(self, table: str, key: str) -> bool:
-        """Whether this node can answer for a key without asking others."""
+        """Return whether this node can serve a key without querying other nodes."""
         if not self.serves(table, segment_of(key)):
             return False
         replica = self.context.replica
         return replica.copies(table) is None or replica.version(table, key) is not None
 
     def whole(self, table: str) -> bool:
-        """Whether this node can speak for all of a table."""
+        """Return whether this node can serve all of `table` without querying other nodes."""
         context = self.context
         copies = context.replica.copies(table)
         others = any(member in context.linked for member in context.others())
         if copies is None or (len(context.ring.ids) <= copies and not others):
             return self.causality.caught_up() and self._fetching.has_whole_table(table)
-        return False  # the other owners may know more
+        return False  # other owners may have newer entries
 
     def get(self, table: str, key: str, answer: Callable[[Write | SomaError | None], None]) -> None:
-        """Asks the owners of a key."""
+        """Read a key from its owners."""
         KeyRead(self, table, key, answer).begin()
 
     def entries(
         self, table: str, values: bool, answer: Callable[[list[Write] | SomaError], None]
     ) -> None:
-        """Asks for all entries of a table, or for its keys."""
+        """Read all entries of `table`, or only its keys if `values` is false."""
 
         def listed(found: list[Write] | int | SomaError) -> None:
             assert not isinstance(found, int)
@@ -82,7 +81,7 @@ class ReadCoordinator:
         TableScan(self, table, VALUES if values else KEYS, listed).begin()
 
     def count(self, table: str, answer: Callable[[int | SomaError], None]) -> None:
-        """Asks for the number of entries."""
+        """Count the entries of `table`."""
 
         def counted(found: list[Write] | int | SomaError) -> None:
             assert not isinstance(found, list)
@@ -91,22 +90,23 @@ class ReadCoordinator:
         TableScan(self, table, LEN, counted).begin()
 
     def answered(self, peer: str, message: GetReply | ValuesReply) -> None:
-        """Takes a peer's answer; one that comes too late is ignored."""
+        """Route a response to its read, ignoring late ones."""
         question = self.open.get(message.request)
         if question is not None:
             question.answered(peer, message)
 
     def disconnected(self, peer: str) -> None:
-        """The link with a peer has gone, so it will not answer."""
+        """Tell the open reads that `peer` will not respond."""
         for request in list(self.open):
-            question = self.open.get(request)  # the end of one may be the end of others
+            question = self.open.get(request)  # finishing one read can finish others
             if question is not None:
                 question.lost(peer)
 
     def plan(self, table: str, copies: int) -> ScanPlan:
-        """Which segments can be read here, which ones are asked of which owner, and who else holds
-        them; the rest has no owner with a link. The plan is made anew only when the members have
-        changed."""
+        """Return where to read each segment of `table`, and which owners to check it against.
+
+        The plan is cached until the ring, the links or the served segments change.
+        """
         context = self.context
         served = self.served_segments(table)
         view = (copies, context.ring.ids, context.ready_ring.ids, tuple(sorted(context.linked)))
@@ -136,10 +136,10 @@ class ReadCoordinator:
         self._plan = ScanPlan(local, asked, orphans, checked)
         return self._plan
 
-    # --- answers ---------------------------------------------------------------------------------
+    # --- incoming reads ---------------------------------------------------------------------------
 
     def asked(self, peer: str, message: Get) -> None:
-        """Answers a peer's question about a key."""
+        """Respond to a peer's read of one key."""
 
         def reply(ok: bool) -> None:
             refused = "not up to date" if not ok else ""
@@ -157,7 +157,7 @@ class ReadCoordinator:
         self.causality.wait(message.after, reply)
 
     def handle_scan_request(self, peer: str, message: Values) -> None:
-        """Answers a peer's question for a page of entries."""
+        """Respond to a peer's request for a page of entries."""
 
         def reply(ok: bool) -> None:
             if message.table not in self.context.replica.placements:
@@ -172,11 +172,11 @@ class ReadCoordinator:
         self.causality.wait(message.after, reply)
 
     def served_segments(self, table: str) -> frozenset[int]:
-        """The segments of a sharded table that this node can speak for now."""
+        """Return the segments of a sharded table that this node can currently serve."""
         return self._fetching.served_segments(table) if self.causality.caught_up() else frozenset()
 
     def _page(self, message: Values) -> ValuesReply:
-        """Entries from the cursor on, until the page is full; it ends between two segments."""
+        """Build a page of entries from the cursor on, ending at a segment boundary."""
         replica, table = self.context.replica, message.table
         lacking: list[int] = []
         segments: list[int] = replica.segments(table)
@@ -207,13 +207,13 @@ class ReadCoordinator:
         return ValuesReply(message.request, writes, cursor, lacking, "", seen, told)
 
     def told(self, table: str, segment: int, counting: bool = True) -> tuple[int, int]:
-        """How many keys of a segment are shown here, and the digest of all that are not deleted."""
+        """Return a segment's visible key count and the digest of its undeleted keys."""
         replica = self.context.replica
         count = replica.count(table, segment) if counting else 0
         return count, replica.present(table).get(segment, 0)
 
     def local(self, table: str, segment: int, what: str, deleted: bool = False) -> list[Write]:
-        """The entries of a segment that lie here."""
+        """Return the local entries of a segment, including tombstones if `deleted` is set."""
         replica = self.context.replica
         if what in (LEN, DIGESTS):
             return []

@@ -1,9 +1,8 @@
-"""How a node asks others about all entries of a table: for `keys`, `values` and `len`.
+"""Distributed table scans, for `keys`, `values` and `len`.
 
-For each segment one owner is asked for the entries; if it fails, another one. All other owners with
-a link send digests of what they hold. Where a digest differs, both owners send all that they know,
-deletions included, and the later versions count, as they do for a single key. So owners that agree
-cost a digest for each segment that has keys, and only the segments in which they differ cost more.
+Each segment is read from one owner, with failover to another. The other connected owners send only
+digests. On a mismatch, both owners send all their entries including tombstones, and the later
+versions win, as for a single key. Consistent replicas thus cost one digest per non-empty segment.
 """
 
 from __future__ import annotations
@@ -23,23 +22,25 @@ if TYPE_CHECKING:
 KEYS, VALUES, LEN, DIGESTS = "keys", "values", "len", "digests"
 
 Told = dict[int, tuple[int, int]]
-"""By segment the number of its keys, and a digest of them; deleted ones do not count."""
+"""Per segment, the key count and digest, excluding deleted keys."""
 
 
 class ScanPlan(NamedTuple):
-    """From where the segments of a table are read."""
+    """Where each segment of a table is read from."""
 
     local: list[int]
     asked: dict[str, list[int]]
     orphans: list[int]
-    """Segments that no node with a link has."""
+    """The segments that no connected node has."""
     checked: dict[str, list[int]]
-    """By owner the segments of which it only sends digests, to be compared."""
+    """Per owner, the segments for which it sends only digests."""
 
 
 class SegmentScan:
-    """Some segments of a table, asked of one owner. `needed`: without an answer there is none to
-    the whole question."""
+    """A request to one owner for some segments of a table.
+
+    `needed` means that the scan cannot complete without these segments.
+    """
 
     def __init__(
         self, many: TableScan, peer: str, segments: list[int], what: str = "", deleted: bool = False
@@ -86,7 +87,7 @@ class SegmentScan:
         for origin, number in message.seen.items():
             self._many.seen[origin] = max(number, self._many.seen.get(origin, 0))
         if message.lacking and self.needed:
-            self._close()  # the numbers of a page are of no use when a segment is missing
+            self._close()  # a page's counts are useless if a segment is missing
             self._many.on_partial_reply(self)
         elif message.cursor:
             self.ask(message.cursor)
@@ -104,7 +105,7 @@ class SegmentScan:
 
 
 class TableScan:
-    """All entries of a table: `keys`, `values` or `len`."""
+    """A scan of a whole table for `keys`, `values` or `len`."""
 
     def __init__(
         self,
@@ -121,13 +122,12 @@ class TableScan:
         self._copies = self.context.replica.copies(table)
         own = any(held == table for held, _ in reads.handoff.foreign)
         self._counting = what == LEN
-        # What lies here for others may be news to them: then numbers alone do not do.
+        # Entries awaiting handoff may be unknown to their owners, so counts are not enough.
         self.what = KEYS if self._counting and (own or self._copies is None) else what
         self._found: dict[str, Write] = {}
         self._told: Told = {}
         self._source: dict[int, str] = {}
-        """By segment the owner that has sent its entries; segments that are not in it were read on
-        this node."""
+        """Per segment, the owner that sent its entries. Other segments were read locally."""
         self._checks: dict[str, tuple[list[int], Told]] = {}
         self._compared = False
         self._parts: dict[int, SegmentScan] = {}
@@ -146,7 +146,7 @@ class TableScan:
         self.context.wake()
 
     def _ask(self, segments: list[int]) -> None:
-        """Asks for segments anew: reads them here, or chooses an owner that has not failed yet."""
+        """Read `segments` locally or from owners that have not failed yet."""
         asked: dict[str, list[int]] = {}
         local: list[int] = []
         orphans: list[int] = []
@@ -207,14 +207,14 @@ class TableScan:
             known = self._found.get(write.key)
             if known is None:
                 self._found[write.key] = write
-            elif lacks(known.version, write.version):  # without values there is nothing to join
+            elif lacks(known.version, write.version):  # merging needs the values
                 joined = newest(known, write) if self.what == VALUES else write
                 self._found[write.key] = joined or write
 
-    # --- parts -----------------------------------------------------------------------------------
+    # --- segment requests -------------------------------------------------------------------------
 
     def through(self, part: SegmentScan) -> None:
-        """An owner has answered for all segments of a part."""
+        """Handle an owner's complete response."""
         del self._parts[id(part)]
         if part.needed:
             self._told.update(part.told)
@@ -227,7 +227,7 @@ class TableScan:
         self._check()
 
     def on_partial_reply(self, part: SegmentScan) -> None:
-        """An owner lacks some segments: it is asked again for the rest, and others for those."""
+        """Retry the segments that an owner lacks elsewhere, and request the rest from it again."""
         del self._parts[id(part)]
         absent = frozenset(part.lacking)
         rest = [s for s in part.segments if s not in absent]
@@ -238,7 +238,7 @@ class TableScan:
         self._ask(missing)
 
     def failed(self, part: SegmentScan) -> None:
-        """An owner has not answered: others are asked for its segments."""
+        """Handle an owner that did not respond, retrying needed segments on other owners."""
         del self._parts[id(part)]
         if part.needed:
             self._failed[part.peer] = True
@@ -247,11 +247,10 @@ class TableScan:
         else:
             self._check()
 
-    # --- owners that differ ----------------------------------------------------------------------
+    # --- digest mismatches ------------------------------------------------------------------------
 
     def _divergent_segments(self) -> dict[str, list[int]]:
-        """By owner the segments in which it differs from another one, and must send all that it
-        knows."""
+        """Return, per owner, the mismatched segments that it must send in full."""
         found: dict[str, list[int]] = {}
         both: dict[int, bool] = {}
         nothing = 0, 0
@@ -262,7 +261,7 @@ class TableScan:
                     found.setdefault(peer, []).append(segment)
                     both[segment] = True
         for segment in both:
-            self._told.pop(segment, None)  # its keys are counted one by one
+            self._told.pop(segment, None)  # its keys are counted individually
             source = self._source.get(segment)
             if source is not None:
                 found.setdefault(source, []).append(segment)
@@ -299,8 +298,10 @@ class TableScan:
         return [write for write in self._found.values() if write.kind is not None]
 
     def _overlay(self) -> None:
-        """Adds entries that lie on this node for others, or were written here while it joins: they
-        may be newer than what the owners have sent."""
+        """Add the local entries that await handoff or were written while joining.
+
+        They may be newer than what the owners sent.
+        """
         replica, table = self.context.replica, self.table
         if self.what == LEN:
             return
@@ -310,7 +311,7 @@ class TableScan:
         for segment in segments:
             self._add(self.reads.local(table, segment, self.what, deleted=True))
 
-    # --- ends ------------------------------------------------------------------------------------
+    # --- completion -------------------------------------------------------------------------------
 
     def _timeout(self) -> None:
         needed = [part for part in self._parts.values() if part.needed]

@@ -1,5 +1,4 @@
-"""Digests of the segments that two nodes both hold, and comparison of versions in their wire
-form."""
+"""Digests of the segments that two nodes share, and comparison of wire-format versions."""
 
 from __future__ import annotations
 
@@ -9,11 +8,11 @@ from ...protocols.wire.messages import VersionWire
 from .context import ReplicationContext
 
 GROUP = 64
-"""Segments in a group: 64 groups of 64."""
+"""The number of segments per group. There are 64 groups."""
 
 
 def lacks(mine: VersionWire | None, other: VersionWire) -> bool:
-    """Whether the `other` version has something that `mine` lacks: a later write, or additions."""
+    """Return whether `other` has a later write than `mine`, or increments that it lacks."""
     if mine is None or other.stamp > mine.stamp:
         return True
     if other.stamp < mine.stamp or not other.added:
@@ -23,7 +22,7 @@ def lacks(mine: VersionWire | None, other: VersionWire) -> bool:
 
 
 class SegmentDigests:
-    """Digests of what this node holds in the segments that it shares with a peer."""
+    """Computes digests of the local entries in the segments shared with a peer."""
 
     def __init__(
         self, context: ReplicationContext, held: Callable[[str], Mapping[int, int]] | None = None
@@ -32,7 +31,7 @@ class SegmentDigests:
         self._held = held or context.replica.digests
 
     def segments(self, peer: str, table: str) -> dict[int, int]:
-        """Digests of the segments that both own, without those that are 0."""
+        """Return the nonzero digests of the segments that both nodes own."""
         digests = self._held(table)
         shared = self._context.shared_segments(peer, table)
         if shared is None:
@@ -40,18 +39,18 @@ class SegmentDigests:
         return {s: digest for s, digest in digests.items() if digest and s in shared}
 
     def root(self, peer: str, table: str) -> int:
-        """One digest for all segments of a table that both own."""
+        """Return the combined digest of the segments that both nodes own."""
         return _combine_digests(self.segments(peer, table).values())
 
     def groups(self, peer: str, table: str) -> dict[int, int]:
-        """Digests of groups of segments, without those that are 0."""
+        """Return the nonzero digests of the segment groups."""
         found: dict[int, int] = {}
         for segment, digest in self.segments(peer, table).items():
             found[segment // GROUP] = found.get(segment // GROUP, 0) ^ digest
         return {group: digest for group, digest in sorted(found.items()) if digest}
 
     def within(self, peer: str, table: str, groups: Iterable[int]) -> dict[int, int]:
-        """Digests of the segments in some groups, without those that are 0."""
+        """Return the nonzero digests of the segments in `groups`."""
         wanted = frozenset(groups)
         found = self.segments(peer, table)
         return {s: digest for s, digest in sorted(found.items()) if s // GROUP in wanted}
@@ -65,5 +64,5 @@ def _combine_digests(digests: Iterable[int]) -> int:
 
 
 def differing(mine: dict[int, int], theirs: dict[int, int]) -> list[int]:
-    """The numbers whose digests are not the same on both sides."""
+    """Return the sorted segment or group numbers whose digests differ."""
     return sorted(n for n in {**mine, **theirs} if mine.get(n, 0) != theirs.get(n, 0))

@@ -1,6 +1,6 @@
-"""Segments that this node is to hold and does not have yet (decision 012, 3 and 26).
+"""Fetches the segments that this node owns but does not have yet (decision 012).
 
-A newcomer, and a member whose segments have changed, fetch them from members that have them.
+This happens when it joins and whenever a ring change gives it new segments.
 """
 
 from __future__ import annotations
@@ -19,22 +19,22 @@ from .version_vector import VersionVector
 
 
 class FetchListener(Protocol):
-    """Hears how fetching ends."""
+    """Receives the outcome of a fetch."""
 
     def fetched(self, seen: Vector) -> None:
-        """Nothing is missing any more. Under `causal`, `seen` counts as seen from now on."""
+        """Called when the fetch is complete. Under `causal`, `seen` now counts as seen."""
 
     def on_segment_unavailable(self, table: str, segment: int) -> None:
-        """No other member can have this missing segment."""
+        """Called for a missing segment that no other member can have."""
 
 
 class SegmentFetcher:
-    """What is still to come from others before this node can speak for its segments.
+    """Tracks and fetches the data that this node needs before it can serve its segments.
 
-    `whole` are the tables that lie on all members, to be had from any that is ready; `parts` are
-    segments of sharded tables. Under `causal` everything is fetched from `everyone`, because only
-    all vectors together say what counts as seen; each of the `parts` must still come from a member
-    that holds it.
+    `whole` is set while the fully replicated tables are missing, which any ready member can supply.
+    `parts` holds the missing segments of sharded tables. Under `causal`, the node fetches from
+    `everyone`, because only all vectors together determine what counts as seen. Each of the `parts`
+    must still come from a member that holds it.
     """
 
     def __init__(
@@ -56,17 +56,18 @@ class SegmentFetcher:
         self._listener = listener
         self.whole = False
         self.parts: dict[str, dict[int, list[str]]] = {}
-        """By table the missing segments, each with the peers that do not have it either."""
+        """Per table, the missing segments, each with the peers known to lack it too."""
         self.everyone: dict[str, int] | None = None
-        """The members from which this node has fetched, each with the fingerprint of the members
-        that it knows; None when no such round is under way."""
+        """The members fetched from in this round, each with its ring fingerprint, or None if no
+        causal round is running.
+        """
         self._owned: dict[str, frozenset[int]] = {}
         self._held: dict[str, frozenset[int]] = {}
-        """Causal: the segments that are here as far as the vector says."""
+        """Under `causal`, the segments that are complete up to the version vector."""
         self._evidence = CausalCoverage(PeerCoverage({}, {}), {})
         self._pause = self._twice = False
         self._again: dict[str, int] = {}
-        """By member whose answer was not final: when it may be asked again (monotonic)."""
+        """Per member whose response was not final, the monotonic time of the next attempt."""
         self._busy: dict[str, bool] = {}
         self._under_way = False
 
@@ -75,12 +76,11 @@ class SegmentFetcher:
         return not self.whole and not self.parts and self.everyone is None
 
     def serves(self, table: str, segment: int) -> bool:
-        """Whether this node has all of a segment that is its own."""
+        """Return whether this node owns a segment and has all of it."""
         return self.everyone is None and self.held_predicate(table)(segment)
 
     def held_predicate(self, table: str) -> Callable[[int], bool]:
-        """Returns a test whether a segment is here as a whole and belongs here, be it served yet or
-        not."""
+        """Return a predicate for the segments that are owned and complete, served yet or not."""
         context = self._context
         copies = context.replica.copies(table)
         if copies is None:
@@ -94,7 +94,7 @@ class SegmentFetcher:
         return lambda segment: segment in owned and segment not in parts and segment in mine
 
     def served_segments(self, table: str) -> frozenset[int]:
-        """The segments of a sharded table that this node has."""
+        """Return the segments of a sharded table that this node has in full."""
         if self.everyone is not None:
             return frozenset()
         if self._context.causal:
@@ -104,22 +104,22 @@ class SegmentFetcher:
         return owned - parts.keys() if parts else owned
 
     def has_whole_table(self, table: str) -> bool:
-        """Whether this node has all of a table."""
+        """Return whether nothing of `table` remains to be fetched."""
         if self.everyone is not None:
             return False
         if self._context.replica.copies(table) is None:
             return not self.whole
         return table not in self.parts
 
-    # --- what is missing -------------------------------------------------------------------------
+    # --- missing data -----------------------------------------------------------------------------
 
     def sharded(self) -> list[tuple[str, int]]:
-        """The sharded tables, and how many copies they have."""
+        """Return each sharded table with its replication factor."""
         replica = self._context.replica
         return [(t, copies) for t in replica.tables if (copies := replica.copies(t)) is not None]
 
     def refetch_all(self) -> None:
-        """This node has nothing that counts: all its segments are to be fetched."""
+        """Mark all owned segments as missing, because no local data can be trusted."""
         self.whole = any(
             self._context.replica.copies(t) is None for t in self._context.replica.tables
         )
@@ -132,13 +132,15 @@ class SegmentFetcher:
         self.ring_changed()
 
     def again(self) -> None:
-        """Causal: other members have entries that no batch will bring. They are fetched; what is
-        here stays valid."""
+        """Fetch entries that no batch will deliver, keeping the local data valid (`causal`)."""
         self._start_round(self._held)
 
     def _start_round(self, held: Segments, twice: bool = False) -> None:
-        """Causal: begins a new round of fetching from everyone, while the segments in `held` are
-        here already. `twice`: this round follows at once on one in which everyone was asked."""
+        """Start a round of fetching from every member (`causal`).
+
+        The segments in `held` are already present. `twice` marks the immediate repeat of a round
+        that reached every member.
+        """
         self.whole = False
         self.everyone = {}
         self._under_way = True
@@ -158,17 +160,18 @@ class SegmentFetcher:
         self._causality.begin(lacking)
 
     def assume_all(self) -> None:
-        """Counts all that lies here as complete: the node was not away for long, or founds a
-        cluster."""
+        """Treat all owned segments as complete, as after a short absence or for a founder."""
         for table, copies in self.sharded():
             self._owned[table] = self._context.segments_of(self._context.me, copies)
         self._held = dict(self._owned)
 
     def resume(self, lacking: Segments | None) -> None:
-        """The node starts with its data. It has the segments that the ring gives it, except for
-        those that it was still fetching in its last life (`lacking`). Segments that it holds only
-        in place of members that are still joining may have become its own in its absence: they are
-        fetched, too."""
+        """Determine what to fetch when the node restarts with its data.
+
+        It has the segments that the ring assigns to it, except those that its previous run was
+        still fetching (`lacking`). Segments that it holds only on behalf of joining members are
+        fetched too, since it may have acquired them while it was down.
+        """
         self.assume_all()
         held: dict[str, frozenset[int]] = {}
         for table, copies in self.sharded():
@@ -186,8 +189,7 @@ class SegmentFetcher:
                 self._under_way = True
 
     def ring_changed(self) -> None:
-        """The members have changed, so this node may own other segments now: fetches the new
-        ones."""
+        """Mark the segments gained in a ring change as missing."""
         if self._context.causal:
             self._ring_changed_causally()
             return
@@ -224,8 +226,7 @@ class SegmentFetcher:
     # --- fetching --------------------------------------------------------------------------------
 
     def step(self) -> None:
-        """Begins comparisons with the members that can be asked now. To be called again until
-        `complete`."""
+        """Start sync sessions with the available sources. Call repeatedly until `complete`."""
         if not self._under_way:
             return
         if self.everyone is not None:
@@ -245,9 +246,11 @@ class SegmentFetcher:
             self._listener.fetched(seen or {})
 
     def _fetch_from_all(self, fetched: dict[str, int]) -> None:
-        """Causal: fetches from all members that can be reached; at least one of them must be ready.
-        A member that knows other members than this node is asked again later: one of which this
-        node has not heard yet may have the data."""
+        """Fetch from all reachable members, at least one of which must be ready (`causal`).
+
+        A member with a different ring fingerprint is retried later, because a member unknown to
+        this node may have the data.
+        """
         context = self._context
         peers = [m for m in context.others() if m in context.linked and m in context.present]
         mine = context.fingerprint()
@@ -256,7 +259,7 @@ class SegmentFetcher:
         todo = [peer for peer in peers if peer not in fetched]
         if not todo and any(peer in context.ready_ring.ids for peer in fetched):
             for table in list(self.parts):
-                self._sources(table)  # takes out what nobody can have
+                self._sources(table)  # drops the segments that no member can have
             if not any(self.parts.values()):
                 self._finish_round(fetched)
                 return
@@ -266,10 +269,12 @@ class SegmentFetcher:
                 self._fetch_all_of(peer, fetched)
 
     def _finish_round(self, fetched: dict[str, int]) -> None:
-        """Everything has been fetched that can be had now. If something seems to be lost, everybody
-        is asked a second time: it may have moved from a member that had not been asked yet to one
-        that had. If the accounts still cover less than this node has seen already, it asks again
-        later: the members that hold those segments have yet to see it, or are away."""
+        """End a causal round after fetching everything that is available.
+
+        If data appears to be lost, query every member a second time, since it may have moved to one
+        that was already queried. If the coverage is still below what this node has seen, retry
+        later: the holders of those segments are behind or unreachable.
+        """
         everybody = all(peer in fetched for peer in self._context.others())
         shown, unsent = self._causality.target, self._inbox.unsent
         seen = self._evidence.seen(self._owned, shown, False, unsent)
@@ -354,8 +359,7 @@ class SegmentFetcher:
             self._fetch_from(peer, table, segments)
 
     def _sources(self, table: str) -> dict[str, list[int]]:
-        """Which peer to ask for which segments. Segments that nobody else can have no longer count
-        as missing."""
+        """Group the missing segments by the peer to fetch from, dropping unavailable ones."""
         context = self._context
         chosen: dict[str, list[int]] = {}
         known: dict[tuple[tuple[str, ...], ...], str | None] = {}
@@ -363,10 +367,10 @@ class SegmentFetcher:
         before, after = context.ready_ring.table(copies), context.ring.table(copies)
         for segment, without in list(self.parts[table].items()):
             place = before[segment], after[segment], tuple(without)
-            if place not in known:  # a few for thousands of segments
+            if place not in known:  # thousands of segments share a few owner sets
                 known[place] = self._source(*place)
             source = known[place]
-            if source == "":  # nobody has it: nothing was ever there, or is left
+            if source == "":  # never written, or lost
                 del self.parts[table][segment]
                 self._evidence.on_segment_unavailable(table, segment)
                 self._listener.on_segment_unavailable(table, segment)
@@ -377,13 +381,12 @@ class SegmentFetcher:
     def _source(
         self, ready: tuple[str, ...], owners: tuple[str, ...], without: tuple[str, ...]
     ) -> str | None:
-        """The peer to ask for a segment; empty if nobody can have it, None if nobody can be asked
-        now."""
+        """Return the peer to fetch from, "" if no member can have the segment, or None to wait."""
         context = self._context
         members = dict.fromkeys((*ready, *owners))
         members.pop(context.me, None)
         open_ones = [m for m in members if m not in without]
-        if not open_ones:  # a newcomer that knows nobody yet has to wait
+        if not open_ones:  # a new node without peers must wait
             return "" if members or context.me in context.ready_ring.ids else None
         return next((m for m in open_ones if m in context.linked), None)
 
@@ -398,8 +401,7 @@ class SegmentFetcher:
         comparison.compare_segments(table, segments, through, lambda ok: self._check())
 
     def _on_fetched(self, peer: str, table: str, page: Confirmed, lacking: list[int]) -> None:
-        """All entries that a peer has in these segments have been fetched. In those that are
-        `lacking` there the peer does not have all itself."""
+        """Record the segments fetched from `peer`. Those in `lacking` are incomplete there."""
         parts = self.parts.get(table, {})
         absent = frozenset(lacking)
         for segment in page:

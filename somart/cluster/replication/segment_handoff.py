@@ -1,7 +1,7 @@
-"""Entries that lie here and belong to other nodes (decision 012, 3).
+"""Hands off local entries that belong to other nodes (decision 012).
 
-A holder of a segment that is no longer its own, or of a key that it wrote itself for others to
-hold, shows it to all present owners, and drops it when they have confirmed that they have as much.
+These are segments that the node no longer owns and keys that it wrote for other owners. It syncs
+them to all current owners and drops them once each has confirmed having them.
 """
 
 from __future__ import annotations
@@ -19,27 +19,25 @@ from .context import ReplicationContext
 from .system_rows import SystemRowCache
 
 ByOwner = dict[str, int]
-"""By owner the digest of the segment as it has confirmed to have it."""
+"""Per owner, the segment digest that it has confirmed."""
 
 DROPPED_AT_ONCE = 2_000
-"""About how many keys are dropped in one go: meanwhile the node serves nobody and stores nothing
-else."""
+"""The approximate number of keys dropped per step. A step blocks requests and other commits."""
 BREATH_MS = 20
 
 
 class DropListener(Protocol):
-    """Hears of entries of other owners before they are dropped here."""
+    """Receives a notification before entries of other owners are dropped."""
 
     def before_drop_own(self, number: int) -> None:
-        """They were written by this node's batches up to that number."""
+        """Called before dropping entries written by local batches up to `number`."""
 
     def before_drop_any(self) -> None:
-        """They are a whole segment, which any batch may have written."""
+        """Called before dropping a whole segment, which any batch may have written."""
 
 
 class SegmentHandoff:
-    """Shows entries to the nodes that they belong to, and drops them here when all of those have
-    them."""
+    """Sends entries to their owners, and drops the local copies once all owners have them."""
 
     def __init__(
         self,
@@ -57,10 +55,10 @@ class SegmentHandoff:
         self._acknowledged = 0
         self._released: dict[str, dict[str, Version]] = {}
 
-    # --- noticing --------------------------------------------------------------------------------
+    # --- tracking ---------------------------------------------------------------------------------
 
     def wrote(self, writes: Iterable[Write]) -> None:
-        """Notes keys that have been written here, by this node or another, and belong to others."""
+        """Schedule a handoff for the locally stored `writes` whose keys belong to other nodes."""
         context = self._context
         for write in writes:
             if context.replica.copies(write.table) is not None:
@@ -73,8 +71,7 @@ class SegmentHandoff:
         self._schedule_step()
 
     def ring_changed(self, tables: Iterable[tuple[str, int]]) -> None:
-        """Looks anew which segments here belong to others. What former owners have confirmed no
-        longer counts."""
+        """Recompute the segments to hand off, discarding all earlier confirmations."""
         context = self._context
         self.foreign = {}
         for table, copies in tables:
@@ -84,8 +81,7 @@ class SegmentHandoff:
                     self._hold(table, segment)
 
     def lost(self, peer: str) -> None:
-        """The link with a peer has gone. What it had confirmed is forgotten, as it may come back
-        without it."""
+        """Discard a disconnected peer's confirmations, since it may return without the data."""
         for confirmed in self.foreign.values():
             confirmed.pop(peer, None)
 
@@ -95,11 +91,10 @@ class SegmentHandoff:
             usual = 2 * self._context.config.resend_ms
             self._context.later(usual if delay is None else delay, self._step)
 
-    # --- keys that were acknowledged -------------------------------------------------------------
+    # --- acknowledged keys ------------------------------------------------------------------------
 
     def acknowledged(self, batch: Batch) -> None:
-        """All owners have a batch of this node: entries in it that belong to others need not stay
-        here."""
+        """Schedule dropping the unowned entries of a local batch that all owners now have."""
         context = self._context
         for write in batch.writes:
             if context.replica.copies(write.table) is None:
@@ -112,8 +107,10 @@ class SegmentHandoff:
                     self._schedule_step()
 
     def _drop_acknowledged(self) -> int:
-        """Drops some of the acknowledged keys, unless they have been written again or belong to
-        this node by now. Returns how many it has looked at."""
+        """Drop some acknowledged keys, unless they were rewritten or are now owned here.
+
+        Return the number of keys examined.
+        """
         if self._released:
             self._listener.before_drop_own(self._acknowledged)
         room = DROPPED_AT_ONCE
@@ -136,8 +133,7 @@ class SegmentHandoff:
         return context.replica.version(table, key) == acknowledged
 
     def drop(self, table: str, keys: list[str]) -> None:
-        """Drops keys of a table. If that cannot be stored they are here again, and are held for
-        their owners as before."""
+        """Drop `keys`. If the commit fails, they reappear and are handed off again."""
 
         def stored(ok: bool) -> None:
             if not ok:
@@ -168,8 +164,10 @@ class SegmentHandoff:
             self._schedule_step()
 
     def _unconfirmed_owners(self, table: str, segment: int, confirmed: ByOwner) -> list[str] | None:
-        """The owners that have yet to confirm and can be asked; None when the segment can be
-        dropped. It stays while an owner is away: without that one there would be a copy too few."""
+        """Return the live owners that have not confirmed, or None if the segment can go.
+
+        It is kept while an owner is down, since dropping it would leave too few replicas.
+        """
         context = self._context
         digest = context.replica.digests(table).get(segment, 0)
         owners = context.owners(table, segment)
@@ -177,7 +175,7 @@ class SegmentHandoff:
         if digest and (missing or not owners):
             return [owner for owner in missing if owner in context.present]
         if digest and not all(owner in context.ready_ring.ids for owner in owners):
-            return []  # others may still come here to read
+            return []  # reads may still be routed here
         return None
 
     def _drop(self, table: str, segment: int) -> int:

@@ -1,10 +1,9 @@
-"""Whether this node may go on numbering where its data end, or whether other members know later
-numbers of it (decision 017).
+"""Protects against a data directory that was replaced by an older copy (decision 017).
 
-A data directory may have been replaced by an older copy, and nothing in it tells. Then the node
-would use numbers of batches and additions a second time. So after a start it goes on under the name
-of its last life (its origin) only when all other members have said up to which number they know
-that name. If it has to write before that, it takes a new name, under which nobody knows any number.
+Nothing in such a directory reveals the rollback, and the node would reuse the numbers of its
+batches and increments. So after a start it keeps its previous origin only once all other members
+have reported the last number they have from it. If it must write before then, it starts a new
+epoch, for whose origin no numbers exist.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from .version_vector import RECEIVED, VersionVector
 
 
 class StaleRestoreGuard:
-    """The name under which this node writes, and what is known of it elsewhere."""
+    """Checks this node's origin against what its peers know, and replaces it if needed."""
 
     def __init__(
         self,
@@ -32,8 +31,7 @@ class StaleRestoreGuard:
         membership: Membership,
         on_rename: Callable[[], None],
     ) -> None:
-        """`on_rename` is called when this node has taken a new name: its next batches have that as
-        their origin."""
+        """`on_rename` is called when this node has switched to a new origin."""
         self._context = context
         self._store = store
         self._journal = journal
@@ -47,19 +45,16 @@ class StaleRestoreGuard:
         self._resumed = False
         self._certain = True
         self.asking = False
-        """Whether other members have yet to say what they know of this node, and are still waited
-        for."""
+        """Whether this node is still waiting for the members' reports."""
         self.retryable = False
-        """Whether the node has started so recently that a member within reach may not have answered
-        yet."""
+        """Whether the node started so recently that a reachable member may not have responded."""
 
     def others(self) -> list[str]:
-        """The other members of the ring; at the start those that were known."""
+        """Return the other members of the ring, which at startup are the stored ones."""
         return [id for id in self._membership.ring.ids if id != self._context.me]
 
     def begin(self, patience_ms: int) -> None:
-        """There are other members, and the node waits until they have said what they know of it,
-        but for `patience_ms` at most."""
+        """Wait up to `patience_ms` for the other members to report what they know of this node."""
         self._certain = False
         self._context.replica.doubt(self)
         self._resumed = self.asking = self.retryable = True
@@ -69,17 +64,21 @@ class StaleRestoreGuard:
         self.asking = self.retryable = False
         self._context.wake()
 
-    # --- what others know ------------------------------------------------------------------------
+    # --- reports from peers -----------------------------------------------------------------------
 
     def ask(self, peer: str) -> None:
-        """Asks a peer up to which number it knows the former name. About the present name the
-        stream to the peer asks by itself; it must be offered after this call."""
+        """Request a peer's last batch number for this node's former origin.
+
+        The batch stream does the same for the current origin, and must be offered after this call.
+        """
         if self._former not in ("", self._store.origin) and peer not in self._heard:
             self._context.send(peer, Stream(self._former, 1, self._last))
 
     def told(self, peer: str, message: Received) -> str:
-        """A peer has said which batches of this node it has. If they are more than this node knows
-        of, its data are an older copy: returns why, as a phrase; else an empty text."""
+        """Check a peer's report of the batches that it has from this node.
+
+        If it has more than this node knows of, return that as evidence of stale data, else "".
+        """
         if message.origin != self._former:
             return ""
         last = self._journal.last if self._store.origin == self._former else self._last
@@ -91,35 +90,38 @@ class StaleRestoreGuard:
         return ""
 
     def offered(self, peer: str, message: Stream) -> str:
-        """A peer has said how many of its batches this node has acknowledged. If they are more than
-        are here, the data are an older copy: returns why. That counts only when both meet for the
-        first time after a start on existing data; later the number may include batches that a
-        newcomer was never sent."""
+        """Check a peer's report of how many of its batches this node has acknowledged.
+
+        If that is more than are here, return it as evidence of stale data, else "". Only the first
+        contact after a start on existing data counts. Later reports may include batches that a
+        joining node was never sent.
+        """
         have = self._seen.get(message.origin)
         if not self._resumed or peer in self._met or message.acknowledged <= have:
             self._met[peer] = True
             return ""
         return f"it has had {message.acknowledged} commits of '{peer}', here are {have}"
 
-    # --- this node's name ------------------------------------------------------------------------
+    # --- this node's origin -----------------------------------------------------------------------
 
     def claim(self) -> None:
-        """To be called before this node writes: it takes a new name unless it certainly knows its
-        last number."""
+        """Switch to a new origin unless the last batch number is certain. Call before writing."""
         if not self._certain:
             self.rename()
 
     def abandon_origin(self) -> None:
-        """The data are an older copy: the node gives up its former name, whatever others know of
-        it."""
+        """Give up the former origin unconditionally, because the local data is stale."""
         if self._store.origin == self._former:
             self.rename()
         self._former = ""
         self._resumed = self.asking = False
 
     def rename(self) -> None:
-        """Takes a new name, and begins to number batches and additions anew. Members that have not
-        acknowledged all batches of the former name get their entries by anti-entropy."""
+        """Switch to a new origin, restarting the numbering of batches and increments.
+
+        Members that have not acknowledged all batches of the former origin get those entries
+        through anti-entropy.
+        """
         context, former, last = self._context, self._store.origin, self._journal.last
         rows: dict[tuple[str, str], str | bytes | None] = dict(self._journal.reset_for_new_origin())
         name = f"{context.me}~{context.clock.wall():x}-{context.rng.getrandbits(32):08x}"

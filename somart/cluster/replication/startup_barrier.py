@@ -1,4 +1,4 @@
-"""The first moments of a life: what a node waits for before it serves (decision 017)."""
+"""The startup barrier: what a node waits for before it serves requests (decision 017)."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from .stale_restore import StaleRestoreGuard
 from .system_rows import SystemRowCache
 
 FOUNDING = "founding"
-"""Row of STATE: the node is about to found a cluster. A node that finds this row when it starts was
-stopped while it did so."""
+"""The STATE row that is set while a node founds a cluster. If it exists at startup, the founding
+was interrupted.
+"""
 
 
 class StartupGate:
-    """What a node waits for after its start. Each wait is short: a node that nobody answers goes on
-    alone."""
+    """Delays serving after a start. Each wait is short, and without responses the node proceeds."""
 
     def __init__(
         self,
@@ -32,11 +32,11 @@ class StartupGate:
         known: bool,
         is_called_on: Callable[[], bool],
     ) -> None:
-        """`known`: the data directory has been that of a node before."""
+        """`known` means that a node has run on this data directory before."""
         self._store = store
         anew = not known or store.row(STATE, FOUNDING) is not None
         self.founds = anew and membership.me.ring == READY
-        """Whether this life of the node founds a cluster."""
+        """Whether this run of the node founds a cluster."""
         self._context = context
         self._membership = membership
         self._restore_guard = restore_guard
@@ -44,16 +44,18 @@ class StartupGate:
         self._alone = False
         self._early: list[tuple[str, IdRequest]] = []
         self.is_called_on = is_called_on
-        """Whether somebody has connected to this node and not yet said who it is."""
+        """Returns whether an incoming handshake is in progress."""
 
     def await_members(self) -> None:
-        """Lets a founder wait a moment: it may be a member that has lost its disk, and then the
-        others of its old cluster dial it soon."""
+        """Delay founding briefly, in case this is a member that has lost its disk.
+
+        The members of its former cluster would then dial it soon.
+        """
         if not self.founds:
             return
         self._store.record({(STATE, FOUNDING): "1"})
         self._alone = True
-        self._context.later(0, self._start_countdown)  # nobody can reach it before its first tick
+        self._context.later(0, self._start_countdown)  # unreachable before its first tick
 
     def _start_countdown(self) -> None:
         config = self._context.config
@@ -61,8 +63,10 @@ class StartupGate:
         self._context.later(config.dial_most_ms * 3 // 2, lambda: self._bootstrap_cluster(latest))
 
     def _bootstrap_cluster(self, latest: int) -> None:
-        """Founds the cluster, unless a connection has yet to introduce itself: on a busy machine
-        that takes a while. It waits until `latest` (monotonic) at most."""
+        """Found the cluster, but first wait for pending handshakes until `latest` (monotonic).
+
+        A handshake can be slow on a busy machine.
+        """
         if self.is_called_on() and self._context.clock.monotonic() < latest:
             self._context.later(
                 self._context.config.dial_first_ms, lambda: self._bootstrap_cluster(latest)
@@ -72,18 +76,20 @@ class StartupGate:
         self._context.wake()
 
     def on_bootstrapped(self) -> None:
-        """The cluster is founded, and all that belongs to it is stored."""
+        """Record that the cluster is founded and its initial state is stored."""
         if self._store.row(STATE, FOUNDING) is not None:
             self._store.record({(STATE, FOUNDING): None})
 
     @property
     def founding(self) -> bool:
-        """Whether this founder still waits for members of an earlier cluster. A node that joins it
-        ends the wait, for that one knows of no other cluster."""
+        """Whether this founder is still waiting for members of a former cluster.
+
+        A joining node ends the wait, since it knows of no other cluster.
+        """
         return self._alone and not self._membership.established
 
     def waits_for(self) -> str:
-        """Why the node should get no requests yet; empty if it has nothing to wait for."""
+        """Return why the node should get no requests yet, or ""."""
         if self.founding:
             return "founding a cluster, unless members of an earlier one dial this node"
         restore_guard = self._restore_guard
@@ -92,12 +98,14 @@ class StartupGate:
         return ""
 
     def hold(self, peer: str, request: IdRequest) -> None:
-        """Keeps a request for ids from a peer that may know only an earlier life of this node. It
-        is answered once members have met the present one."""
+        """Defer an id request until the members have seen this run of the node.
+
+        The peer may know only an earlier run.
+        """
         self._early.append((peer, request))
 
     def due(self) -> Sequence[tuple[str, IdRequest]]:
-        """The kept requests that can be answered now; each is returned once."""
+        """Return and clear the deferred requests if they can be served now."""
         if not (self._early and self._membership.established):
             return ()
         early, self._early = self._early, []

@@ -1,4 +1,4 @@
-"""What a node shows of its cluster (`/__soma/cluster`), and which phase it is in."""
+"""A node's cluster status (`/__soma/cluster`) and phase."""
 
 from __future__ import annotations
 
@@ -15,8 +15,10 @@ if TYPE_CHECKING:
 
 
 class CatchUpTracker:
-    """Whether a node is behind the others (`protocols/cluster_phase.py`). After a partition it is,
-    until it has compared all its data with every member that it reaches."""
+    """Tracks whether a node is behind the others (see `protocols/cluster_phase.py`).
+
+    After a partition, it is behind until it has synced with every member that it reaches.
+    """
 
     def __init__(self, members: int) -> None:
         self.behind = members > 1
@@ -24,7 +26,7 @@ class CatchUpTracker:
         self._met: frozenset[str] | None = None
 
     def look(self, members: int, reachable: int, others: list[str], consistency: str) -> None:
-        """The members, or those that can be reached, have changed."""
+        """Update the state after a change in membership or reachability."""
         was = self.behind
         known, self._met = self._met, frozenset(others)
         grown = (
@@ -40,15 +42,17 @@ class CatchUpTracker:
         self.to_meet = {peer: True for peer in self.to_meet if peer in others}
 
     def met(self, peer: str, members: int, reachable: int, consistency: str) -> None:
-        """All data have been compared with a peer."""
+        """Record a completed sync with `peer`."""
         self.to_meet.pop(peer, None)
         if not self.to_meet and phases.can_finish_catch_up(members, reachable, consistency):
             self.behind = False
 
 
 def status_of(core: ClusterCore) -> dict[str, object]:
-    """The state of the cluster as a dictionary for JSON: times in ms since the epoch, lags in ms,
-    shares from 0 to 1."""
+    """Return the cluster status as a JSON-serializable dict.
+
+    Times are Unix times in ms, lags are in ms, and shares range from 0 to 1.
+    """
     context, membership = core.context, core.membership
     members, reachable = membership.count_reachable()
     state = phases.phase(members, reachable, core.standing.behind, context.consistency)
@@ -69,9 +73,10 @@ def status_of(core: ClusterCore) -> dict[str, object]:
 def raft_status(
     core: ClusterCore, service: ConsensusService, declared: int, without_data: Collection[str] = ()
 ) -> dict[str, object]:
-    """What strong cells add to `status_of`: who leads, who votes, and how many voters may still
-    fail. Members `without_data` have come back after losing their data, and do not count as
-    present."""
+    """Return the Raft part of the status: leader, voters and remaining fault tolerance.
+
+    Members `without_data` returned after losing their data and do not count as present.
+    """
     raft = service.raft
     voters = raft.configuration.voters
     voting = {member_of(voter) for voter in voters if voter != service.node} - {*without_data}
@@ -116,14 +121,15 @@ def _member_status(core: ClusterCore, id: str, shares: dict[str, float]) -> dict
 
 
 WEIGHED = 2_000
-"""Of so many keys the bytes are counted: to count those of all would hold up a node that moves
-many."""
+"""The number of keys sampled to estimate a size. Measuring all would stall a large handoff."""
 
 
 def _count_unowned(core: ClusterCore) -> dict[str, int]:
-    """How much lies here that belongs to others. It falls to zero soon after the members have
-    stopped changing and, under `causal`, writes have stopped. For many keys the bytes are estimated
-    from some."""
+    """Return the amount of local data that belongs to other members.
+
+    It falls to zero soon after the membership stabilizes and, under `causal`, writes stop. With
+    many keys, the byte count is estimated from a sample.
+    """
     replica = core.context.replica
     keys = weighed = size = 0
     places = {*core.handoff.foreign, *core.retained_writes.places()}

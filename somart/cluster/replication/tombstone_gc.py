@@ -1,11 +1,13 @@
-"""When deletions may be forgotten: when no node can bring an older write of the key any more.
+"""Tombstone collection: purges a tombstone once no older write of its key can arrive.
 
-Two members that compare tell each other up to which stamp all their commits are durable on all
-owners (`Settled`). Of writes before the least of these stamps no batch is under way any more.
-Then this node compares once with every other member, so that a member with an older entry gets the
-deletion. A node compares with one member per round: in a larger cluster deletions stay longer, but
-no node sends more. While a member is away nothing is forgotten. When it is taken out of the ring,
-what it holds no longer counts (`quarantine.py`).
+During anti-entropy, members exchange low watermarks (`Settled`): the timestamp up to which all
+their commits are durable on all owners. No batch older than the lowest watermark is still in
+flight. This node then syncs once with every other member, so that any with an older entry receives
+the tombstone.
+
+A node syncs with one member per round, so a larger cluster keeps tombstones longer but sends no
+more per node. Nothing is purged while a member is down. If it is removed from the ring, its entries
+are quarantined (`quarantine.py`).
 """
 
 from __future__ import annotations
@@ -24,11 +26,11 @@ from .segment_handoff import SegmentHandoff
 from .system_rows import SystemRowCache
 
 COLLECTED = "collected"
-"""System table: by table and segment, when the latest of the forgotten deletions was made."""
+"""The system table with the time of the latest purged tombstone per table and segment."""
 
 
 class TombstoneCollector:
-    """Forgets deletions that all members know of."""
+    """Purges the tombstones that all members have."""
 
     def __init__(
         self,
@@ -46,8 +48,7 @@ class TombstoneCollector:
         self._handoff = handoff
         self._retained_writes = retained_writes
         self._settled: dict[str, HlcTimestamp] = {}
-        """By member the stamp that it has settled; the member that was heard from longest ago comes
-        first."""
+        """The low watermark of each member, least recently updated first."""
         self._ring = context.fingerprint()
         self._candidate: HlcTimestamp | None = None
         self._begun = 0
@@ -55,10 +56,10 @@ class TombstoneCollector:
         self._confirmed: dict[str, bool] = {}
         self.collected = 0
 
-    # --- what this node has settled --------------------------------------------------------------
+    # --- low watermarks ---------------------------------------------------------------------------
 
     def settled(self) -> HlcTimestamp:
-        """All own writes before this stamp are durable on all owners."""
+        """Return the timestamp before which all local writes are durable on all owners."""
         context = self._context
         if self._handoff.foreign or not self._fetching.complete:
             return BEGINNING
@@ -68,12 +69,15 @@ class TombstoneCollector:
         return own if kept is None else min(own, kept)
 
     def tell(self) -> Settled:
-        """What this node has settled, as a message for a peer."""
+        """Return this node's low watermark as a message."""
         return Settled((*self.settled(),), self._ring)
 
     def heard(self, peer: str, message: Settled | None) -> None:
-        """A peer has told what it has settled. That counts only if it knows the same members as
-        this node, for it speaks of the owners that it knows."""
+        """Record a peer's low watermark.
+
+        It counts only if the ring fingerprints match, since it refers to the owners that the peer
+        knows.
+        """
         if message is None:
             return
         self._settled.pop(peer, None)
@@ -83,38 +87,39 @@ class TombstoneCollector:
             self._settled[peer] = stamp
 
     def on_peer_departed(self, peer: str) -> None:
-        """A peer is away. What it has said is forgotten, and it is asked anew when it returns."""
+        """Discard the watermark of a peer that is down, and abandon the current round."""
         self._settled.pop(peer, None)
         self.restart()
 
     def ring_changed(self) -> None:
-        """Keys have other owners now: nothing that members said before counts any more."""
+        """Discard all watermarks and confirmations, since ownership has changed."""
         self._ring = self._context.fingerprint()
         self._settled = {}
         self.restart()
 
     def restart(self) -> None:
-        """Drops the chosen stamp, and what members have confirmed for it."""
+        """Discard the candidate watermark and its confirmations."""
         self._candidate = None
         self._confirmed = {}
 
     def took(self, writes: list[Write]) -> None:
-        """Writes have been merged that came otherwise than in batches. If they are older than the
-        chosen stamp, every member must be asked again."""
+        """Restart the round if entries merged outside the streams are older than the candidate."""
         candidate = self._candidate
         if candidate is not None and any(w.version.stamp < candidate for w in writes):
             self.restart()
 
-    # --- forgetting ------------------------------------------------------------------------------
+    # --- purging ----------------------------------------------------------------------------------
 
     def on_peer_confirmed(self, peer: str, begun: int) -> None:
-        """A comparison that began at `begun` (monotonic) has shown that the peer has all that this
-        node held then."""
+        """Record that `peer` has all that this node held when a sync began at `begun`.
+
+        `begun` is a monotonic time.
+        """
         if self._candidate is not None and begun >= self._begun:
             self._confirmed[peer] = True
 
     def step(self) -> None:
-        """Chooses a stamp, and forgets the deletions before it when all members have confirmed."""
+        """Choose a candidate watermark, or purge below it once all members have confirmed."""
         context = self._context
         others = context.others()
         away = [m for m in context.ring.ids if m not in context.present]
@@ -131,20 +136,21 @@ class TombstoneCollector:
             self.restart()
 
     def latest(self, table: str, segment: int) -> int:
-        """When the latest forgotten deletion in a segment of a sharded table was made (ms since the
-        epoch; 0: none is forgotten), be it forgotten here or by an earlier owner. An older entry
-        that turns up may have been deleted."""
+        """Return the Unix time in ms of the latest purged tombstone in a segment, or 0.
+
+        Applies to sharded tables, and includes purges by earlier owners. An older entry that turns
+        up may have been deleted.
+        """
         return int(self._store.row(COLLECTED, _segment_key(table, segment)) or 0)
 
     def gc_horizons(self, table: str, segments: Iterable[int]) -> list[tuple[int, int]]:
-        """`latest` for many segments, without those where no deletion is forgotten."""
+        """Return (segment, `latest`) for those of `segments` that have had a purge."""
         if not self._store.rows(COLLECTED):
             return []
         return [(segment, at) for segment in segments if (at := self.latest(table, segment))]
 
     def inherit_gc_horizon(self, table: str, collected: list[tuple[int, int]]) -> None:
-        """An owner from which this node fetches segments has forgotten deletions in them, until
-        these times."""
+        """Adopt the purge times of segments fetched from another owner."""
         rows = self._rows([(table, segment, time) for segment, time in collected])
         if rows:
             self._store.record(rows)
@@ -169,7 +175,7 @@ class TombstoneCollector:
     def _choose_watermark(self, others: list[str]) -> None:
         context = self._context
         stamp = min([self.settled(), *(self._settled[member] for member in others)])
-        # By the stamps' own clock, which is about the same on all nodes whatever their clocks say.
+        # Measure the grace period in HLC time, which is similar on all nodes despite clock skew.
         stamp = HlcTimestamp(max(0, stamp.physical - context.config.tombstone_ms), 0, "")
         if stamp > context.floor:
             self._candidate = stamp
@@ -179,8 +185,11 @@ class TombstoneCollector:
 
     @property
     def waiting_for(self) -> list[str]:
-        """The members that have yet to settle or to confirm. If there are none, the one that was
-        heard from longest ago: its stamp holds the others back."""
+        """The members whose watermark or confirmation is missing.
+
+        If all watermarks are known and there is no candidate, this is the member with the stalest
+        one, which holds back the rest.
+        """
         if self._candidate is not None:
             return [m for m in self._context.others() if m not in self._confirmed]
         missing = [m for m in self._context.others() if m not in self._settled]
@@ -192,6 +201,6 @@ def _segment_key(table: str, segment: int) -> str:
 
 
 def earliest_timestamp(batch: Batch) -> HlcTimestamp:
-    """The earliest stamp among the writes of a batch."""
+    """Return the earliest timestamp among the writes of `batch`."""
     stamps = [HlcTimestamp(*write.version.stamp) for write in batch.writes]
     return min(stamps, default=BEGINNING)

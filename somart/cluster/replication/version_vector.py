@@ -1,9 +1,8 @@
-"""The vector of a node: by origin the last batch that is here. Its rows are stored together with
-the batches.
+"""A node's version vector: the last batch applied from each origin.
 
-An origin is one life of a member's data directory, `{member}~{life}`: a member whose directory was
-wiped, or may be an older copy, numbers its batches, and counts its additions, anew under another
-name (`stale_restore.py`).
+Its rows are committed together with the batches. An origin, `{member}~{epoch}`, is one epoch of a
+member's data directory. A member whose directory was wiped or may be stale numbers its batches and
+increments from the start under a new origin (`stale_restore.py`).
 """
 
 from __future__ import annotations
@@ -20,51 +19,50 @@ if TYPE_CHECKING:
     from .batch_log import BatchJournal
 
 RECEIVED = "received"
-"""System table: per origin the number of its last batch that is here."""
+"""The system table with the last applied batch number of each origin."""
 
 
 @lru_cache(maxsize=1_024)
 def member_of(origin: str) -> str:
-    """The member to which an origin belongs."""
+    """Return the id of the member that `origin` belongs to."""
     return origin.rpartition("~")[0] or origin
 
 
 def load_received(store: SystemRowCache) -> dict[str, int]:
-    """The rows of `RECEIVED`."""
+    """Return the `RECEIVED` table as a vector."""
     return {origin: int(number) for origin, number in store.rows(RECEIVED).items()}
 
 
 class VersionVector:
-    """The vector of this node. Its own entry is the number of its last batch."""
+    """This node's version vector. Its own entry is the number of its last batch."""
 
     def __init__(self, store: SystemRowCache, journal: BatchJournal) -> None:
         self._store = store
         self._journal = journal
 
     def get(self, origin: str, none: int = 0) -> int:
-        """The number of the last batch of an origin that has been applied here; all before it have,
-        too."""
+        """Return the number up to which all batches of `origin` have been applied."""
         if origin == self._store.origin:
             return self._journal.last
         return int(self._store.row(RECEIVED, origin) or none)
 
     @property
     def released(self) -> int:
-        """The last of this node's own batches that it cannot send any more."""
+        """The last local batch that this node can no longer send."""
         return self._journal.first - 1
 
     def vector(self) -> dict[str, int]:
-        """The whole vector. Its latest changes may not be durable yet."""
+        """Return the whole vector. Its latest changes may not be durable yet."""
         found = load_received(self._store)
         found[self._store.origin] = self._journal.last
         return found
 
     def covers(self, other: Mapping[str, int]) -> bool:
-        """Whether every batch of another vector is here."""
+        """Return whether every batch in `other` has been applied."""
         return covers(self, other)
 
     def raised(self, to: Mapping[str, int]) -> SystemRows:
-        """The rows that make this vector contain another one."""
+        """Return the rows that advance this vector to cover `to`."""
         return {
             (RECEIVED, origin): str(number)
             for origin, number in sorted(to.items())
