@@ -170,7 +170,7 @@ class SyncSession:
         on_segments: OnSegments,
         on_end: OnEnd,
     ) -> None:
-        """Sync `tables`, then the segments of other tables in `parts`, whoever owns them.
+        """Sync `tables`, then the segments of other tables in `parts`, regardless of owner.
 
         `awaits` returns whether this node lacks a segment. For any other segment it does not wait
         for an undecided peer, which may itself be waiting for this node.
@@ -181,7 +181,7 @@ class SyncSession:
     def compare_segments(
         self, table: str, segments: Iterable[int], on_segments: OnSegments, on_end: OnEnd | None
     ) -> None:
-        """Sync the given segments of one table, whoever owns them."""
+        """Sync the given segments of one table, regardless of owner."""
         self._on_segments, self._on_end = on_segments, on_end
         self._table = table
         self._segments = sorted(segments)

@@ -36,7 +36,7 @@ class Quarantine:
         return len(self._writes)
 
     def fill(self, stays: Callable[[Write], bool]) -> int:
-        """Quarantine all replica entries except those that satisfy `stays`. Return how many stay."""
+        """Quarantine the replica entries that do not satisfy `stays`. Return how many stay."""
         replica, kept = self._replica, 0
         for table in replica.tables:
             for segment in replica.segments(table):
