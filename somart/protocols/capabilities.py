@@ -1,7 +1,7 @@
-"""What this runtime does about distribution: the verifier asks here before it says anything.
+"""The distribution guarantees that this runtime provides, which the verifier consults.
 
-A capability is delivered when the runtime keeps the promise on every node of a cluster, and a test
-shows it. What is not delivered, the verifier reports as not enforced.
+A capability is delivered when the runtime enforces it on every node of a cluster and a test
+demonstrates that. The verifier reports any other capability as not enforced.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Capability:
-    """One promise to programs that declare `scale`."""
+    """A guarantee offered to programs that declare `scale`."""
 
     delivered: bool
     promise: str
@@ -33,5 +33,5 @@ CAPABILITIES: Mapping[str, Capability] = {
 
 
 def delivers(name: str) -> bool:
-    """Whether this runtime keeps a promise. Raises KeyError for an unknown one."""
+    """Return whether this runtime provides a guarantee. Raises KeyError for an unknown name."""
     return CAPABILITIES[name].delivered

@@ -1,35 +1,35 @@
-"""Which phase a node's cluster is in, as the node itself sees it (paper 3.2, spec §5.8).
+"""The phase of a cluster, as seen by one node (section 3.2 of the Soma paper).
 
     single → distributed → partitioned → recovering → distributed
 
-Pure functions over what the membership knows: the runtime calls them, and so does the verifier's
-model of the cluster. *Reachable* members are those from which the node has heard lately, directly
-or through another member (an indirect probe); it counts itself, too.
+These pure functions of the membership state are shared by the runtime and the verifier's cluster
+model. A member is *reachable* if the node has heard from it recently, directly or through an
+indirect probe. The node counts itself as reachable.
 """
 
 from __future__ import annotations
 
-SINGLE = "single"  # the only member: nothing to agree with
-DISTRIBUTED = "distributed"  # it reaches enough of the others, and is up to date
-PARTITIONED = "partitioned"  # it does not reach enough of them, be they cut off or down
-RECOVERING = "recovering"  # it reaches enough of them again, and fetches what it missed
+SINGLE = "single"  # the only member
+DISTRIBUTED = "distributed"  # enough members are reachable, and the node is up to date
+PARTITIONED = "partitioned"  # too few members are reachable, whether cut off or down
+RECOVERING = "recovering"  # enough members are reachable again, and the node is catching up
 PHASES = (SINGLE, DISTRIBUTED, PARTITIONED, RECOVERING)
 
 
 def required_members(members: int, consistency: str) -> int:
-    """How many members, itself included, a node must reach not to be partitioned.
+    """Return how many members, including itself, a node must reach to not be partitioned.
 
-    A majority under `strong`: two majorities share a member. All of them under `eventual` and
-    `causal`, where whoever is out of reach may be writing something else.
+    Under `strong` this is a majority, since any two majorities intersect. Under `eventual` and
+    `causal` it is all members, since an unreachable one may be accepting conflicting writes.
     """
     return members // 2 + 1 if consistency == "strong" else members
 
 
 def phase(members: int, reachable: int, behind: bool, consistency: str) -> str:
-    """The state of a node that counts `members` and reaches `reachable` of them, one of PHASES.
+    """Return the phase (one of PHASES) of a node that reaches `reachable` of its `members`.
 
-    `behind` is the last result of `still_behind`. Writes that are on their ordinary way to the node
-    do not make it fall behind.
+    `behind` is the last result of `still_behind`. Ordinary replica lag does not count as being
+    behind.
     """
     if members <= 1:
         return SINGLE
@@ -39,31 +39,34 @@ def phase(members: int, reachable: int, behind: bool, consistency: str) -> str:
 
 
 def still_behind(behind: bool, members: int, reachable: int, consistency: str) -> bool:
-    """Whether a node must catch up before it is `distributed` (again).
+    """Return whether a node must catch up before it enters the `distributed` phase.
 
-    To be called whenever other members can be reached than before. A node is also behind when it
-    starts, and when there is a new member that it `must_sync_new_member`. It no longer is when it
-    has caught up while it was not partitioned (`can_finish_catch_up`).
+    Call this whenever the set of reachable members changes. A node is also behind at startup, and
+    when a member joins and `must_sync_new_member` holds. It stops being behind once it has caught
+    up while not partitioned (`can_finish_catch_up`).
     """
     return behind or reachable < required_members(members, consistency)
 
 
 def must_sync_new_member(consistency: str) -> bool:
-    """Whether a node that counts a new member must first catch up with it. Not under `strong`: all
-    that was acknowledged is in one log, which a majority of the members before had."""
+    """Return whether a node must catch up with a member that has just joined.
+
+    This is unnecessary under `strong`: every acknowledged write is in one log, which a majority of
+    the previous members already had.
+    """
     return consistency != "strong"
 
 
 def can_finish_catch_up(members: int, reachable: int, consistency: str) -> bool:
-    """Whether having all that the reachable members have makes a node up to date."""
+    """Return whether catching up with the reachable members is enough to be up to date."""
     return reachable >= required_members(members, consistency)
 
 
 def accepts_writes(state: str, consistency: str) -> bool:
-    """Whether a node in that state acknowledges writes of its own.
+    """Return whether a node in the phase `state` acknowledges its own writes.
 
-    Under `strong` a node that is partitioned or recovering does not (CP), else it does (AP). That a
-    strong write needs a majority is for consensus to keep: the node may be wrong about whom it
-    reaches.
+    Under `strong`, a partitioned or recovering node does not (CP); otherwise it does (AP). The
+    quorum for a strong write is enforced by Raft and not here, because the node's view of
+    reachability may be wrong.
     """
     return consistency != "strong" or state in (SINGLE, DISTRIBUTED)

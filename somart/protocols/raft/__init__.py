@@ -1,1 +1,1 @@
-"""Raft (Ongaro 2014): a core without I/O, and what drives it."""
+"""Raft (Ongaro 2014): the sans-I/O core and the service that drives it."""

@@ -1,7 +1,7 @@
-"""Who should vote in the log: the leader decides, one change at a time.
+"""Automatic membership changes: the leader chooses the voters, one change at a time.
 
-Members beyond the declared number of replicas stay learners: they have all data, and forward writes
-to the leader.
+Members beyond the declared number of replicas remain learners, which hold all data and forward
+writes to the leader.
 """
 
 from __future__ import annotations
@@ -28,13 +28,14 @@ def next_change(
     replicas: int,
     leaving: str = "",
 ) -> DesiredConfiguration | None:
-    """The next change of the configuration; None when none is needed.
+    """Return the next configuration change, or None if none is needed.
 
-    `present` maps members that can be reached to the identity of their data directory; `gone` are
-    members that were removed for good. If a member has come back with another identity, its former
-    data are lost, and that identity must not count in any quorum. One that is only silent stays.
-    `leaving` is a member that wants to leave: it becomes a learner, but first another member takes
-    its place if there is one. The last voter always stays.
+    `present` maps each reachable member to the identity of its data directory; `gone` holds
+    permanently removed members. A member that returns with a new identity has lost its data, so its
+    old identity must not count toward any quorum. A member that is merely unreachable is kept.
+
+    `leaving` is a member that wants to leave. It is demoted to learner, after a replacement has
+    been promoted if one is available. The last voter is never removed.
     """
     voters, learners = list(configuration.voters), list(configuration.learners)
     for identity in configuration.members():

@@ -1,8 +1,8 @@
-"""How far a long log is cut.
+"""The log compaction policy.
 
-The rows of forgotten entries are deleted in the transaction that stores the next entries, and
-deleting a large row reads all of its pages. So a log is cut a little at a time: else a small write
-would wait for the deletion of all that large ones have left.
+Compacted entries are deleted in the transaction that stores the next entries, and deleting a large
+row reads all of its pages. The log is therefore compacted incrementally, so that a small write does
+not wait for the deletion of many large entries.
 """
 
 from __future__ import annotations
@@ -12,9 +12,11 @@ from .settings import ServiceConfig
 
 
 def compaction_index(log: RaftLog, applied: int, written: int, config: ServiceConfig) -> int:
-    """Up to which index to forget entries now; `log.snapshot_index` for none. `written` is the
-    number of bytes that were applied since the last time: more than that may go, so that the log
-    stays bounded."""
+    """Return the index up to which to compact now, or `log.snapshot_index` to compact nothing.
+
+    `written` is the number of bytes applied since the last compaction. More than that may be
+    discarded, so that the log stays bounded.
+    """
     large = log.size > config.log_bytes
     if not large and len(log.entries) <= config.log_entries:
         return log.snapshot_index
@@ -28,7 +30,7 @@ def compaction_index(log: RaftLog, applied: int, written: int, config: ServiceCo
 
 
 def _entries_to_retain(log: RaftLog, applied: int, config: ServiceConfig) -> int:
-    """How many entries to keep of a log with many bytes: few, with less than half of them."""
+    """Return how many entries an oversized log retains: a few, within half of `log_bytes`."""
     size = kept = 0
     for entry in reversed(log.entries[: applied - log.snapshot_index]):
         size += len(entry.data)

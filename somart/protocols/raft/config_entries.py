@@ -1,4 +1,4 @@
-"""How a configuration is written into an entry of the log."""
+"""The encoding of cluster configurations as log entries."""
 
 from __future__ import annotations
 
@@ -14,5 +14,5 @@ def configuration_entry(index: int, term: int, configuration: Configuration) -> 
 
 
 def configuration_of(entry: Entry) -> Configuration:
-    """Raises msgspec.DecodeError for an entry of another kind."""
+    """Decode a configuration entry. Raises msgspec.DecodeError for any other entry."""
     return _decoder.decode(entry.data)

@@ -1,9 +1,10 @@
-"""Raft as a state machine: inputs in, one `RaftOutput` per turn out; no clock, no socket, no disk.
+"""The Raft algorithm as a sans-I/O state machine that produces one `RaftOutput` per turn.
 
-The algorithm is that of Ongaro, Consensus: Bridging Theory and Practice (2014), to which all
-sections (§) in brackets refer. The driver stores `RaftOutput.state`, `truncate` and `entries` in
-one synced transaction, reports that with `persisted`, and only then sends `messages`; the `early`
-ones may be sent before. It carries out each output to its end before the next one.
+Section numbers (§) refer to Ongaro's thesis, Consensus: Bridging Theory and Practice (2014).
+
+The driver stores `RaftOutput.state`, `truncate` and `entries` in one synced transaction, reports
+this with `persisted`, and only then sends `messages`. The `early` messages may be sent first. It
+must finish processing each output before it starts on the next.
 """
 
 from __future__ import annotations
@@ -43,23 +44,26 @@ class RaftRole(Enum):
 
 @dataclass(frozen=True, slots=True)
 class RaftConfig:
-    """Times in milliseconds. An election begins after one to two `election_ms` of silence, and is
-    repeated after half of that: so even after a split vote there is a leader within 2 s by
-    default."""
+    """Raft parameters, with times in milliseconds.
+
+    The election timeout is between one and two times `election_ms`, and half of that for a retry.
+    With the defaults, a leader is elected within 2 s even after a split vote.
+    """
 
     election_ms: int = 700
     heartbeat_ms: int = 105
     append_bytes: int = 256 * 1024
     window: int = 64
     lease_reads_assuming_clock_drift_below_ms: int | None = None
-    """If given, the leader answers reads without asking the others, as long as a quorum has
-    answered within `election_ms` minus this time (§6.4.1). Reads may then be stale if clocks drift
-    further apart."""
+    """If set, enables lease reads (§6.4.1): the leader serves reads without contacting followers as
+    long as a quorum has responded within `election_ms` minus this value. Reads may be stale if
+    clock drift exceeds it.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class HardState:
-    """What must survive a restart, apart from the log."""
+    """The state, besides the log, that must survive a restart."""
 
     term: int = 0
     vote: str = ""
@@ -67,7 +71,7 @@ class HardState:
 
 @dataclass(slots=True)
 class RaftOutput:
-    """What the driver has to do now, in the order of the fields."""
+    """The work for the driver to do, in field order (the equivalent of etcd's `Ready`)."""
 
     early: list[tuple[str, RaftMessage]] = field(default_factory=list)
     state: HardState | None = None
@@ -75,16 +79,19 @@ class RaftOutput:
     """Delete the stored entries from this index on before storing `entries`."""
     entries: list[Entry] = field(default_factory=list)
     chunks: list[SnapshotChunk] = field(default_factory=list)
-    """Pieces of a snapshot to store. After the last one the driver installs the snapshot, and calls
-    `on_snapshot_installed`."""
+    """Snapshot chunks to store. After the last one, the driver installs the snapshot and calls
+    `on_snapshot_installed`.
+    """
     messages: list[tuple[str, RaftMessage]] = field(default_factory=list)
     apply: list[Entry] = field(default_factory=list)
     reads: list[tuple[int, int]] = field(default_factory=list)
-    """Pairs of the number of a read and an index: the read may be answered when the entry at
-    `index` is applied. Index 0: refused, to be asked again."""
+    """Pairs of read number and read index. The read may be served once the entry at that index is
+    applied. Index 0 means that the read was rejected and should be retried.
+    """
     snapshots: list[tuple[str, int, int, int]] = field(default_factory=list)
-    """Pieces of snapshots to read: receiver, index of the snapshot (0: the newest), offset and
-    round. The driver answers with `send_snapshot_chunk`."""
+    """Snapshot chunks to read, as (recipient, snapshot index, offset, round). Index 0 means the
+    newest snapshot. The driver responds by calling `send_snapshot_chunk`.
+    """
 
     def __bool__(self) -> bool:
         return any(
@@ -104,7 +111,7 @@ class RaftOutput:
 
 @dataclass(slots=True)
 class ReadRound:
-    """Reads that may be answered after one round of heartbeats."""
+    """A batch of reads that one round of heartbeats confirms."""
 
     number: int
     index: int
@@ -112,7 +119,7 @@ class ReadRound:
 
 
 class Raft:
-    """One member of the group. `now` in all calls is in ms, by a clock that never goes back."""
+    """One member of a Raft group. `now` is always in milliseconds on a monotonic clock."""
 
     def __init__(
         self,
@@ -139,7 +146,7 @@ class Raft:
         self.progress: dict[str, Progress] = {}
         self.votes: dict[str, bool] = {}
         self.contact = now - 2 * config.election_ms
-        # Under leases: somebody may rely on an answer that was given before the restart.
+        # With leases, a leader may still rely on a response sent before the restart.
         leased = config.lease_reads_assuming_clock_drift_below_ms is not None and state.term > 0
         self.promised = now + config.election_ms if leased else now
         self.leases = True
@@ -153,34 +160,37 @@ class Raft:
         self.rounds: list[ReadRound] = []
         self.early_reads: list[tuple[str, int]] = []
         self.owes = 0
-        """The last entry that this member once acknowledged, according to others. If its data are
-        an older copy, it neither votes nor stands for election before it has that entry again."""
+        """The last index that this member acknowledged, as reported by its peers. A member restored
+        from an older copy neither votes nor campaigns until it has that entry again.
+        """
         self.divergence = ""
-        """How this log contradicts the leader's in what is committed; empty while it does not. Only
-        a disk that has lost synced data causes that. The member then takes no further part."""
+        """A description of how this log contradicts the leader's committed entries, or empty. Only
+        a disk that lost synced data can cause this. The member then stops participating.
+        """
         self.eager: dict[str, int] | None = None
-        """By member until when it is told at once which entries are committed; None: all members
-        always are."""
+        """For each member, the time until which it is notified of commits immediately. None means
+        that all members always are.
+        """
         self.out = RaftOutput()
         self._saved = state
         self._incoming: tuple[int, int] = (0, 0)
         self._signed = now
         self._reset_deadline()
 
-    # --- what is asked of it ---------------------------------------------------------------------
+    # --- public interface -------------------------------------------------------------------------
 
     @property
     def configuration(self) -> Configuration:
-        """The configuration in force: the latest one in the log, committed or not (§4.1)."""
+        """The active configuration: the latest one in the log, committed or not (§4.1)."""
         return self.log.configuration(self.log.last)
 
     def take(self) -> RaftOutput:
-        """What the driver has to do, since the last call."""
+        """Return the output accumulated since the last call."""
         if self.role is RaftRole.LEADER:
             self._broadcast_commit()
         if self.term != self._saved.term or self.vote != self._saved.vote:
             self._saved = self.out.state = HardState(self.term, self.vote)
-            self.out.messages[:0] = self.out.early  # no word of a term that may be forgotten
+            self.out.messages[:0] = self.out.early  # the term must be durable first
             self.out.early = []
         upto = min(self.commit, self.stable)
         if upto > self.applied:
@@ -190,8 +200,11 @@ class Raft:
         return out
 
     def keepalive_messages(self, now: int) -> list[tuple[str, RaftMessage]]:
-        """Messages to send while long work holds this member up: due heartbeats of a leader, or a
-        sign of life of a follower, if its leader has not heard from it for a while."""
+        """Return the messages to send while a long operation blocks this member.
+
+        A leader sends any heartbeats that are due. A follower sends a keepalive if it has not
+        contacted its leader for a while.
+        """
         if self.role is RaftRole.LEADER:
             if now < self.beat:
                 return []
@@ -200,13 +213,15 @@ class Raft:
         if now < self._signed + 2 * self.config.heartbeat_ms:
             return []
         self._signed = now
-        # About no snapshot at all: the leader takes it as a sign of life, and answers nothing.
+        # This refers to no snapshot, so the leader treats it as a keepalive and does not reply.
         sign = SnapshotReply(self.term, self.node, 0, 0, 0)
         return [(self.leader, sign)] if self.leader else []
 
     def take_heartbeats(self) -> list[tuple[str, RaftMessage]]:
-        """Takes the heartbeats, and answers to heartbeats, out of `messages`. They may be sent
-        before the output is stored, since they do not depend on that."""
+        """Remove and return the heartbeats and heartbeat replies in `messages`.
+
+        They do not depend on the output being stored, so they may be sent earlier.
+        """
         found = [one for one in self.out.messages if isinstance(one[1], Heartbeat | HeartbeatReply)]
         if found:
             self.out.messages = [one for one in self.out.messages if one not in found]
@@ -214,8 +229,7 @@ class Raft:
 
     @property
     def lacks_acked_entries(self) -> bool:
-        """Whether this member lacks entries that it once acknowledged. A quorum may count on
-        them."""
+        """Whether this member has lost entries that it acknowledged, which a quorum may rely on."""
         return self.log.last < self.owes
 
     @property
@@ -223,7 +237,7 @@ class Raft:
         return not (self.lacks_acked_entries or self.divergence)
 
     def wakeup(self) -> int:
-        """When `tick` has something to do next."""
+        """Return the time at which `tick` next has work to do."""
         if self.role is RaftRole.LEADER:
             times = [self.beat, self.quorum_check]
             if self.transferee:
@@ -232,7 +246,7 @@ class Raft:
         return self.deadline
 
     def tick(self, now: int) -> None:
-        """Time has passed."""
+        """Advance the clock and handle expired timeouts."""
         self.now = now
         if self.role is RaftRole.LEADER:
             self._tick_leader()
@@ -241,13 +255,15 @@ class Raft:
             if self._is_promotable() and self._may_campaign:
                 self.campaign(pre=True)
             else:
-                self.leader = ""  # a learner that hears nothing knows of no leader
+                self.leader = ""  # a learner that times out has no known leader
 
     def _is_promotable(self) -> bool:
-        """Whether this member may stand for election. Voters may, and so may those that lose their
-        vote by a change which is not known to be committed. Such a member may be the only one with
-        that change in its log, so that no other can be elected; its own vote does not count
-        (§4.2.2)."""
+        """Return whether this member may stand for election.
+
+        Voters may, and so may a member that is demoted by a change not yet known to be committed.
+        It may be the only one with that change in its log, in which case no other member can be
+        elected. Its own vote does not count (§4.2.2).
+        """
         log = self.log
         if log.last_configuration_index > self.commit:
             before = log.configuration(log.last_configuration_index - 1)
@@ -255,8 +271,10 @@ class Raft:
         return self.configuration.votes(self.node)
 
     def propose(self, data: bytes, now: int) -> int | None:
-        """Appends an entry, and returns its index; None if this member does not lead, or is handing
-        over."""
+        """Append an entry and return its index.
+
+        Returns None if this member is not the leader or is transferring leadership.
+        """
         self.now = now
         if self.role is not RaftRole.LEADER or self.transferee:
             return None
@@ -265,8 +283,11 @@ class Raft:
     def change_configuration(
         self, voters: tuple[str, ...], learners: tuple[str, ...], now: int
     ) -> int | None:
-        """Begins to change the configuration by joint consensus (§4.3), and returns the index of
-        the entry; None if this member does not lead, or another change is not finished."""
+        """Start a configuration change by joint consensus (§4.3) and return the entry's index.
+
+        Returns None if this member is not the leader, a transfer or another change is in progress,
+        or `voters` is empty.
+        """
         self.now = now
         current = self.configuration
         busy = current.is_joint or self.log.last_configuration_index > self.commit
@@ -279,7 +300,7 @@ class Raft:
         return self._append_configuration(wanted)
 
     def read(self, number: int, now: int) -> None:
-        """Asks for an index at which a read is linearizable (§6.4); see `RaftOutput.reads`."""
+        """Request a read index for a linearizable read (§6.4). See `RaftOutput.reads`."""
         self.now = now
         if self.role is RaftRole.LEADER:
             self._handle_read(self.node, number)
@@ -289,8 +310,10 @@ class Raft:
             self.out.reads.append((number, 0))
 
     def transfer(self, to: str, now: int) -> bool:
-        """Hands over the leadership as soon as `to` has the whole log (§3.10). False if that cannot
-        be."""
+        """Transfer leadership to `to` once its log is up to date (§3.10).
+
+        Returns False if the transfer is not possible.
+        """
         self.now = now
         if self.role is not RaftRole.LEADER or to not in self.progress or to == self.node:
             return False
@@ -301,8 +324,7 @@ class Raft:
         return True
 
     def persisted(self, index: int, term: int, now: int) -> None:
-        """The log is durable up to the entry with this index and term, unless that one has been
-        replaced."""
+        """Record that the log is durable up to this entry, unless the entry has been replaced."""
         self.now = now
         if self.log.term(index) == term and index > self.stable:
             self.stable = index
@@ -310,19 +332,23 @@ class Raft:
             self._count_own_log()
 
     def send_snapshot_chunk(self, to: str, chunk: SnapshotChunk, now: int) -> None:
-        """A piece of a snapshot that was asked for in `RaftOutput.snapshots`."""
+        """Send a snapshot chunk that was requested in `RaftOutput.snapshots`."""
         self.now = now
         if self.role is RaftRole.LEADER:
             self._send_chunk(to, chunk)
 
     def lacks(self, chunk: SnapshotChunk) -> bool:
-        """Whether the snapshot has entries that this log lacks. If not, it must not replace
-        anything, since later entries in the log may have been acknowledged."""
+        """Return whether the snapshot contains entries that this log lacks.
+
+        If not, it must not be installed, because later log entries may have been acknowledged.
+        """
         return chunk.index > self.commit and self.log.term(chunk.index) != chunk.index_term
 
     def on_snapshot_installed(self, chunk: SnapshotChunk, now: int) -> None:
-        """The snapshot that ended with this chunk is durable, and so is its state. To be called
-        only if the log `lacks` it."""
+        """Record that the snapshot ending with `chunk` and its state are durable.
+
+        Call this only if the log `lacks` the snapshot.
+        """
         self.now = now
         assert self.lacks(chunk), "a snapshot never replaces what was acknowledged"
         self.log.reset(chunk.index, chunk.index_term, chunk.configuration)
@@ -332,14 +358,14 @@ class Raft:
         self._send(chunk.sender, reply)
 
     def compact(self, index: int) -> None:
-        """Forgets the entries up to an applied index, which the stored state contains."""
+        """Discard the entries up to `index`, which must be applied and in the stored state."""
         if self.log.snapshot_index < index <= self.applied:
             self.log.compact(index)
 
     # --- messages --------------------------------------------------------------------------------
 
     def step(self, message: RaftMessage, now: int) -> None:
-        """A message has come in."""
+        """Process an incoming message."""
         self.now = now
         if self.divergence:
             return
@@ -387,11 +413,13 @@ class Raft:
                     self._send(message.sender, ReadReply(self.term, self.node, message.number, 0))
 
     def _handle_higher_term(self, message: RaftMessage) -> bool:
-        """Whether to go on with a message of a later term. Takes over that term, unless it is only
-        that of a pre-vote."""
+        """Adopt the higher term of a message, unless it belongs to a pre-vote.
+
+        Returns whether the message should be processed further.
+        """
         if isinstance(message, VoteRequest):
             if not message.transfer and self._has_leader():
-                return False  # a member that was cut off must not disturb (§4.2.3)
+                return False  # a rejoining member must not disrupt the leader (§4.2.3)
             if message.pre:
                 return True
         if isinstance(message, VoteReply) and message.pre and message.granted:
@@ -406,7 +434,7 @@ class Raft:
         return bool(self.leader) and self.now - self.contact < self.config.election_ms
 
     def _handle_stale_term(self, message: RaftMessage) -> None:
-        """Tells a former leader, or a candidate, that there is a later term."""
+        """Notify a stale leader or candidate of the current term."""
         if isinstance(message, VoteRequest):
             self._send(message.sender, VoteReply(self.term, self.node, False, message.pre))
         elif isinstance(message, Append | Heartbeat | SnapshotChunk):
@@ -416,10 +444,10 @@ class Raft:
     # --- elections (§3.4, §9.6) ------------------------------------------------------------------
 
     def campaign(self, pre: bool, transfer: bool = False) -> None:
-        """Asks for votes; with `pre` only asks whether the others would vote for this member."""
+        """Request votes, or with `pre` only ask whether the others would grant them (pre-vote)."""
         self.leader, self.votes = "", {}
         self.transferee = ""
-        self._reset_deadline(self.config.election_ms // 2)  # a split vote is soon tried again
+        self._reset_deadline(self.config.election_ms // 2)  # retry a split vote quickly
         term = self.term + 1
         if pre:
             self.role = RaftRole.PRECANDIDATE
@@ -466,7 +494,7 @@ class Raft:
             self.become_follower(self.term, "")
 
     def become_follower(self, term: int, leader: str) -> None:
-        """Steps down, or takes over a later term."""
+        """Step down, adopting `term` if it is higher."""
         if term > self.term:
             self.term, self.vote = term, ""
         for waiting in self.rounds:
@@ -481,14 +509,14 @@ class Raft:
         for node, number in reads:
             self._reply_read_index(node, number, 0)
 
-    # --- following (§3.5) ------------------------------------------------------------------------
+    # --- follower (§3.5) --------------------------------------------------------------------------
 
     def _accept_leader(self, message: Append | Heartbeat | SnapshotChunk) -> None:
         if self.role is not RaftRole.FOLLOWER:
             self.become_follower(message.term, message.sender)
         self.leader, self.contact = message.sender, self.now
         if self.lacks_acked_entries and not self.vote:
-            self.vote = message.sender  # it may have voted in this term, and have forgotten it
+            self.vote = message.sender  # it may have lost a vote that it cast in this term
         self._reset_deadline()
 
     def _find_divergence(self, message: RaftMessage) -> str:
@@ -518,7 +546,7 @@ class Raft:
         return None
 
     def _contradicts(self, index: int, term: int, checksum: int = 0) -> bool:
-        """Whether Raft rules out that a leader has this entry (`checksum` 0: any data)."""
+        """Return whether Raft rules out a leader having this entry. `checksum` 0 matches any data."""
         if index < self.log.snapshot_index:
             return term > self.log.snapshot_term  # terms never decrease along a log
         if self.log.term(index) != term:
@@ -526,7 +554,7 @@ class Raft:
         return checksum != 0 and self.log.checksum(index) not in (0, checksum)
 
     def _handle_append(self, message: Append) -> None:
-        if message.previous < self.commit:  # old: what is committed agrees
+        if message.previous < self.commit:  # stale: committed entries are known to match
             if not message.entries or message.entries[-1].index <= self.commit:
                 self._ack_append(message, self.commit)
                 return
@@ -547,8 +575,10 @@ class Raft:
         self._send(message.sender, reply)
 
     def _store(self, entries: tuple[Entry, ...]) -> None:
-        """Adds new entries. If one conflicts with the log, the log is cut before it, which never
-        happens below the commit index."""
+        """Append the new entries, first truncating the log at any conflict.
+
+        A conflict never occurs at or below the commit index.
+        """
         for position, entry in enumerate(entries):
             if entry.index <= self.log.snapshot_index:
                 continue
@@ -569,7 +599,7 @@ class Raft:
         self.out.truncate = index if before is None else min(before, index)
 
     def _keep(self, entries: tuple[Entry, ...]) -> None:
-        """Adds entries to the log, and to those that the driver has to store."""
+        """Append entries to the log and queue them for the driver to store."""
         self.log.append(entries)
         self.out.entries.extend(entries)
 
@@ -597,10 +627,10 @@ class Raft:
     def _snapshot_reply(self, chunk: SnapshotChunk, offset: int) -> SnapshotReply:
         return SnapshotReply(self.term, self.node, chunk.index, offset, chunk.round)
 
-    # --- leading ----------------------------------------------------------------------------------
+    # --- leader -----------------------------------------------------------------------------------
 
     def _become_leader(self) -> None:
-        """This member has won the election."""
+        """Take over as leader after winning an election."""
         self.role, self.leader = RaftRole.LEADER, self.node
         self.votes, self.leases = {}, True
         self.rounds, self.early_reads, self.round_started = [], [], {}
@@ -608,13 +638,14 @@ class Raft:
         self._sync_progress()
         self.quorum_check = self.now + self.config.election_ms
         self.beat = self.now + self.config.heartbeat_ms
-        # An entry of the own term, so that those of earlier terms can be committed (§3.6.2, §6.4).
-        # The mark tells it from that of a second leader of this term, after a disk has lost a vote.
+        # Append a no-op so that entries of earlier terms can be committed (§3.6.2, §6.4). The mark
+        # distinguishes it from the no-op of a second leader of this term, possible if a disk lost a
+        # vote.
         mark = f"{self.node} {self.now}".encode()
         self._append_entry(Entry(self.log.last + 1, self.term, "noop", mark))
 
     def _tick_leader(self) -> None:
-        """Sends heartbeats, and steps down if a quorum no longer answers (§6.2)."""
+        """Send heartbeats, and step down if a quorum has stopped responding (§6.2)."""
         if self.now >= self.quorum_check:
             self.quorum_check = self.now + self.config.election_ms
             alive = {node for node, progress in self.progress.items() if progress.active}
@@ -629,8 +660,10 @@ class Raft:
             self._send_heartbeats()
 
     def _broadcast_commit(self) -> None:
-        """Tells members at once which entries are committed, since a client of theirs may wait for
-        that. Members to which entries are on their way hear it with these."""
+        """Send the new commit index to members immediately, since their clients may be waiting.
+
+        Members that are being sent entries learn it from those messages.
+        """
         eager = self.eager
         for node, progress in self.progress.items():
             if eager is not None and eager.get(node, 0) < self.now:
@@ -644,27 +677,27 @@ class Raft:
         self.beat = self.now + self.config.heartbeat_ms
         for node, progress in self.progress.items():
             if node != self.node:
-                # Never more than it has: what follows there may be of another leader.
+                # Cap at the match index: later entries there may be from another leader.
                 progress.told = commit = min(progress.match, self.commit)
                 self._send(node, Heartbeat(self.term, self.node, commit, self.round))
 
     def _urgent_heartbeats(self) -> list[tuple[str, RaftMessage]]:
-        """Heartbeats to be sent at once, before all other messages."""
+        """Return heartbeats to be sent immediately, ahead of all queued messages."""
         held, self.out.messages = self.out.messages, []
         self._send_heartbeats()
         found, self.out.messages = self.out.messages, held
         return found
 
-    # --- leading: replication (§3.5) --------------------------------------------------------------
+    # --- leader: replication (§3.5) ---------------------------------------------------------------
 
     def _append_entry(self, entry: Entry) -> int:
-        """Adds an entry to the leader's log, and sends it to the others."""
+        """Append an entry to the leader's log, replicate it, and return its index."""
         self._keep((entry,))
         self._broadcast_entries()
         return entry.index
 
     def _append_configuration(self, configuration: Configuration) -> int:
-        """Adds a configuration, which is in force at once (§4.1)."""
+        """Append a configuration entry, which takes effect immediately (§4.1)."""
         entry = configuration_entry(self.log.last + 1, self.term, configuration)
         self._keep((entry,))
         self._sync_progress()
@@ -688,8 +721,10 @@ class Raft:
                 self._send_entries(node)
 
     def _send_entries(self, node: str, empty: bool = False) -> None:
-        """Sends the entries that a member lacks, as many as its window allows. `empty`: sends a
-        message even if it lacks none."""
+        """Send a member the entries it lacks, as far as its flow control window allows.
+
+        With `empty`, send a message even if it lacks none.
+        """
         progress = self.progress[node]
         while not progress.paused(self.config.window):
             previous = progress.next - 1
@@ -722,7 +757,7 @@ class Raft:
         self.out.snapshots.append(wanted)
 
     def _send_chunk(self, to: str, chunk: SnapshotChunk) -> None:
-        """Sends a piece of a snapshot that the driver has read."""
+        """Send a snapshot chunk that the driver has read."""
         progress = self.progress.get(to)
         if progress is not None and progress.state == "snapshot":
             end = chunk.offset + len(chunk.data)
@@ -731,13 +766,12 @@ class Raft:
                 self._send_entries(to)
 
     def _count_own_log(self) -> None:
-        """The leader's own log is durable up to `self.stable`, and counts for the quorum up to
-        there (§10.2.1)."""
+        """Count the leader's own log toward the quorum, up to the durable index (§10.2.1)."""
         own = self.progress[self.node]
         if own.agreed(self.stable):
             self._commit_quorum()
 
-    # --- leading: replies and commitment (§3.6.2) -------------------------------------------------
+    # --- leader: replies and commitment (§3.6.2) --------------------------------------------------
 
     def _step_leader(self, message: RaftMessage) -> None:
         if isinstance(message, ReadRequest):
@@ -783,21 +817,22 @@ class Raft:
             self._send_entries(reply.sender)
 
     def _handle_append_rejection(self, reply: AppendReply, progress: Progress) -> None:
-        """Goes back to where the logs may agree, using the member's hint to do so in few steps
-        (§5.3)."""
+        """Back up to where the logs may match, using the follower's hint to save round trips (§5.3
+        of the Raft paper).
+        """
         if progress.state == "snapshot" or reply.match < progress.match:
-            return  # an old answer
+            return  # a stale reply
         if progress.state == "probe" and reply.match != progress.next - 1:
             return
         index, _ = self.log.find_conflict_by_term(reply.hint, reply.hint_term)
-        index = min(index, reply.hint)  # who needs a snapshot is not sent entries first, in vain
+        index = min(index, reply.hint)  # do not probe a follower that needs a snapshot
         index = min(index, reply.match - 1) if index >= reply.match else index
         progress.probe()
         progress.next = max(index, progress.match) + 1
         self._send_entries(reply.sender, empty=True)
 
     def _commit_quorum(self) -> None:
-        """Commits the entries that a quorum has, if the last of them is of this term (§3.6.2)."""
+        """Commit the entries stored on a quorum, if the last one is from this term (§3.6.2)."""
         configuration = self.configuration
         match = {node: progress.match for node, progress in self.progress.items()}
         index = configuration.agreed(match)
@@ -811,8 +846,9 @@ class Raft:
             self._on_configuration_committed(configuration)
 
     def _on_configuration_committed(self, configuration: Configuration) -> None:
-        """The latest configuration is committed. Ends joint consensus or, if this member has no
-        vote in it, its leadership (§4.2.2)."""
+        """Leave joint consensus, or step down if the committed configuration does not have this
+        member as a voter (§4.2.2).
+        """
         if configuration.is_joint:
             self._append_configuration(
                 Configuration(configuration.voters, (), configuration.learners)
@@ -823,18 +859,18 @@ class Raft:
             self.become_follower(self.term, "")
 
     def _continue_transfer(self) -> None:
-        """Has the chosen member begin an election when it has the whole log (§3.10)."""
+        """Make the transfer target start an election once its log is up to date (§3.10)."""
         progress = self.progress[self.transferee]
         if progress.match == self.log.last:
-            self.leases = False  # it may be elected in spite of them, however late this arrives
+            self.leases = False  # TimeoutNow overrides leases, however late it arrives
             self._send(self.transferee, TimeoutNow(self.term, self.node))
         else:
             self._send_entries(self.transferee)
 
-    # --- leading: reads (§6.4) --------------------------------------------------------------------
+    # --- leader: reads (§6.4) ---------------------------------------------------------------------
 
     def _handle_read(self, node: str, number: int) -> None:
-        """Gets an index for a read, but not before an entry of this term is committed."""
+        """Obtain a read index, waiting until an entry of this term is committed."""
         if self.transferee:
             self._reply_read_index(node, number, 0)
         elif self.log.term(self.commit) != self.term:
@@ -847,7 +883,7 @@ class Raft:
             self._reply_read_index(node, number, self.commit)
             return
         newest = self.rounds[-1] if self.rounds else None
-        if newest is not None and newest.number > self.round:  # not begun yet: join it
+        if newest is not None and newest.number > self.round:  # not started yet: join it
             newest.reads.append((node, number))
             newest.index = self.commit
             return
@@ -862,7 +898,7 @@ class Raft:
         self._send_heartbeats()
 
     def _ack_read_round(self, progress: Progress, number: int) -> None:
-        """A member has answered a message of this round, so it knew of no later leader then."""
+        """Record a member's reply for a read round, which shows it knew of no newer leader then."""
         if number <= progress.round:
             return
         progress.round = number
@@ -882,7 +918,7 @@ class Raft:
             self._begin_round()
 
     def _has_lease(self) -> bool:
-        """Whether a quorum has answered so lately that no other leader can exist (§6.4.1)."""
+        """Return whether a quorum responded so recently that no other leader can exist (§6.4.1)."""
         drift = self.config.lease_reads_assuming_clock_drift_below_ms
         if drift is None or not self.round_started or not self.leases:
             return False
@@ -890,7 +926,7 @@ class Raft:
         started = self.round_started.get(done)
         return started is not None and self.now < started + self.config.election_ms - drift
 
-    # --- shared ----------------------------------------------------------------------------------
+    # --- helpers ----------------------------------------------------------------------------------
 
     def _send(self, to: str, message: RaftMessage) -> None:
         self.out.messages.append((to, message))
@@ -901,7 +937,7 @@ class Raft:
             return
         progress = self.progress.get(node)
         if progress is not None and not progress.match:
-            index = 0  # its log is not compared yet: it may have applied other entries up to there
+            index = 0  # its log is unverified: it may have applied different entries up to there
         self._send(node, ReadReply(self.term, self.node, number, index))
 
     def _reset_deadline(self, span: int | None = None) -> None:
@@ -910,5 +946,5 @@ class Raft:
 
 
 def bootstrap(voters: tuple[str, ...]) -> RaftLog:
-    """The log with which all first members of a cluster begin."""
+    """Return the initial log shared by all founding members of a cluster."""
     return RaftLog(entries=(configuration_entry(1, 0, Configuration(voters)),))

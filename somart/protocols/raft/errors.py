@@ -1,10 +1,10 @@
-"""Why a proposal or a read has failed."""
+"""Errors of proposals and reads."""
 
 from __future__ import annotations
 
 
 class ConsensusFailure(Exception):
-    """A proposal or a read has failed. `definite`: it has certainly changed nothing."""
+    """A proposal or read failed. If `definite` is true, it is known to have had no effect."""
 
     def __init__(self, text: str, definite: bool) -> None:
         super().__init__(text)
@@ -12,7 +12,7 @@ class ConsensusFailure(Exception):
 
 
 class ProposalTooLarge(ConsensusFailure):
-    """A proposal was refused because it has too many bytes."""
+    """A proposal was rejected because it exceeds the size limit."""
 
     def __init__(self, size: int) -> None:
         super().__init__(f"a proposal of {size} bytes", definite=True)

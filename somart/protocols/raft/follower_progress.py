@@ -1,4 +1,4 @@
-"""What a leader knows of another member's log, and how much it may send (flow control)."""
+"""The leader's view of each follower's log, with flow control."""
 
 from __future__ import annotations
 
@@ -9,49 +9,53 @@ from typing import Literal
 State = Literal["probe", "replicate", "snapshot"]
 
 PIECES = 3
-"""How many pieces of a snapshot are under way at once: one is read, one is sent, one is stored."""
+"""The number of snapshot chunks in flight: one being read, one being sent, one being stored."""
 
 
 @dataclass(slots=True)
 class Progress:
-    """The logs agree up to `match`; `next` is the next index to send. In state `probe` one message
-    is on its way at a time, until the logs agree; in `replicate` up to a window of them; in
-    `snapshot` the member gets pieces of one."""
+    """A follower's replication progress. The logs match up to `match`; `next` is the next index to
+    send.
+
+    In the `probe` state, one message is in flight at a time until the logs match. In `replicate`,
+    up to a window of messages is in flight. In `snapshot`, the follower is sent snapshot chunks.
+    """
 
     next: int
     match: int = 0
     state: State = "probe"
     waiting: bool = False
     patience: int = 0
-    """In `probe`, how many more signs of life to wait for before the message counts as lost: a
-    large one takes longer than a heartbeat."""
+    """In `probe`, how many more heartbeat replies to wait for before the message is considered
+    lost. A large message takes longer than a heartbeat interval.
+    """
     active: bool = True
-    """Whether it was heard from since the last check of the quorum."""
+    """Whether the follower has been heard from since the last quorum check."""
     heard: int = -1
-    """When it was last heard from, by the leader's clock."""
+    """When the follower was last heard from, by the leader's clock."""
     told: int = 0
-    """The last commit index that it was sent."""
+    """The last commit index sent to the follower."""
     round: int = 0
-    """The last read round that it has answered."""
+    """The last read round that the follower acknowledged."""
     inflight: deque[int] = field(default_factory=deque)
-    """The last index of each message on its way; for a snapshot the offset at which each piece
-    ends."""
+    """The last index of each in-flight message, or the end offset of each in-flight snapshot chunk.
+    """
     snapshot_index: int = 0
     offset: int = 0
-    """The offset in the snapshot that the member last asked for."""
+    """The snapshot offset that the follower last requested."""
     ahead: int = 0
-    """The offset of the piece to send next."""
+    """The offset of the next chunk to send."""
     stalled_at: tuple[int, int] = (0, -1)
-    """Index and offset of the snapshot when the member last gave a sign of life."""
+    """The snapshot index and offset at the follower's last heartbeat reply."""
 
     def probe(self) -> None:
-        """Goes back to one message at a time."""
+        """Return to sending one message at a time."""
         self.state, self.waiting, self.patience = "probe", False, 0
         self.next = self.match + 1
         self.inflight.clear()
 
     def replicate(self) -> None:
-        """The logs agree: as many messages may be sent as the window allows."""
+        """Start pipelining messages, now that the logs match."""
         self.state, self.waiting = "replicate", False
         self.next = self.match + 1
         self.inflight.clear()
@@ -62,13 +66,13 @@ class Progress:
         self.inflight.clear()
 
     def paused(self, window: int) -> bool:
-        """Whether nothing may be sent now."""
+        """Return whether flow control forbids sending now."""
         if self.state == "replicate":
             return len(self.inflight) >= window
         return self.waiting or (self.state == "snapshot" and len(self.inflight) >= PIECES)
 
     def sent(self, last: int) -> None:
-        """Entries up to `last` are on their way."""
+        """Record that the entries up to `last` are in flight."""
         if self.state == "replicate":
             self.next = last + 1
             self.inflight.append(last)
@@ -76,8 +80,10 @@ class Progress:
             self.waiting = True
 
     def on_heartbeat_reply(self, window: int) -> None:
-        """The member has shown that it is alive, and still lacks something. What it was sent may be
-        lost, so one more message may be sent."""
+        """Handle a heartbeat reply from a follower that is still behind.
+
+        Earlier messages may have been lost, so one more is allowed.
+        """
         if self.state == "replicate":
             if len(self.inflight) >= window:
                 self.inflight.popleft()
@@ -86,14 +92,17 @@ class Progress:
         elif self.state == "probe":
             self.waiting = False
         elif (self.snapshot_index, self.offset) != self.stalled_at:
-            self.stalled_at = self.snapshot_index, self.offset  # it may still be under way
+            self.stalled_at = self.snapshot_index, self.offset  # a chunk may still be in flight
         else:
             self._rewind(self.offset)
 
     def should_send_chunk(self, index: int, offset: int, end: int, done: bool) -> bool:
-        """Whether to send a piece of a snapshot that has been read. It is the next one, or the
-        first of another snapshot. Any other piece was asked for twice: if it were sent again, the
-        next one would be asked for twice as well, and so on without an end."""
+        """Return whether to send a chunk that has been read, and if so record it as in flight.
+
+        Only the next chunk, or the first of a new snapshot, is sent. Any other was requested twice.
+        Resending it would cause the following chunk to be requested twice too, and so on
+        indefinitely.
+        """
         if (index, offset) != (self.snapshot_index, self.ahead):
             if index == self.snapshot_index and offset:
                 return False
@@ -103,31 +112,31 @@ class Progress:
         return True
 
     def received(self, index: int, offset: int) -> bool:
-        """The member wants the bytes from `offset` on of a snapshot. Returns whether that is the
-        snapshot which it is being sent."""
+        """Record that the follower wants a snapshot from `offset` on.
+
+        Returns whether that is the snapshot currently being sent to it.
+        """
         if self.state != "snapshot" or index != self.snapshot_index:
             return False
         if self.offset and not offset:
-            self._rewind(0)  # it has started again since
+            self._rewind(0)  # the follower has restarted
         self.offset = offset
         while self.inflight and self.inflight[0] <= offset:
             self.inflight.popleft()
         return True
 
     def _rewind(self, offset: int) -> None:
-        """Has everything from `offset` on sent again. A piece with offset 0 makes the member begin
-        anew."""
+        """Resend everything from `offset` on. A chunk at offset 0 makes the follower start over."""
         self.ahead, self.waiting, self.stalled_at = offset, False, (0, -1)
         self.inflight.clear()
 
     def agreed(self, match: int) -> bool:
-        """The member has answered that the logs agree up to `match`. Returns whether that is
-        news."""
+        """Record that the follower's log matches up to `match`, and return whether that advanced."""
         news = match > self.match
         self.match = max(self.match, match)
         self.next = max(self.next, self.match + 1)
         if self.state == "snapshot":
-            if match >= self.snapshot_index:  # else it is an old answer
+            if match >= self.snapshot_index:  # otherwise the reply is stale
                 self._rewind(0)
             return news
         while self.inflight and self.inflight[0] <= match:

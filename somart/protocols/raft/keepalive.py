@@ -1,7 +1,7 @@
-"""Lets a node show that it is alive while long work holds up its event loop.
+"""Keepalives for long operations that block the event loop.
 
-A leader sends its heartbeats meanwhile, a follower tells its leader that it is there. Otherwise the
-others would elect another leader because of a large transaction.
+During such an operation, a leader keeps sending heartbeats and a follower keeps contacting its
+leader. Otherwise a large transaction would trigger an election.
 """
 
 from __future__ import annotations
@@ -12,18 +12,18 @@ from typing import TypeVar
 T = TypeVar("T")
 
 PART = 1_000
-"""How many rows are processed between two signs of life. That takes some milliseconds, or tens of
-them on a busy machine."""
+"""The number of rows processed between keepalives. This takes a few milliseconds, or tens of
+milliseconds on a busy machine.
+"""
 
 
 def with_keepalive(rows: Collection[T], breathe: Callable[[], None]) -> Iterable[T]:
-    """The rows; if there are many, `breathe` is called after every `PART` of them."""
+    """Iterate over `rows`, calling `breathe` every `PART` rows if there are more than that."""
     return rows if len(rows) <= PART else stream_with_keepalive(rows, breathe)
 
 
 def stream_with_keepalive(rows: Iterable[T], breathe: Callable[[], None]) -> Iterator[T]:
-    """The rows, with a call of `breathe` after every `PART` of them, for rows whose number is
-    unknown."""
+    """Yield `rows`, whose number may be unknown, calling `breathe` every `PART` rows."""
     for number, row in enumerate(rows):
         if number % PART == 0:
             breathe()

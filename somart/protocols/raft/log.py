@@ -1,4 +1,4 @@
-"""The log as the core sees it: entries after the last snapshot, in memory."""
+"""The in-memory Raft log, which holds the entries after the last snapshot."""
 
 from __future__ import annotations
 
@@ -9,8 +9,9 @@ from .messages import Configuration, Entry
 
 
 class RaftLog:
-    """Entries `first` to `last`. Everything before is in a snapshot, of which the index and the
-    term of the last entry are kept."""
+    """The entries from `first` to `last`. Earlier entries are covered by a snapshot, whose last
+    index and term are retained.
+    """
 
     __slots__ = (
         "_configurations",
@@ -34,15 +35,15 @@ class RaftLog:
         self.snapshot_configuration = snapshot_configuration
         self.entries: list[Entry] = []
         self.last = snapshot_index
-        """The index of the newest entry, also if that is in the snapshot."""
+        """The index of the newest entry, even if that entry is in the snapshot."""
         self.size = 0
-        """Bytes of data in the entries."""
+        """The total size of the entries' data, in bytes."""
         self._configurations: list[tuple[int, Configuration]] = []
         self.append(tuple(entries))
 
     @property
     def first(self) -> int:
-        """The first index that is still here."""
+        """The first index that has not been compacted."""
         return self.snapshot_index + 1
 
     @property
@@ -50,8 +51,7 @@ class RaftLog:
         return self.entries[-1].term if self.entries else self.snapshot_term
 
     def term(self, index: int) -> int | None:
-        """The term of an entry; None if the entry is not here (forgotten already, or not there
-        yet)."""
+        """Return the term of an entry, or None if it was compacted or has not been appended yet."""
         position = index - self.snapshot_index
         if position == 0:
             return self.snapshot_term
@@ -60,14 +60,16 @@ class RaftLog:
         return None
 
     def checksum(self, index: int) -> int:
-        """Return the checksum of an entry, or 0 if the entry is not here."""
+        """Return the checksum of an entry, or 0 if it is not in the log."""
         return (
             self.entries[index - self.first].checksum() if self.first <= index <= self.last else 0
         )
 
     def slice(self, low: int, high: int, most_bytes: int) -> tuple[Entry, ...]:
-        """Entries `low` to `high`, but at most `most_bytes` of them. If there is any entry, at
-        least one is returned, however large it is."""
+        """Return the entries from `low` to `high` inclusive, limited to `most_bytes`.
+
+        The first entry, if there is one, is returned regardless of its size.
+        """
         found: list[Entry] = []
         size = 0
         base = self.snapshot_index + 1
@@ -80,7 +82,7 @@ class RaftLog:
         return tuple(found)
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Adds entries that follow the last one."""
+        """Append entries that directly follow the last one."""
         self.entries.extend(entries)
         self.last += len(entries)
         for entry in entries:
@@ -89,7 +91,7 @@ class RaftLog:
                 self._configurations.append((entry.index, configuration_of(entry)))
 
     def truncate(self, index: int) -> None:
-        """Forgets the entry at `index` and all after it."""
+        """Discard the entry at `index` and all later ones."""
         position = index - self.snapshot_index - 1
         self.size -= sum(len(entry.data) for entry in self.entries[position:])
         del self.entries[position:]
@@ -98,7 +100,7 @@ class RaftLog:
             self._configurations.pop()
 
     def compact(self, index: int) -> None:
-        """Forgets the entries up to `index`, which a snapshot contains."""
+        """Discard the entries up to `index`, which are covered by a snapshot."""
         term = self.term(index)
         assert term is not None
         self.snapshot_configuration = self.configuration(index)
@@ -109,14 +111,14 @@ class RaftLog:
         self.snapshot_index, self.snapshot_term = index, term
 
     def reset(self, index: int, term: int, configuration: Configuration) -> None:
-        """Empties the log, after a snapshot from the leader has replaced everything."""
+        """Empty the log after a snapshot from the leader has been installed."""
         self.entries, self._configurations, self.size = [], [], 0
         self.last = index
         self.snapshot_index, self.snapshot_term = index, term
         self.snapshot_configuration = configuration
 
     def configuration(self, upto: int) -> Configuration:
-        """The latest configuration at or before an index (§4.1: in force once it is in the log)."""
+        """Return the latest configuration at or before `upto`, committed or not (§4.1)."""
         for index, configuration in reversed(self._configurations):
             if index <= upto:
                 return configuration
@@ -124,12 +126,15 @@ class RaftLog:
 
     @property
     def last_configuration_index(self) -> int:
-        """The index of the latest configuration in the log; 0: it is in the snapshot."""
+        """The index of the latest configuration entry, or 0 if it is in the snapshot."""
         return self._configurations[-1][0] if self._configurations else 0
 
     def find_conflict_by_term(self, index: int, term: int) -> tuple[int, int]:
-        """The largest index up to `index` whose term is at most `term`, and its term. That is the
-        last place where two logs may agree, so a leader finds the right one in few steps (§5.3)."""
+        """Return the largest index up to `index` whose term is at most `term`, and its term.
+
+        This is the last position where two logs can match, which lets a leader find the match index
+        in few round trips (§5.3 of the Raft paper).
+        """
         index = min(index, self.last)
         while index > self.snapshot_index:
             found = self.term(index)
