@@ -1,11 +1,10 @@
-"""What consensus stores: rows in the database of the program, beside the program's own.
+"""Persistent Raft state, stored as system tables in the program's database.
 
-`#raft.log` has a row per entry, `#raft.changes` one for each remembered revision. `#raft.meta` has
-the term, the vote, where the log begins, and the replicated state with the index up to which it is
-applied.
+`#raft.log` has one row per entry, and `#raft.changes` one per revision in the conflict window.
+`#raft.meta` holds the term, the vote, the start of the log, and the replicated state with its
+applied index.
 
-A row has its checksum in the place of the time of writing. Older versions store 0 there, and do not
-read it.
+Each row stores a checksum in its write-time column. Older versions store 0 there and ignore it.
 """
 
 from __future__ import annotations
@@ -29,18 +28,18 @@ CHANGES = "#raft.changes"
 META = "#raft.meta"
 
 LARGE = 1024 * 1024
-"""A row with more bytes may take long to store."""
+"""The size in bytes above which a row may be slow to store."""
 
 Changes = dict[tuple[str, Any], Any]
-"""By table name and key: the row to store, or None to delete it; as `Database.write` takes it."""
+"""A write batch for `Database.write`: maps (table name, key) to a row, or to None to delete it."""
 
 
 class DamagedLog(Exception):
-    """The stored rows of consensus are not those that were written."""
+    """The stored Raft rows differ from those that were written."""
 
 
 class RaftDatabase(Protocol):
-    """The part of `engines.database.Database` that is needed here."""
+    """The subset of `Database` that this module uses."""
 
     def prepare(self, tables: list[Table]) -> None: ...
 
@@ -48,7 +47,7 @@ class RaftDatabase(Protocol):
 
 
 class SnapshotMetadata(Struct, frozen=True, array_like=True):
-    """The last entry that the log has forgotten, and the configuration at that place."""
+    """The last compacted entry, and the configuration at that index."""
 
     index: int
     term: int
@@ -56,7 +55,7 @@ class SnapshotMetadata(Struct, frozen=True, array_like=True):
 
 
 class RecoveredState(Struct):
-    """What was stored, as a restart finds it."""
+    """The stored Raft state, as loaded at startup."""
 
     state: HardState
     log: RaftLog
@@ -72,14 +71,14 @@ _applied = msgspec.msgpack.Decoder(tuple[int, bytes])
 
 
 def system_tables() -> list[Table]:
-    """The tables of consensus, for `Database.prepare`."""
+    """Return the Raft tables, for `Database.prepare`."""
     return [Table(LOG, _meta, log=True), Table(CHANGES, _meta, log=True), Table(META, _meta)]
 
 
 def load(rows: RaftDatabase, state: ReplicatedState) -> RecoveredState:
-    """Reads what was stored, and restores the replicated state except for its tables.
+    """Load the stored Raft state, and restore the replicated state except for its tables.
 
-    Raises DamagedLog when it is damaged, SomaError when it cannot be read.
+    Raises DamagedLog if it is corrupt, or SomaError if it cannot be read.
     """
     log_table, changes_table, meta_table = system_tables()
     meta = {key: value for key, value, *_ in _verified_rows(rows, meta_table)}
@@ -123,7 +122,7 @@ def _row(key: str | int, value: bytes, tag: str = "raw") -> tuple[Any, ...]:
 
 
 def is_slow_write(changes: Changes) -> bool:
-    """Whether storing this may take longer than an election, even on a healthy disk."""
+    """Return whether storing `changes` may outlast an election timeout, even on a healthy disk."""
     if len(changes) > PART:
         return True
     for row in changes.values():  # noqa: SIM110 (each commit comes by here: no generator)
@@ -133,7 +132,7 @@ def is_slow_write(changes: Changes) -> bool:
 
 
 def write_output(changes: Changes, output: RaftOutput, last: int) -> None:
-    """Adds the rows that an output wants stored. `last` is the last index that is stored now."""
+    """Add the rows that `output` requires to `changes`. `last` is the last stored index."""
     if output.state is not None:
         hard = msgspec.msgpack.encode((output.state.term, output.state.vote))
         changes[META, "hard"] = _row("hard", hard)
@@ -145,14 +144,13 @@ def write_output(changes: Changes, output: RaftOutput, last: int) -> None:
 
 
 def write_applied(changes: Changes, state: ReplicatedState, index: int) -> None:
-    """Adds the index up to which the log is applied, and the state. The caller adds the rows of the
-    tables."""
+    """Add the applied index and the replicated state to `changes`. The caller adds the table rows."""
     saved = msgspec.msgpack.encode((index, state.save()))
     changes[META, "applied"] = _row("applied", saved)
 
 
 def write_change(changes: Changes, change: RevisionChange, oldest: int) -> None:
-    """Adds the changes of one revision, and deletes those of revision `oldest`."""
+    """Add one revision's change record to `changes`, and delete that of revision `oldest`."""
     encoded = msgspec.msgpack.encode(change)
     changes[CHANGES, change.revision] = _row(change.revision, encoded)
     if oldest > 0:
@@ -160,8 +158,10 @@ def write_change(changes: Changes, change: RevisionChange, oldest: int) -> None:
 
 
 def write_snapshot(changes: Changes, log: RaftLog, before: int) -> None:
-    """Adds where the log begins now, and deletes the entries before. `before` is the last entry
-    that had been deleted already."""
+    """Add the new start of the log to `changes`, and delete the compacted entries.
+
+    `before` is the last index that was already deleted.
+    """
     snapshot = SnapshotMetadata(log.snapshot_index, log.snapshot_term, log.snapshot_configuration)
     changes[META, "snapshot"] = _row("snapshot", msgspec.msgpack.encode(snapshot))
     for index in range(before + 1, log.snapshot_index + 1):

@@ -1,7 +1,7 @@
-"""The messages of consensus. They travel on the bus like all others.
+"""Raft messages, which are sent over the bus like all others.
 
-`term` is the sender's term, except in a pre-vote and the answer that grants it: there it is the
-term that the candidate would begin.
+`term` is the sender's term, except in a pre-vote request and a reply that grants it, where it is
+the term that the candidate would start.
 """
 
 from __future__ import annotations
@@ -15,8 +15,11 @@ Kind = Literal["data", "noop", "configuration"]
 
 
 class Configuration(Struct, frozen=True, array_like=True):
-    """Who votes. While `outgoing` is not empty, the cluster is in joint consensus (§4.3) and needs
-    a majority of both. Learners get the log and have no vote (§4.2.1)."""
+    """A cluster configuration.
+
+    While `outgoing` is not empty, the cluster is in joint consensus (§4.3) and needs a majority of
+    both `voters` and `outgoing`. Learners receive the log but do not vote (§4.2.1).
+    """
 
     voters: tuple[str, ...] = ()
     outgoing: tuple[str, ...] = ()
@@ -27,14 +30,14 @@ class Configuration(Struct, frozen=True, array_like=True):
         return bool(self.outgoing)
 
     def members(self) -> tuple[str, ...]:
-        """All voters and learners, each once, in a stable order."""
+        """Return all voters and learners, without duplicates and in a stable order."""
         return tuple(dict.fromkeys((*self.voters, *self.outgoing, *self.learners)))
 
     def votes(self, node: str) -> bool:
         return node in self.voters or node in self.outgoing
 
     def is_quorum(self, who: set[str]) -> bool:
-        """Whether these nodes are a quorum."""
+        """Return whether the nodes in `who` form a quorum."""
         return all(
             sum(node in who for node in group) > len(group) // 2
             for group in (self.voters, self.outgoing)
@@ -42,7 +45,7 @@ class Configuration(Struct, frozen=True, array_like=True):
         )
 
     def agreed(self, match: dict[str, int]) -> int:
-        """The highest index that a quorum has (§3.5; both majorities in joint consensus)."""
+        """Return the highest index stored on a quorum (§3.5; both majorities in joint consensus)."""
         found = []
         for group in (self.voters, self.outgoing):
             if group:
@@ -52,7 +55,7 @@ class Configuration(Struct, frozen=True, array_like=True):
 
 
 class Entry(Struct, frozen=True, array_like=True):
-    """One entry of the log."""
+    """A log entry."""
 
     index: int
     term: int
@@ -70,8 +73,9 @@ class _Message(Struct, frozen=True, array_like=True):
 
 
 class VoteRequest(_Message, frozen=True, tag="RAFT VOTE"):
-    """Asks for a vote. `pre`: only asks whether the receiver would vote for the sender (§9.6).
-    `transfer`: the leader has told the sender to stand (§3.10)."""
+    """A vote request. `pre` marks a pre-vote (§9.6). `transfer` means that the leader told the
+    sender to start the election (§3.10).
+    """
 
     last_index: int
     last_term: int
@@ -85,9 +89,11 @@ class VoteReply(_Message, frozen=True, tag="RAFT VOTED"):
 
 
 class Append(_Message, frozen=True, tag="RAFT APPEND"):
-    """Entries that follow the one with index `previous` and term `previous_term`. `round` is the
-    number of the leader's last read round. `previous_checksum` is that of the previous entry; it is
-    0 once the logs are known to match, and from older versions."""
+    """An AppendEntries request for the entries after index `previous` with term `previous_term`.
+
+    `round` is the leader's latest read round. `previous_checksum` is the checksum of the previous
+    entry; it is 0 once the logs are known to match, and in messages from older versions.
+    """
 
     previous: int
     previous_term: int
@@ -98,8 +104,9 @@ class Append(_Message, frozen=True, tag="RAFT APPEND"):
 
 
 class AppendReply(_Message, frozen=True, tag="RAFT APPENDED"):
-    """`success`: the logs agree up to `match`. Otherwise `hint` and `hint_term` are the last place
-    where they may agree."""
+    """The reply to `Append`. On `success`, the logs match up to `match`. Otherwise `hint` and
+    `hint_term` give the last position where they may match.
+    """
 
     success: bool
     match: int
@@ -109,11 +116,13 @@ class AppendReply(_Message, frozen=True, tag="RAFT APPENDED"):
 
 
 NO_ANSWER = -1
-"""The `round` of a heartbeat that only tells the commit index, and wants no answer."""
+"""The `round` of a heartbeat that only carries the commit index and needs no reply."""
 
 
 class Heartbeat(_Message, frozen=True, tag="RAFT HEARTBEAT"):
-    """`diverged`: the receiver has acknowledged entries that this leader never had."""
+    """A leader's heartbeat. `diverged` means that the receiver acknowledged entries this leader
+    never had.
+    """
 
     commit: int
     round: int
@@ -126,7 +135,7 @@ class HeartbeatReply(_Message, frozen=True, tag="RAFT ALIVE"):
 
 
 class SnapshotChunk(_Message, frozen=True, tag="RAFT SNAPSHOT"):
-    """A piece of a snapshot of the state up to `index`; the last one is `done`."""
+    """A chunk of the snapshot at `index`. `done` marks the last chunk."""
 
     index: int
     index_term: int
@@ -138,7 +147,7 @@ class SnapshotChunk(_Message, frozen=True, tag="RAFT SNAPSHOT"):
 
 
 class SnapshotReply(_Message, frozen=True, tag="RAFT SNAPSHOT RECEIVED"):
-    """The receiver wants the byte at `offset` of the snapshot up to `index` next."""
+    """A request for the next chunk, starting at `offset`, of the snapshot at `index`."""
 
     index: int
     offset: int
@@ -146,17 +155,17 @@ class SnapshotReply(_Message, frozen=True, tag="RAFT SNAPSHOT RECEIVED"):
 
 
 class TimeoutNow(_Message, frozen=True, tag="RAFT TIMEOUT NOW"):
-    """Has the receiver begin an election at once (§3.10)."""
+    """An instruction to start an election immediately (§3.10)."""
 
 
 class ReadRequest(_Message, frozen=True, tag="RAFT READ"):
-    """A follower asks for a read index (§6.4)."""
+    """A follower's request for a read index (§6.4)."""
 
     number: int
 
 
 class ReadReply(_Message, frozen=True, tag="RAFT READ INDEX"):
-    """The read with this number may be answered when `index` is applied; `index` 0: ask again."""
+    """The read index: read `number` may be served once `index` is applied. 0 means retry."""
 
     number: int
     index: int
@@ -178,8 +187,9 @@ RaftMessage = (
 
 
 class Forward(Struct, frozen=True, array_like=True, tag="RAFT PROPOSE"):
-    """Packed commands for the leader. `number` counts the attempts of this session of the
-    sender."""
+    """Encoded commands forwarded to the leader. `number` counts the attempts within the sender's
+    session.
+    """
 
     sender: str
     session: int
@@ -188,8 +198,9 @@ class Forward(Struct, frozen=True, array_like=True, tag="RAFT PROPOSE"):
 
 
 class NotLeader(Struct, frozen=True, array_like=True, tag="RAFT NOT LEADER"):
-    """The sender did not lead: that attempt has brought none of the proposals with these `numbers`
-    into a log."""
+    """The rejection of a `Forward` by a non-leader. That attempt appended none of the proposals in
+    `numbers` to a log.
+    """
 
     sender: str
     session: int
@@ -198,12 +209,14 @@ class NotLeader(Struct, frozen=True, array_like=True, tag="RAFT NOT LEADER"):
 
 
 class Here(Struct, frozen=True, array_like=True, tag="RAFT HERE"):
-    """The sender takes part in consensus. `sender` is the identity of its data directory.
+    """An announcement that the sender takes part in Raft. `sender` identifies its data directory.
 
-    `stays` False: it is about to leave, and its vote is to be taken back; None: it has an older
-    version of Soma, whose leaders do not understand that. Its log ends at `last` (-1: it does not
-    say). The receiver once had all entries up to `known`: if it lacks some of them, its data are an
-    older copy (decision 017). `spans`: it can apply proposals that have spans.
+    * `stays`: False if it is about to leave and should be demoted. None if it runs an older version
+      of Soma, whose leaders do not support that.
+    * `last`: its last log index, or -1 if not reported.
+    * `known`: the index up to which the receiver once had all entries. If the receiver now lacks
+      some, its data is an older copy (decision 017).
+    * `spans`: whether it can apply proposals with range reads.
     """
 
     sender: str

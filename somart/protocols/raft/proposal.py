@@ -1,5 +1,4 @@
-"""What the entries of the log contain: the writes of transactions, and what these have read
-(decision 013)."""
+"""The commands in log entries: transactions with their read and write sets (decision 013)."""
 
 from __future__ import annotations
 
@@ -13,11 +12,10 @@ from ...storage.range_reads import RangeRead
 
 Key = str | int
 Row = tuple[str, str, int, int]
-"""Stored value, type, time of the write and time at which it expires, as in
-`storage/value_codec.py`."""
+"""The encoded value, type, write time and expiry time, as in `storage/value_codec.py`."""
 
 APPENDED = -1
-"""The key of a log record that gets its number when it is applied."""
+"""The placeholder key of a log record whose number is assigned when it is applied."""
 
 
 Emitted = tuple[str, str, bool]
@@ -25,7 +23,7 @@ Emitted = tuple[str, str, bool]
 
 
 class TransactionId(NamedTuple):
-    """Proposal `number` of one run (`session`) of a node."""
+    """The id of a proposal: its `number` within one run (`session`) of a node."""
 
     node: str
     session: int
@@ -33,22 +31,23 @@ class TransactionId(NamedTuple):
 
 
 Steps = tuple[str, str, int]
-"""A table of states, lines for the histories of its entities, and the largest mark in them."""
+"""A state table's name, history lines for its entities, and the largest mark in those lines."""
 
 
 class _ProposalExtras(Struct, frozen=True, array_like=True, kw_only=True):
-    """What is given by name only stands last in all kinds of proposals, where older versions pass
-    over it."""
+    """Keyword-only fields, which are encoded last in every proposal type so that older versions
+    ignore them.
+    """
 
     steps: tuple[Steps, ...] = ()
 
 
 class Proposal(_ProposalExtras, frozen=True, array_like=True, tag="TX"):
-    """A transaction. It is applied only if nothing that it has read has changed after revision
-    `at`.
+    """A transaction, applied only if nothing it read has changed after revision `at`.
 
-    It has read the single keys `keys`, the set of keys of the tables `shapes`, and all of the
-    tables `tables`. `oldest`: no proposal of this session with a smaller number will come any more.
+    Its read set consists of the individual `keys`, the key sets of the tables in `shapes`, and the
+    full contents of `tables`. `oldest` is the lowest proposal number that this session may still
+    send.
     """
 
     id: TransactionId
@@ -63,15 +62,18 @@ class Proposal(_ProposalExtras, frozen=True, array_like=True, tag="TX"):
 
 
 class RangeProposal(Proposal, frozen=True, array_like=True, tag="TXS"):
-    """A transaction that has also read parts of tables, or writes so much that the window of
-    changes may have to be shortened. It has a tag of its own: a version that knows neither must
-    stop at it, and not apply what the others refuse."""
+    """A transaction that has range reads, or writes so much that the conflict window may have to
+    shrink.
+
+    It has its own tag so that a version without these features stops at it, instead of applying a
+    transaction that the other members reject.
+    """
 
     spans: tuple[RangeRead, ...] = ()
 
 
 class IdRange(Struct, frozen=True, array_like=True, tag="IDS"):
-    """Takes the next `count` ids of a counter for the node that asks."""
+    """A command that reserves the next `count` ids of a counter for the proposing node."""
 
     id: TransactionId
     oldest: int
@@ -86,10 +88,10 @@ _decoder = msgspec.msgpack.Decoder(tuple[Command, ...])
 
 
 def pack(commands: tuple[Command, ...]) -> bytes:
-    """Commands as the data of an entry. They are applied one after the other."""
+    """Encode commands as the data of an entry. They are applied in order."""
     return _encoder.encode(commands)
 
 
 def unpack(data: bytes) -> tuple[Command, ...]:
-    """The commands in the data of an entry. Raises msgspec.DecodeError for anything else."""
+    """Decode the commands in an entry's data. Raises msgspec.DecodeError for invalid data."""
     return _decoder.decode(data)

@@ -1,8 +1,8 @@
-"""Joins Raft, its rows and the replicated state: takes proposals, gives outcomes, and does no I/O.
+"""The sans-I/O consensus service, which connects Raft, its storage and the replicated state.
 
 A driver calls `poll`, sends the messages, stores `ServiceOutput.write` durably in one transaction
-and calls `written`, until there is nothing more to do. Proposals that come while a write is under
-way share the next entry, and its sync.
+and calls `written`, until no work is left. Proposals that arrive during a write are batched into
+the next entry and share its sync.
 """
 
 from __future__ import annotations
@@ -42,25 +42,29 @@ from .state_machine import WINDOW, CommandOutcome, ReplicatedState, RevisionChan
 
 
 class ReplicatedTables(StateTables, SnapshotSource, Protocol):
-    """The tables of strong cells, as the service needs them."""
+    """The interface that the service needs to the tables of strong cells."""
 
     def take_rows(self) -> Changes:
-        """The rows that `write` has changed since the last call, for the database."""
+        """Return the rows that `write` has changed since the last call, to be stored."""
 
     def stage(self, rows: Iterable[Placed], begin: bool) -> Changes:
-        """Keeps rows of a snapshot beside the present ones; `begin`: they are its first. Returns
-        what is to be stored for that."""
+        """Stage snapshot rows alongside the current ones, and return the changes to store.
+
+        `begin` marks the first rows of a snapshot.
+        """
 
     def give_up(self) -> Changes:
-        """Drops the rows that `stage` has kept. Returns what is to be stored for that."""
+        """Discard the staged rows and return the changes to store."""
 
     def install(self, revision: int) -> Changes:
-        """Replaces all rows by those that `stage` has kept, which must be stored. Returns what is
-        to be stored together with the state of the snapshot."""
+        """Replace all rows with the staged ones, which must already be stored.
+
+        Returns the changes to store together with the snapshot's state.
+        """
 
 
 EAGER_MS = 1_000
-"""For so long after its last request a member is told at once which entries are committed."""
+"""How long after its last request a member is notified of commits immediately."""
 
 
 Done = Callable[[CommandOutcome | ConsensusFailure], None]
@@ -69,19 +73,19 @@ Ready = Callable[[ConsensusFailure | None], None]
 
 @dataclass(slots=True)
 class _PendingCommand:
-    """A command of this node on its way through the log."""
+    """A command proposed by this node that has not been applied yet."""
 
     raw: bytes
     done: Done
     deadline: int
     resend: int
     open: set[int] = field(default_factory=set)
-    """The attempts that were not refused. Each of them may have brought the command into a log."""
+    """The attempts that were not rejected. Any of them may have appended the command to a log."""
 
 
 @dataclass(slots=True)
 class _PendingReads:
-    """Reads that wait for the same index."""
+    """Reads that share one read index."""
 
     ready: list[Ready]
     deadline: int
@@ -91,16 +95,16 @@ class _PendingReads:
 
 @dataclass(slots=True)
 class ServiceOutput:
-    """What the driver has to do: send messages and, if `write` is not None, store it durably."""
+    """The work for the driver: messages to send and, unless it is None, a `write` to store durably."""
 
     sends: list[tuple[str, ServiceMessage]] = field(default_factory=list)
     write: Changes | None = None
 
 
 class ConsensusService:
-    """One member of the group. `session` grows with each start of the node.
+    """The consensus service of one member. `session` increases with each start of the node.
 
-    Callbacks (`done`, `ready`) run in the middle of a turn, and must not call `poll`.
+    The `done` and `ready` callbacks run in the middle of a turn and must not call `poll`.
     """
 
     def __init__(
@@ -115,32 +119,33 @@ class ConsensusService:
     ) -> None:
         self.raft = raft
         self._asked = ""
-        """The leader that has got the pending commands and reads."""
+        """The leader to which the pending commands and reads were sent."""
         self._eager: dict[str, int] = {}
         raft.eager = self._eager
         self.node = raft.node
         self.state = state
         self.tables = tables
         self.on_events: Callable[[tuple[Emitted, ...], bool], None] = _ignore_events
-        """Called once with the events of an applied transaction, and whether this node proposed it.
-        Not called for entries that were in the log when the node started, nor if `done` is about to
-        be called: whoever waits for that passes the events on."""
+        """Called once per applied transaction, with its events and whether this node proposed it.
+        It is not called for entries that were in the log at startup, nor when `done` is about to be
+        called, in which case the waiting caller delivers the events.
+        """
         self._heard_before = (raft.log.last_term, raft.log.last)
         self.spanning = {self.node: None}
-        """The members that have said that they can apply proposals with spans."""
+        """The members that have announced support for proposals with range reads."""
         self.session = session
         self.config = config
         self.number = 0
         self.pending: dict[int, _PendingCommand] = {}
         self._reads: dict[int, _PendingReads] = {}
         self._joining: _PendingReads | None = None
-        # Answers to reads of an earlier life must not be taken for answers to those of this one.
+        # Replies to reads from an earlier session must not be mistaken for replies to current ones.
         self._read_number = session << 32
         self._queue: list[tuple[int, bytes]] = []
         self._attempt = 0
         self._forwards: dict[str, tuple[int, list[bytes]]] = {}
         self._heard: dict[str, tuple[int, int]] = {}
-        """By sender the session and the number of its last `Forward`."""
+        """The session and number of each sender's last `Forward`."""
         self._sends: list[tuple[str, ServiceMessage]] = []
         self._extra: Changes = {}
         self._changed: list[RevisionChange] = []
@@ -148,19 +153,19 @@ class ConsensusService:
         self._stage: RaftOutput | None = None
         self._stored_term = raft.term
         self.stores_until = 0
-        """Until when this node probably works on something large."""
+        """The time until which this node is expected to be busy with a large write."""
         self._last_stored = raft.log.last if stored is None else stored
         self._dirty = False
         self._flush_at = 0
         self._written = 0
-        """The bytes of the entries that were applied since rows were last stored."""
+        """The size in bytes of the entries applied since rows were last stored."""
         self._loading = SnapshotTransfers(raft, state, tables, config.chunk_bytes)
         self._receiving: IncomingSnapshot | None = None
         self._latest: SnapshotChunk | None = None
-        """The last piece of the snapshot that is being received."""
+        """The most recent chunk of the snapshot being received."""
         self.now = raft.now
 
-    # --- what is asked of it ---------------------------------------------------------------------
+    # --- public interface -------------------------------------------------------------------------
 
     @property
     def leads(self) -> bool:
@@ -168,20 +173,20 @@ class ConsensusService:
 
     @property
     def is_ready_leader(self) -> bool:
-        """Whether this node leads, and has applied all that earlier leaders have committed."""
+        """Whether this node is the leader and has applied everything committed in earlier terms."""
         raft = self.raft
         return self.leads and raft.log.term(raft.applied) == raft.term
 
     @property
     def revision(self) -> int:
-        """The revision of the newest transaction that is applied here."""
+        """The revision of the newest transaction applied on this node."""
         return self.state.revision
 
     def propose(self, make: Callable[[TransactionId, int], Command], done: Done, now: int) -> None:
-        """Proposes the command that `make` gives for an id and the oldest number in flight.
+        """Propose the command that `make` builds from an id and the oldest number in flight.
 
-        `done` gets the outcome, or a Failure. Raises Failure when too much is in flight, Oversized
-        when the command is too large.
+        `done` receives the outcome or a ConsensusFailure. Raises ConsensusFailure if too many
+        commands are in flight, or ProposalTooLarge if the command is too large.
         """
         self.now = now
         if len(self.pending) >= self.config.in_flight:
@@ -199,7 +204,7 @@ class ConsensusService:
         self._forward_to_leader(entry)
 
     def read(self, ready: Ready, now: int) -> None:
-        """Calls `ready` when all that was acknowledged before this call is applied here (§6.4)."""
+        """Call `ready` once everything acknowledged before this call is applied locally (§6.4)."""
         self.now = now
         if self._joining is None:
             config = self.config
@@ -208,17 +213,19 @@ class ConsensusService:
         self._joining.ready.append(ready)
 
     def _before_request(self) -> None:
-        """Something is about to be asked for. If nothing else waits, nothing is late before it."""
+        """Postpone the timeout sweep if nothing is pending, since nothing can expire before the new
+        request does.
+        """
         if not (self.pending or self._reads or self._joining):
             self._sweep_at = self.now + min(self.config.resend_ms, self.config.give_up_ms)
 
     def _schedule_resend(self, at: int) -> int:
-        """Something is to be sent again before its usual time. Gives that time."""
+        """Bring the timeout sweep forward to `at` for an early resend, and return `at`."""
         self._sweep_at = min(self._sweep_at, at)
         return at
 
     def receive(self, message: ServiceMessage, now: int) -> None:
-        """Takes a message of another member."""
+        """Process a message from another member."""
         self.now = now
         if isinstance(message, Forward | ReadRequest):
             self._eager[message.sender] = now + EAGER_MS
@@ -231,17 +238,21 @@ class ConsensusService:
             self.raft.step(message, now)
 
     def keepalive_messages(self, now: int) -> list[tuple[str, ServiceMessage]]:
-        """Messages to send at once during long work, to show that this node is alive. None while
-        the term in them is not stored yet."""
+        """Return keepalives to send immediately during a long operation.
+
+        The list is empty until the current term is stored.
+        """
         return [*self.raft.keepalive_messages(now)] if self.raft.term == self._stored_term else []
 
     def take_heartbeats(self) -> list[tuple[str, ServiceMessage]]:
-        """Heartbeats, which may be sent during a `ServiceOutput.write`; none while their term is
-        not stored."""
+        """Return the heartbeats, which may be sent during a `ServiceOutput.write`.
+
+        The list is empty until the current term is stored.
+        """
         return [*self.raft.take_heartbeats()] if self.raft.term == self._stored_term else []
 
     def wakeup(self) -> int:
-        """When `tick` has something to do."""
+        """Return the time at which `tick` next has work to do."""
         at = self.raft.wakeup()
         if self.pending or self._reads or self._joining is not None:
             at = min(at, self._sweep_at)
@@ -252,13 +263,13 @@ class ConsensusService:
         return min(at, self._flush_at) if self._dirty else at
 
     def tick(self, now: int) -> None:
-        """Sends again, or gives up, what has waited long enough."""
+        """Advance the clock, and resend or fail the requests that have timed out."""
         self.now = now
         self.raft.tick(now)
         if now < self._sweep_at:
             return
         self._sweep_at = now + self.config.sweep_ms
-        if now < self.stores_until:  # all wait for something large: nobody gives up so soon
+        if now < self.stores_until:  # a large write delays everyone, so extend the deadlines
             now -= (self.config.patience - 1) * self.config.give_up_ms
         for number, entry in list(self.pending.items()):
             if now >= entry.deadline:
@@ -267,7 +278,7 @@ class ConsensusService:
             elif now >= entry.resend:
                 self._forward_to_leader(entry)
         joining = self._joining
-        if joining is not None and now >= joining.deadline:  # no poll: the disk takes nothing
+        if joining is not None and now >= joining.deadline:  # never polled: the disk is stalled
             self._joining = None
             self._complete_reads(joining, ConsensusFailure("no quorum", definite=True))
         for number, reading in list(self._reads.items()):
@@ -279,7 +290,7 @@ class ConsensusService:
                 self._ask(reading)
 
     def abandon(self, reason: str) -> None:
-        """Step down and fail everything that waits. The driver must not poll this member again."""
+        """Step down and fail all pending requests. The driver must not poll this member again."""
         self.raft.become_follower(self.raft.term, "")
         pending, self.pending = self.pending, {}
         for entry in pending.values():
@@ -301,9 +312,9 @@ class ConsensusService:
     # --- proposing -------------------------------------------------------------------------------
 
     def _forward_to_leader(self, entry: _PendingCommand) -> None:
-        """Gives a command to the leader, if there is one."""
-        # What is large is on its way for longer: sent again too soon it would come into the log
-        # several times, and hold up the more.
+        """Queue a command for the leader, if one is known."""
+        # Large commands take longer. Resending one too early would append it to the log several
+        # times and add to the delay.
         times = 1 + len(entry.raw) // self.config.light_bytes
         entry.resend = self.now + times * self.config.resend_ms
         leader = self.raft.leader
@@ -322,8 +333,10 @@ class ConsensusService:
         entry.open.add(attempt)
 
     def _handle_forward(self, message: Forward) -> None:
-        """Takes commands of another member. Each attempt counts only once, so that a refused one is
-        never proposed later."""
+        """Queue or reject commands forwarded by another member.
+
+        Each attempt is handled only once, so that a rejected one is never proposed later.
+        """
         this = message.session, message.number
         if this <= self._heard.get(message.sender, (0, 0)):
             return
@@ -344,7 +357,7 @@ class ConsensusService:
             )
 
     def _propose_queue(self) -> None:
-        """Proposes the waiting commands, in as few entries as their size allows."""
+        """Propose the queued commands in as few entries as their size allows."""
         queue, self._queue = self._queue, []
         batch: list[tuple[int, bytes]] = []
         size = 0
@@ -360,7 +373,7 @@ class ConsensusService:
     def _propose_batch(self, batch: list[tuple[int, bytes]]) -> None:
         data = msgspec.msgpack.encode([raw for _, raw in batch])
         if len(data) > 2 * self.config.entry_bytes:
-            self.state.breathe()  # to make messages of it takes long, too
+            self.state.breathe()  # encoding the messages is slow too
         if self.raft.propose(data, self.now) is not None:
             return
         for attempt, raw in batch:
@@ -374,10 +387,10 @@ class ConsensusService:
         elif given.session == self.session:
             self._handle_rejection(given.number, attempt)
 
-    # --- turns -----------------------------------------------------------------------------------
+    # --- driver interface -------------------------------------------------------------------------
 
     def poll(self, now: int) -> ServiceOutput:
-        """What the driver has to do now. `write` is None while another one is under way."""
+        """Return the driver's next work. `write` is None while a previous write is in progress."""
         self.now = now
         if self.raft.leader != self._asked:
             self._asked = self.raft.leader
@@ -400,8 +413,10 @@ class ConsensusService:
         return ServiceOutput(self._take_sends(), write)
 
     def _resend_pending(self) -> None:
-        """There is another leader: sends it what the former one has not answered, without waiting
-        for `resend_ms`. Commands that it has already are applied only once."""
+        """Resend unanswered requests to a new leader without waiting for `resend_ms`.
+
+        Commands that it already has are applied only once.
+        """
         if not self._asked:
             return
         for entry in self.pending.values():
@@ -420,7 +435,7 @@ class ConsensusService:
         return sends
 
     def written(self, now: int) -> None:
-        """To be called when the last `ServiceOutput.write` is durable."""
+        """Record that the last `ServiceOutput.write` is durable."""
         self.now = now
         output, self._stage = self._stage, None
         if output is None:
@@ -473,7 +488,7 @@ class ConsensusService:
         return self._dirty and self.now >= self._flush_at
 
     def _compact(self, changes: Changes) -> None:
-        """Cuts a long log. Only entries are forgotten that are applied according to `changes`."""
+        """Compact a long log, discarding only entries that `changes` records as applied."""
         log, awaited = self.raft.log, self._loading.awaited(self.config.kept_entries, self.now)
         before, written, self._written = log.snapshot_index, self._written, 0
         self.raft.compact(
@@ -529,7 +544,7 @@ class ConsensusService:
             return
         if index:
             reading.index = index
-        else:  # no leader, or a new one: ask again soon
+        else:  # no leader, or a new one: retry soon
             reading.resend = self._schedule_resend(self.now + self.config.sweep_ms)
 
     def _serve_reads(self) -> None:
@@ -548,7 +563,7 @@ class ConsensusService:
 
     def _receive_chunk(self, chunk: SnapshotChunk) -> None:
         if not self.raft.lacks(chunk):
-            return  # the log has come that far by itself meanwhile
+            return  # the log has caught up in the meantime
         begins = chunk.offset == 0
         if begins:
             self._receiving = IncomingSnapshot()
@@ -558,22 +573,22 @@ class ConsensusService:
             self._latest = chunk
 
     def _final_chunk(self) -> SnapshotChunk | None:
-        """The last piece of the snapshot if all of it has come, else None."""
+        """Return the snapshot's final chunk if it has arrived, or None."""
         return self._latest if self._latest is not None and self._latest.done else None
 
     def _discard_snapshot(self) -> Changes:
-        """Drops the rows of a snapshot that is not needed, as the log has come as far by itself."""
+        """Discard the staged rows of a snapshot that the log has caught up with."""
         self._receiving = self._latest = None
         return self.tables.give_up()
 
     def _install(self, chunk: SnapshotChunk, output: RaftOutput) -> None:
-        """All rows of a snapshot are stored: replaces the present state by it."""
+        """Replace the current state with a snapshot whose rows are all stored."""
         if not self.raft.lacks(chunk):
             self._extra.update(self._discard_snapshot())
             return
         whole, self._receiving, self._latest = self._receiving, None, None
         assert whole is not None
-        output.truncate, output.entries = None, []  # what it would store is replaced
+        output.truncate, output.entries = None, []  # superseded by the snapshot
         old, before = self.state.changes, self.raft.log
         forgotten: Changes = {(CHANGES, change.revision): None for change in old}
         forgotten.update({(LOG, i): None for i in range(before.first, self._last_stored + 1)})

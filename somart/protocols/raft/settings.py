@@ -1,4 +1,4 @@
-"""The times and sizes by which a member of the group goes."""
+"""Timeouts and size limits of the consensus service."""
 
 from __future__ import annotations
 
@@ -9,28 +9,33 @@ from ...base import limits
 
 @dataclass(frozen=True, slots=True)
 class ServiceConfig:
-    """Times in milliseconds, sizes in bytes or entries."""
+    """Service parameters. Times are in milliseconds, sizes in bytes or entries."""
 
     give_up_ms: int = 4_500
-    """After so long a proposal fails, so that a client has its answer within 5 s."""
+    """The proposal timeout, chosen so that a client gets a response within 5 s."""
     resend_ms: int = 500
     sweep_ms: int = 50
     flush_ms: int = 200
     flush_changes: int = 256
-    """Changed rows are stored after so many revisions, or after `flush_ms`. The log has every
-    change, so a row that changes often need not be stored each time."""
+    """Changed rows are flushed after this many revisions, or after `flush_ms`. The log records
+    every change, so a frequently changed row need not be stored each time.
+    """
     entry_bytes: int = 256 * 1024
     log_entries: int = 6_000
-    """A longer log is cut to `kept_entries`, a little at a time, as that holds up the loop."""
+    """A longer log is compacted to `kept_entries`, incrementally because compaction blocks the
+    event loop.
+    """
     log_bytes: int = 64 * 1024 * 1024
     kept_entries: int = 5_000
     cut_bytes: int = 1024 * 1024
-    """Entries of about so many bytes are forgotten at once, unless more were just written."""
+    """The approximate number of bytes compacted at once, unless more were just written."""
     chunk_bytes: int = 256 * 1024
     in_flight: int = 4_096
     command_bytes: int = limits.STRONG_BYTES
-    """The most bytes that one command may have."""
+    """The maximum size of one command."""
     light_bytes: int = 32 * 1024
-    """For each so many bytes of a command its answer may take another `resend_ms`."""
+    """A command's resend timeout grows by `resend_ms` for each multiple of this size."""
     patience: int = 4
-    """Clients wait `give_up_ms` once, and once more for each `entry_bytes`: at most so often."""
+    """The maximum timeout, in multiples of `give_up_ms`. A command gets one, plus one for each
+    `entry_bytes` of its size.
+    """

@@ -1,7 +1,7 @@
-"""Snapshots are read and sent in pieces, and decoded as the pieces arrive.
+"""Streaming encoder and decoder for snapshots, which are sent in chunks.
 
-A snapshot is one msgpack array `[state, changes, rows]`, which may be cut anywhere. Members with
-older versions of Soma make and read it as a whole; the bytes are the same.
+A snapshot is one msgpack array `[state, changes, rows]`, which may be split at any byte. Older
+versions of Soma encode and decode it as a whole; the bytes are the same.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from .proposal import Key, Row
 from .state_machine import RevisionChange
 
 Placed = tuple[str, Key, Row]
-"""A row with the name of its table and its key."""
+"""A table name, a key and its row."""
 
 REPEATED = PIECES + 1
-"""How many pieces are kept in case one is asked for again."""
+"""The number of recent chunks cached for retransmission."""
 
 _encoder = msgspec.msgpack.Encoder()
 _head = msgspec.msgpack.Decoder(tuple[bytes, tuple[RevisionChange, ...]])
@@ -29,17 +29,19 @@ _rows = msgspec.msgpack.Decoder(list[Placed])
 
 _ARRAY_OF_2, _ARRAY_OF_3 = b"\x92", b"\x93"
 _MANY = b"\xdd"
-"""The first byte of an array whose length has four bytes."""
+"""The msgpack marker of an array with a four-byte length."""
 
 
 def _array_header(number: int) -> bytes:
-    """What stands before so many items."""
+    """Return the msgpack header of an array of `number` items."""
     return _MANY + number.to_bytes(4, "big")
 
 
 class OutgoingSnapshot:
-    """A snapshot up to an entry of the log, for one member. `rows` has `number` rows. They are
-    read, and the changes encoded, only as pieces are asked for."""
+    """A snapshot at a log index, being sent to one member.
+
+    `rows` yields `number` rows. Rows are read, and changes encoded, only as chunks are requested.
+    """
 
     def __init__(
         self,
@@ -59,8 +61,7 @@ class OutgoingSnapshot:
         self._pieces: deque[tuple[int, bytes, bool]] = deque(maxlen=REPEATED)
 
     def read_chunk(self, offset: int, size: int) -> tuple[bytes, bool] | None:
-        """The piece that begins at `offset`, and whether it is the last one; None if it is no
-        longer kept."""
+        """Return the chunk at `offset` and whether it is the last, or None if it is not cached."""
         for begin, data, done in self._pieces:
             if begin == offset:
                 return data, done
@@ -72,7 +73,7 @@ class OutgoingSnapshot:
             _encoder.encode_into(next(self._parts), buffer, -1)
             self._left -= 1
         if not self._left:
-            self._parts = iter(())  # who has read all of it holds nothing up
+            self._parts = iter(())  # release the row source once it is exhausted
         data = bytes(buffer[:size])
         del buffer[:size]
         done = not buffer and not self._left
@@ -82,30 +83,28 @@ class OutgoingSnapshot:
 
 
 class IncomingSnapshot:
-    """A snapshot that is being received. `state` and `changes` are complete before the first
-    row."""
+    """A snapshot being received. `state` and `changes` are complete before the first row."""
 
     def __init__(self) -> None:
         self.state = b""
         self.changes: tuple[RevisionChange, ...] = ()
         self._buffer = bytearray()
         self._seen = (len(_ARRAY_OF_3), 2)
-        """How far `skip` has come in the buffer, and how many values are left before the rows: two
-        at first."""
+        """The position that `skip` has reached in the buffer, and the number of values left before
+        the rows (initially two).
+        """
         self._left: int | None = None
-        """How many rows have yet to come; None until that is known."""
+        """The number of rows still to arrive, or None while unknown."""
 
     def feed(self, data: bytes) -> list[Placed]:
-        """Takes the next piece, and returns the rows that are complete now. Raises
-        msgspec.DecodeError."""
+        """Consume the next chunk and return the rows it completes. Raises msgspec.DecodeError."""
         self._buffer += data
         if self._left is None:
             self._left = self._read_head()
         return self._read_rows(self._left) if self._left else []
 
     def _read_head(self) -> int | None:
-        """Reads what stands before the rows, and returns their number; None if that is not complete
-        yet."""
+        """Decode the part before the rows and return the row count, or None if it is incomplete."""
         buffer = self._buffer
         at, parts = self._seen = skip(buffer, *self._seen)
         if parts or at == len(buffer):
@@ -134,8 +133,11 @@ class IncomingSnapshot:
 
 
 def since_last_restart(chunks: list[SnapshotChunk]) -> list[SnapshotChunk]:
-    """The pieces from the last beginning on. Earlier ones belong to a snapshot that was begun anew,
-    and their rows must not be stored together with those of the new one."""
+    """Return the chunks from the last one with offset 0 onward.
+
+    Earlier chunks belong to an abandoned transfer, and their rows must not be stored with those of
+    the new one.
+    """
     begins = [number for number, chunk in enumerate(chunks) if chunk.offset == 0]
     return chunks[begins[-1] :] if begins else chunks
 
@@ -152,8 +154,9 @@ _LENGTHS = {
     0xDE: 2,
     0xDF: 4,
 }
-"""By the first byte of a msgpack value, how many bytes of its length follow: bytes from 0xC4 on,
-texts from 0xD9, arrays from 0xDC, maps from 0xDE."""
+"""The width of the length field for each msgpack marker: binary from 0xC4, strings from 0xD9,
+arrays from 0xDC, maps from 0xDE.
+"""
 
 _NUMBERS = {
     0xCA: 4,
@@ -167,12 +170,15 @@ _NUMBERS = {
     0xD2: 4,
     0xD3: 8,
 }
-"""By the first byte of a msgpack number, how many bytes follow."""
+"""The payload size in bytes for each msgpack number marker."""
 
 
 def skip(data: bytearray, at: int, parts: int) -> tuple[int, int]:
-    """Skips `parts` msgpack values from `at` on. Returns where it has come to, and how many values
-    are left if the data end before. With these two it can go on when more data have come."""
+    """Skip `parts` msgpack values starting at `at`.
+
+    Returns the position reached and the number of values left if the data ended early. Pass both
+    back in to resume when more data has arrived.
+    """
     end = len(data)
     while parts and at < end:
         first, inner, size = data[at], 0, 1

@@ -1,11 +1,11 @@
-"""The snapshots that a leader sends: one to each member that lacks entries which the log has
-forgotten.
+"""The leader's snapshot transfers to members that need compacted entries.
 
-The log is kept until such a member has caught up. Otherwise it would need another snapshot as soon
-as it has this one.
+The log is retained until such a member has caught up. Otherwise it would need another snapshot as
+soon as it had installed this one.
 
-Clients go first. A write or a read takes several turns of the leader's event loop, and would wait
-for pieces in each of them. So one piece is read at a time, and if possible while nobody waits.
+Clients have priority. A write or read takes several turns of the leader's event loop and would be
+delayed by chunks in each of them. Chunks are therefore read one at a time, preferably while no
+client is waiting.
 """
 
 from __future__ import annotations
@@ -22,26 +22,25 @@ from .state_machine import ReplicatedState
 
 
 class SnapshotSource(Protocol):
-    """The tables of strong cells, to be read for a snapshot."""
+    """The tables of strong cells, as the source of a snapshot."""
 
     def moment(self) -> tuple[int, Iterator[Placed]]:
-        """The number of rows, and the rows as they are at this moment, however slowly they are
-        read."""
+        """Return the row count and an iterator over a point-in-time view of the rows."""
 
 
 LOG_BYTES = 4 * 64 * 1024 * 1024
-"""A log with more bytes is cut even if members still load a snapshot."""
+"""The size above which the log is compacted even if members are still loading a snapshot."""
 SILENT_MS = 10_000
-"""The log is not kept for a member that has been silent for longer."""
+"""The log is not retained for a member that has been silent for longer than this."""
 YIELD_MS = 10
-"""A piece waits for clients no longer than this: a leader that is never idle has to send, too."""
+"""The longest time a chunk yields to clients, so that a busy leader still makes progress."""
 CALM_MS = 2
-"""After a write or a read the next piece waits so long: the answer has yet to leave."""
+"""The delay before the next chunk after a write or read, so that the response is sent first."""
 
 
 @dataclass(slots=True)
 class SnapshotTransfers:
-    """The snapshots under way, by member."""
+    """The snapshot transfers in progress, by member."""
 
     raft: Raft
     state: ReplicatedState
@@ -49,21 +48,24 @@ class SnapshotTransfers:
     chunk_bytes: int
     _sent: dict[str, OutgoingSnapshot] = field(default_factory=dict)
     wanted: dict[str, tuple[int, int, int]] = field(default_factory=dict)
-    """By member the piece that has yet to be read, as `send` takes it; the oldest wish first."""
+    """The chunk to read for each member, as arguments of `send`, oldest request first."""
     _calm_at: int = 0
     _sent_at: int = 0
 
     @property
     def due(self) -> int:
-        """When to read the next piece that is wanted. Pieces do not wait for clients that write so
-        much that the log may be cut before the snapshot has arrived."""
+        """The time at which to read the next requested chunk.
+
+        Chunks do not yield to clients that write so much that the log could be compacted before the
+        transfer ends.
+        """
         soonest = self._sent_at + 1
         if 2 * self.raft.log.size > LOG_BYTES:
             return soonest
         return max(soonest, min(self._calm_at, self._sent_at + YIELD_MS))
 
     def send_due(self, now: int) -> None:
-        """Sends one piece that is wanted, if its time has come."""
+        """Send one requested chunk if it is due."""
         raft = self.raft
         if raft.applied < raft.log.last or raft.rounds or raft.out.reads:
             self._calm_at = now + CALM_MS
@@ -71,13 +73,15 @@ class SnapshotTransfers:
             return
         to = next(iter(self.wanted))
         wish, progress = self.wanted.pop(to), raft.progress.get(to)
-        if progress is not None and progress.state == "snapshot":  # it still lacks one
+        if progress is not None and progress.state == "snapshot":  # it still needs a snapshot
             self._sent_at = now
             self.send(to, *wish, now)
 
     def send(self, to: str, index: int, offset: int, round_number: int, now: int) -> None:
-        """Sends the piece that begins at `offset` of the snapshot up to `index` (0: of the newest
-        one). If that piece no longer exists, sends the first piece of a new snapshot."""
+        """Send the chunk at `offset` of the snapshot at `index` (0 for the newest).
+
+        If that chunk is no longer available, send the first chunk of a new snapshot.
+        """
         raft, size, sending = self.raft, self.chunk_bytes, self._sent.get(to)
         piece = None
         follows = sending is not None and sending.index >= raft.log.snapshot_index
@@ -110,13 +114,15 @@ class SnapshotTransfers:
         )
 
     def forget(self) -> None:
-        """The state has been replaced, so the snapshots under way are worthless."""
+        """Abandon all transfers, because the state they were reading has been replaced."""
         self._sent.clear()
         self.wanted.clear()
 
     def awaited(self, kept: int, now: int) -> int:
-        """Up to which index the log may be forgotten although members load a snapshot. A member
-        that lacks less than half of the `kept` entries has caught up."""
+        """Return the index up to which the log may be compacted while members load snapshots.
+
+        A member that is behind by less than half of `kept` entries counts as caught up.
+        """
         raft = self.raft
         found = raft.applied
         for node, sending in list(self._sent.items()):

@@ -1,6 +1,6 @@
-"""The replicated state: what the entries of the log do to the tables, the same on every replica.
+"""The replicated state machine, which applies log entries to the tables on every replica.
 
-Pure functions of the log: nothing here waits, or looks at a clock.
+It is a deterministic function of the log: nothing here blocks or reads a clock.
 """
 
 from __future__ import annotations
@@ -22,15 +22,19 @@ from .keepalive import PART, stream_with_keepalive
 from .proposal import APPENDED, Command, IdRange, Key, Proposal, RangeProposal, Row, TransactionId
 
 WINDOW = 10_000
-"""How many revisions are remembered with their changes. A transaction that began before them runs
-again."""
+"""The size of the conflict window: the number of revisions whose changes are retained. A
+transaction that began before the window is retried.
+"""
 
 WINDOW_KEYS = 50_000
-"""The window is shorter where its changes have more keys than this. Older versions know no such
-bound, so only a `RangeProposal` proposal, which they never apply, shortens it."""
+"""The window shrinks when its changes hold more keys than this. Older versions have no such limit,
+so only a `RangeProposal`, which they never apply, shrinks it.
+"""
 
 FORGOTTEN = 100 * WINDOW
-"""A session without a command for so many revisions is over: its node has restarted since."""
+"""A session expires after this many revisions without a command; its node is assumed to have
+restarted.
+"""
 
 REPEATED = "repeated"
 DEPOSED = "deposed"
@@ -40,23 +44,23 @@ class StateTables(Protocol):
     """The tables of strong cells, by name."""
 
     def has(self, table: str, key: Key) -> bool:
-        """Whether a table has this key."""
+        """Return whether `table` contains `key`."""
 
     def entry(self, table: str, key: Key) -> TableEntry | None:
-        """The row of a key, expired or not."""
+        """Return the row for `key`, even if it has expired."""
 
     def next_key(self, table: str) -> Key:
-        """The number of the next record of a log."""
+        """Return the number of the next record in a log table."""
 
     def write(self, table: str, key: Key, row: Row | None, revision: int) -> None:
-        """Stores a row; None deletes the key."""
+        """Store a row, or delete the key if `row` is None."""
 
     def tell(self, table: str, lines: str, mark: int) -> None:
-        """Adds lines to the histories of a table's entities. No decision depends on them."""
+        """Append lines to the histories of a table's entities. They never affect a decision."""
 
 
 class RevisionChange(Struct, frozen=True, array_like=True):
-    """What one revision changed: keys, and tables whose set of keys changed."""
+    """The keys that one revision wrote, and the tables whose key set it changed."""
 
     revision: int
     keys: tuple[tuple[str, Key], ...]
@@ -64,17 +68,20 @@ class RevisionChange(Struct, frozen=True, array_like=True):
 
 
 class ClientSession(Struct, array_like=True):
-    """The commands of a session that have come: those with numbers below `oldest`, and those in
-    `done`, with the revision at which each was applied (0: it was refused)."""
+    """The deduplication record of a session.
+
+    Commands numbered below `oldest` have been seen, as have those in `done`, which maps each to the
+    revision at which it was applied (0 if it was rejected).
+    """
 
     oldest: int
     done: dict[int, int]
     used: int
-    """The revision at which the session's last command came."""
+    """The revision at which the session's last command arrived."""
 
 
 class SavedState(Struct, array_like=True):
-    """The replicated state without the tables and the remembered changes."""
+    """The replicated state, excluding the tables and the conflict window."""
 
     revision: int
     sessions: dict[str, ClientSession]
@@ -88,8 +95,7 @@ _decoder = msgspec.msgpack.Decoder(SavedState)
 
 @dataclass(frozen=True, slots=True)
 class CommandOutcome:
-    """What has become of a command: it was applied at `revision`, or was `refused` for this
-    reason."""
+    """The result of a command: applied at `revision`, or rejected for the reason in `refused`."""
 
     id: TransactionId
     revision: int
@@ -103,7 +109,7 @@ def _noop(*_: object) -> None:
 
 @dataclass(slots=True)
 class ReplicatedState:
-    """Applies commands in the order of the log."""
+    """The state machine that applies commands in log order."""
 
     tables: StateTables
     revision: int = 0
@@ -115,16 +121,15 @@ class ReplicatedState:
     counters: dict[str, int] = field(default_factory=dict)
     ticks: dict[str, tuple[int, int]] = field(default_factory=dict)
     dropped: list[int] = field(default_factory=list)
-    """Revisions that have left the window early, until their rows are deleted."""
+    """Revisions evicted early from the window whose rows have not been deleted yet."""
     _window_keys: int = 0
     breathe: Callable[[], None] = _noop
-    """Called from time to time while many rows are written."""
+    """Called periodically during a large write."""
     on_many: Callable[[set[str]], None] = _noop
-    """Called before many rows are written, with the names of their tables."""
+    """Called before a large write, with the names of the affected tables."""
 
     def apply(self, command: Command) -> CommandOutcome:
-        """Carries out a command, unless that has been done before, or something that it read has
-        changed."""
+        """Apply a command, unless it is a duplicate or its read set has changed."""
         session = self._session(command.id, command.oldest)
         number = command.id.number
         if number < session.oldest or number in session.done:
@@ -141,7 +146,7 @@ class ReplicatedState:
         return CommandOutcome(command.id, self.revision)
 
     def known(self, given: TransactionId) -> int | None:
-        """The revision at which a proposal was applied, 0 if it was refused, None if unknown."""
+        """Return the revision at which a proposal was applied, 0 if rejected, or None if unknown."""
         session = self.sessions.get(_session_key(given))
         return None if session is None else session.done.get(given.number)
 
@@ -183,7 +188,7 @@ class ReplicatedState:
         )
 
     def _find_range_conflict(self, spans: tuple[RangeRead, ...], at: int) -> str:
-        """Holds the rows that were written after `at`, as they are now, against what was read."""
+        """Check the current values of the rows written after `at` against the range reads."""
         read = {name for span in spans for name in (span.table, span.machine)}
         written: dict[tuple[str, Key], None] = {}
         for change in takewhile(lambda change: change.revision > at, reversed(self.changes)):
@@ -225,8 +230,11 @@ class ReplicatedState:
                 self.dropped.append(self._evict_oldest())
 
     def _next_record(self, log: str) -> Key:
-        """The number of the next record of a log. The rows alone do not tell it: if the last ones
-        were deleted, a replica that has loaded a snapshot since has never seen them."""
+        """Allocate the next record number of a log table.
+
+        The rows alone do not determine it: if the last records were deleted, a replica that has
+        since loaded a snapshot has never seen them.
+        """
         number = max(int(self.tables.next_key(log)), self.counters.get(log, 0) + 1)
         self.counters[log] = number
         return number
@@ -263,12 +271,11 @@ class ReplicatedState:
     # --- restarts and snapshots ------------------------------------------------------------------
 
     def save(self) -> bytes:
-        """The state without the tables and `changes`, as bytes."""
+        """Serialize the state, excluding the tables and `changes`."""
         return _encoder.encode(SavedState(self.revision, self.sessions, self.counters, self.ticks))
 
     def restore(self, data: bytes, changes: Iterable[RevisionChange]) -> None:
-        """Restores the state from the bytes of `save` and the changes. Raises
-        msgspec.DecodeError."""
+        """Restore the state from the result of `save` and `changes`. Raises msgspec.DecodeError."""
         saved = _decoder.decode(data)
         self.changes.clear()
         self._window_keys = 0
