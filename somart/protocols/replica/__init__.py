@@ -1,1 +1,1 @@
-"""What a node of a cluster has: versions, ids, and its place in the ring."""
+"""The replica state of a cluster node: key versions, id allocation and ring placement."""

@@ -1,8 +1,8 @@
-"""What this node has added to keys that it no longer holds.
+"""This node's increments to keys that it no longer holds.
 
-A node that gives a key away forgets its version, and with it how much it has added itself. Its next
-addition must go on from that number: an owner may not have got the earlier ones yet, and would take
-one of two additions with the same number for a repetition.
+A node that hands off a key drops its version, including the count of its own increments. Its next
+increment must continue from that count: an owner may not have received the earlier ones yet, and
+would discard one of two increments with the same number as a duplicate.
 """
 
 from __future__ import annotations
@@ -13,12 +13,11 @@ from typing import Any
 from .key_versions import ABSENT, NEVER, KeyState, Version, decode_version, encode_version, merge
 
 TABLE = "own"
-"""The system table, with a row for each table and key."""
+"""The system table, with one row per table and key."""
 
 
 class LocalIncrements:
-    """By table and key the version with this node's additions only, and the value that they alone
-    make."""
+    """For each table and key, the version and value that result from this node's increments alone."""
 
     def __init__(self, rows: Mapping[str, str] | None = None) -> None:
         self._known: dict[tuple[str, str], KeyState] = {}
@@ -30,8 +29,11 @@ class LocalIncrements:
     def forgotten(
         self, table: str, key: str, version: Version | None, node: str, value: Any
     ) -> tuple[str, str | None] | None:
-        """This node is about to forget a key with this version and value. Returns the row to store
-        or to delete for that, if there is one."""
+        """Record this node's increments to a key that it is about to drop.
+
+        Returns the system row to store (or to delete, if its value is None), or None if nothing
+        changes.
+        """
         mine = None if version is None or not version.added else version.added.get(node)
         if version is not None and mine is not None and value.__class__ is int:
             kept = Version(version.stamp, {node: mine})
@@ -43,8 +45,10 @@ class LocalIncrements:
         return None
 
     def joined(self, table: str, key: str, state: KeyState) -> KeyState:
-        """The state of a key, together with what this node added to it before it forgot the key. If
-        the key has not come back yet, that is all there is."""
+        """Return `state` merged with the increments this node made before it dropped the key.
+
+        If the key has not been received again, the result holds only those increments.
+        """
         mine = self._known.get((table, key))
         if mine is None:
             return state

@@ -1,14 +1,14 @@
-"""The versions of a large table, read from disk when they are asked for (decision 039).
+"""The key versions of a large table, read from disk on demand (decision 039).
 
-They lie in one table of the database, whose keys are made so that each question is a range:
+They are stored in one database table whose keys make every query a range scan:
 
-    d{time}:{key}      the key was deleted at that time, and can be forgotten some day
-    e{time}:{key}      its entry expires at that time
-    n{segment}         both digests of a segment, and the number of its keys
+    d{time}:{key}      a tombstone written at that time, to be collected later
+    e{time}:{key}      an entry that expires at that time
+    n{segment}         a segment's two digests and its key count
     s{segment}:{key}   the version of a key
 
-In memory are the digests, what is committed but not stored yet, which always wins over the disk,
-and the versions that were used last.
+Memory holds the digests, recently used versions, and committed changes that are not yet stored,
+which always take precedence over the disk.
 """
 
 from __future__ import annotations
@@ -29,18 +29,19 @@ from .key_versions import Version, decode_version, encode_version
 from .version_table import VersionChange, VersionInfo, fingerprint
 
 EXPIRED_AT_ONCE = 5_000
-"""How many expired versions one sweep forgets beyond what is needed to keep up with the writes."""
+"""How many expired versions a sweep discards beyond those needed to keep up with writes."""
 
 _DELETED, _EXPIRES, _NUMBERS, _VERSION = "d", "e", "n", "s"
 _UNKNOWN: Any = object()
 
 Row = tuple[str, str, str, int, int]
-"""Key, value, kind and the two times of a row. In that of a version the first time says whether the
-key has an entry."""
+"""A row's key, value, type and two timestamps. In a version row, the first timestamp is a flag for
+whether the key has an entry.
+"""
 
 
 class OrderedRows(Protocol):
-    """Stored rows in the order of their keys: a part of `memory.ondisk.Rows`."""
+    """Stored rows in key order: a subset of `disk_table.RowStore`."""
 
     def read(self, key: Key) -> Kept | None: ...
 
@@ -48,11 +49,13 @@ class OrderedRows(Protocol):
 
 
 class VersionsOnDisk:
-    """A `VersionTable` in `rows`, of which `most` versions are kept in memory. Whoever makes steps
-    stores what `rows_for` gives for them, and says when that is `stored`."""
+    """A `VersionTable` stored in `rows`, with a cache of up to `most` versions.
+
+    After calling `step`, the caller must store the result of `rows_for` and then call `stored`.
+    """
 
     def __init__(self, name: str, rows: OrderedRows, most: int) -> None:
-        """Reads the digests. Raises SomaError."""
+        """Load the digests. Raises SomaError."""
         self.name = name
         self.digests: dict[int, int] = {}
         self.present: dict[int, int] = {}
@@ -60,11 +63,11 @@ class VersionsOnDisk:
         self._most = most
         self._sizes: dict[int, int] = {}
         self._unstored: dict[int, dict[str, VersionChange]] = {}
-        """By segment and key the last step, while it is not on disk."""
+        """The latest change of each key that is not yet on disk, by segment and key."""
         self._recent: OrderedDict[str, VersionInfo | None] = OrderedDict()
-        """What is on disk of the keys that were used last, the very last at the end."""
+        """An LRU cache of the versions on disk, most recently used last."""
         self._ending = 0
-        """How many versions that expire were written since the last sweep."""
+        """The number of expiring versions written since the last sweep."""
         self._moments: WeakSet[_DiskVersionSnapshot] = WeakSet()
         for place, entry in self._range(_NUMBERS, limits.ROWS_PER_PAGE):
             segment = int(place, 16)
@@ -75,7 +78,7 @@ class VersionsOnDisk:
         return sum(self._sizes.values())
 
     def ready(self) -> None:
-        """Versions leave the memory only here, so a commit finds again what it has looked at."""
+        """Trim the cache. Evicting only here lets a commit rely on the versions it has read."""
         while len(self._recent) > self._most:
             self._recent.popitem(last=False)
 
@@ -111,10 +114,10 @@ class VersionsOnDisk:
         return sorted((key, held.version) for key, held in self.segment(segment).items())
 
     def segment(self, segment: int) -> dict[str, VersionInfo]:
-        """All that is known of the keys of a segment."""
+        """Return the version information of every key in a segment."""
         if segment not in self._sizes:
             return {}
-        size = min(self._sizes[segment] + 1, limits.ROWS_PER_PAGE)  # one more shows the end
+        size = min(self._sizes[segment] + 1, limits.ROWS_PER_PAGE)  # +1 to detect the end
         found = {
             key: _decode_version_info(entry)
             for key, entry in self._range(_version_key(segment, ""), size)
@@ -127,8 +130,8 @@ class VersionsOnDisk:
         return found
 
     def _range(self, prefix: str, size: int) -> Iterator[tuple[str, TableEntry]]:
-        """The stored rows whose keys begin with a prefix, by the rest of their keys."""
-        last = prefix.removesuffix(":")  # the empty key has the prefix itself for its place
+        """Yield the stored rows whose keys start with `prefix`, with the prefix removed."""
+        last = prefix.removesuffix(":")  # the empty key is stored under the prefix itself
         while True:
             page = self._rows.page(last, size, False, 0)
             for last, entry in page:
@@ -143,10 +146,10 @@ class VersionsOnDisk:
         self._moments.add(moment)
         return moment
 
-    # --- forgetting ------------------------------------------------------------------------------
+    # --- garbage collection -----------------------------------------------------------------------
 
     def take_expired(self, before: int) -> list[str]:
-        """Not all at once: after a long stop they may be all that there are."""
+        """Return a bounded batch of expired keys, since after long downtime all may be expired."""
         most, self._ending = EXPIRED_AT_ONCE + 2 * self._ending, 0
         due = self._due_keys(_EXPIRES, before, lambda held: held.expires < before)
         return list(islice(due, most))
@@ -158,7 +161,7 @@ class VersionsOnDisk:
     def _due_keys(
         self, kind: str, until: int, over: Callable[[VersionInfo], bool]
     ) -> Iterator[str]:
-        """The keys that end in this way at `until` or earlier, and for which `over` holds."""
+        """Yield the keys in the `kind` range, up to time `until`, that satisfy `over`."""
         for place, entry in self._range(kind, limits.ROWS_PER_PAGE):
             time, _, key = place.partition(":")
             if int(time, 16) > until:
@@ -184,7 +187,7 @@ class VersionsOnDisk:
         self._count(key, before, after)
 
     def take_back(self, step: VersionChange) -> None:
-        """Commits before the lost ones are stored, so the disk is right again."""
+        """Undo a lost change. Earlier commits are stored, so the disk is authoritative again."""
         key, before, after = step
         self._release(key)
         self._count(key, after, before)
@@ -205,7 +208,7 @@ class VersionsOnDisk:
             del self.digests[segment], self.present[segment], self._sizes[segment]
 
     def rows_for(self, steps: Iterable[VersionChange]) -> dict[str, Row | None]:
-        """The rows to store, or with None to delete, for the steps that were just made."""
+        """Return the rows to store (None to delete) for the changes that were just applied."""
         rows: dict[str, Row | None] = {}
         segments: dict[int, bool] = {}
         for key, before, after in steps:
@@ -226,7 +229,7 @@ class VersionsOnDisk:
         return rows
 
     def stored(self, steps: Iterable[VersionChange]) -> None:
-        """These steps are on disk now. They may not be the last ones of their keys."""
+        """Record that these changes are on disk. Their keys may have changed again since."""
         for step in steps:
             if self._unstored.get(segment_of(step.key), {}).get(step.key) is step:
                 self._release(step.key)
@@ -243,14 +246,14 @@ class VersionsOnDisk:
 
 
 class _DiskVersionSnapshot:
-    """A `versiontable.Moment`: what the table has, but for the keys that were written since."""
+    """A `VersionSnapshot`: the live table, overlaid with the old versions of keys written since."""
 
     def __init__(self, versions: VersionsOnDisk) -> None:
         self._versions = versions
         self._before: dict[int, dict[str, VersionInfo | None]] = {}
 
     def note(self, key: str, held: VersionInfo | None) -> None:
-        """A key is about to change."""
+        """Save the old version of a key that is about to change."""
         self._before.setdefault(segment_of(key), {}).setdefault(key, held)
 
     def get(self, key: str) -> VersionInfo | None:
@@ -271,7 +274,7 @@ def _version_key(segment: int, key: str) -> str:
 
 
 def _expiry_key(key: str, held: VersionInfo) -> str:
-    """The place at which a version is found when it can be forgotten; empty if it never can."""
+    """Return the key that schedules a version for collection, or "" if it is never collected."""
     if held.expires:
         return f"{_EXPIRES}{max(held.expires, 0):016x}:{key}"
     if held.present or held.version.added:

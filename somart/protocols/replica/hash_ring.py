@@ -1,8 +1,9 @@
-"""The consistent hash ring: which members hold which of the 4,096 segments (decision 012).
+"""The consistent hash ring, which assigns the 4,096 segments to members (decision 012).
 
-Each member has 128 points on the ring (paper 4.3). A segment belongs to the members whose points
-come first clockwise from where the segment starts; so all its keys have the same owners, and a
-member that comes or goes moves about its share of the segments and no others.
+Each member has 128 virtual nodes, or points, on the ring (section 4.3 of the Soma paper). A segment
+is owned by the members whose points come first clockwise from its start. All of its keys therefore
+have the same owners, and a member that joins or leaves moves only about its own share of the
+segments.
 """
 
 from __future__ import annotations
@@ -18,15 +19,15 @@ _Table = tuple[tuple[str, ...], ...]
 
 @lru_cache(maxsize=1_024)
 def _points(member: str, virtual_nodes: int) -> tuple[tuple[int, str], ...]:
-    """The member's points: hashes of `{id}:{0..127}`, whose common part is hashed once."""
+    """Return a member's points: the hashes of `{id}:{0..127}`, with the prefix hashed once."""
     prefix = fnv1a(f"{member}:".encode("utf-8", "surrogatepass"))
     return tuple((fmix64(fnv1a(b"%d" % n, prefix)), member) for n in range(virtual_nodes))
 
 
 class HashRing:
-    """Owners of segments for one set of members; never changes, so nodes may share one.
+    """The segment owners for one set of members. Immutable, so nodes may share an instance.
 
-    Everyone who knows the same ids computes the same ring. Tables of owners are made at first use.
+    The same ids always produce the same ring. Owner tables are built on first use.
     """
 
     def __init__(self, ids: Iterable[str], virtual_nodes: int = 128) -> None:
@@ -37,19 +38,21 @@ class HashRing:
 
     @staticmethod
     def of(ids: tuple[str, ...], virtual_nodes: int = 128) -> HashRing:
-        """The ring of these ids (sorted), made once in this process: simulated nodes share it."""
+        """Return the ring for these sorted ids, cached so that simulated nodes share it."""
         return _cached_ring(ids, virtual_nodes)
 
     def owners(self, segment: int, copies: int) -> tuple[str, ...]:
-        """The members that hold a segment, first owner first: `copies` of them, or all if fewer."""
+        """Return up to `copies` owners of a segment, primary first."""
         return self._table(copies)[segment]
 
     def table(self, copies: int) -> tuple[tuple[str, ...], ...]:
-        """The owners of all segments."""
+        """Return the owners of every segment."""
         return self._table(copies)
 
     def segments_of(self, member: str, copies: int) -> frozenset[int]:
-        """All segments of which the member is one of the `copies` owners; none for a stranger."""
+        """Return the segments of which `member` is one of the `copies` owners; none for a
+        non-member.
+        """
         held = self._held.get((member, copies))
         if held is None:
             table = self._table(copies)
@@ -58,8 +61,7 @@ class HashRing:
         return held
 
     def shares(self, copies: int = 1) -> dict[str, float]:
-        """By member the share of all segments that it holds (0 to 1), and so its share of the
-        keys."""
+        """Return each member's share (0 to 1) of the segments, and therefore of the keys."""
         counts = dict.fromkeys(self.ids, 0)
         for owners in self._table(copies):
             for member in owners:
@@ -67,7 +69,7 @@ class HashRing:
         return {member: count / SEGMENTS for member, count in counts.items()}
 
     def moved(self, other: HashRing, copies: int) -> frozenset[int]:
-        """The segments that have a new owner in `other`, so that their data must move."""
+        """Return the segments that gain an owner in `other`, and whose data must therefore move."""
         if self.ids == other.ids:
             return frozenset()
         pairs = zip(self._table(copies), other._table(copies), strict=True)
@@ -81,7 +83,7 @@ class HashRing:
         return table
 
     def _build_owner_table(self, copies: int) -> _Table:
-        """Owners of all segments: those that start between the same two points share theirs."""
+        """Compute all owners. Segments that start between the same two points share a tuple."""
         points = sorted(
             point for member in self.ids for point in _points(member, self.virtual_nodes)
         )

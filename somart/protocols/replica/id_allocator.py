@@ -1,15 +1,15 @@
-"""Numbers for `next_id` that no two nodes of a cluster ever give out (decision 012, point 9).
+"""Cluster-wide unique ids for `next_id` (decision 012).
 
-The *frontier* of a counter is the smallest id that nobody has got yet. One member, at first the
-founder, is its *keeper*: it hands out *blocks* of ids, and stores that before anyone uses them, so
-a crash skips ids and never repeats one. Each node also has a far *region* of its own, which a
-member gave it when it joined; it takes ids from there only while it cannot reach the keeper. No
-handler ever waits for another node: blocks come beforehand.
+A counter's *frontier* is its lowest unallocated id. One member, initially the founder, is the
+*allocator* (`keeper` in the code). It hands out *blocks* of ids and stores each allocation before
+the ids are used, so a crash may skip ids but never repeats one. Each node also has a private
+*region* of high ids, granted by a member when it joined, which it uses only while the allocator is
+unreachable. Blocks are prefetched, so a handler never waits for another node.
 
-A data directory may have been replaced by an older copy, and used ids leave no trace elsewhere. So
-a member that starts (`doubt`) gives up its blocks, and goes on at a random place of its region. The
-keeper has the others remember a *ceiling* that it stays below; after a start it asks them for that,
-and goes on above (decision 017).
+A data directory may have been replaced by an older copy, and used ids leave no trace elsewhere. A
+starting member (`doubt`) therefore discards its blocks and continues at a random offset in its
+region. The allocator stays below a *ceiling* that the other members store; after a restart it
+queries them and continues above that ceiling (decision 017).
 """
 
 from __future__ import annotations
@@ -39,21 +39,22 @@ from .id_recovery import UNKNOWING, IdRecoveryPoll, IdTransport, IdWitnesses, Pe
 from .replica_state import SystemRows
 
 TABLE = "ids"
-"""The system table with the state of the ids."""
+"""The system table that holds the allocation state."""
 REGION = 1 << 40
-"""How many ids a region has, as long as there are enough."""
+"""The size of a region, as long as enough ids are left."""
 MOST_BLOCKS = 64
-"""Blocks for a node that uses its ids quickly are up to so many times as large."""
+"""The maximum block size for a node that uses ids quickly, in multiples of `id_block`."""
 QUICK_MS = 2_000
 SLOW_MS = 60_000
-"""A block that lasted less than QUICK_MS is followed by one of twice its size, one that lasted more
-than SLOW_MS by one of half."""
+"""The block size doubles after a block that lasted less than QUICK_MS, and halves after one that
+lasted more than SLOW_MS.
+"""
 OUTSTANDING = 256
-"""How many requests are remembered: answers to earlier ones are ignored."""
+"""The number of requests that are tracked. Responses to older ones are ignored."""
 
 
 class IdAllocator:
-    """All counters of a node. Not thread safe; plain decisions."""
+    """The sans-I/O id allocation state for all counters of a node. Not thread-safe."""
 
     def __init__(self, config: ClusterConfig, clock: Clock, ledger: IdStateStore) -> None:
         self._config = config
@@ -69,18 +70,23 @@ class IdAllocator:
         self._number = 0
         self._outputs: list[Output] = []
         self._informed: set[tuple[str, str]] = set()
-        """Pairs of a counter and a member that has been told the counter's ceiling in this life."""
+        """The (counter, member) pairs for which a ceiling has been announced since this start."""
         self._id_recovery: IdRecoveryPoll | None = None
-        """The keeper's questions after a start; until they are answered it hands out no ids."""
+        """The allocator's recovery poll after a start. It hands out no ids until the poll
+        completes.
+        """
 
-    # --- opening ---------------------------------------------------------------------------------
+    # --- startup ----------------------------------------------------------------------------------
 
     def restore(
         self, rows: Mapping[str, str], used: Mapping[str, int | None], boot: int, alone: bool
     ) -> None:
-        """Takes up what was stored. `used` has each counter's last id, None when the node has
-        forgotten it (memory that is not durable); `alone`: the directory was used without a
-        cluster since, so that blocks may have been used beyond their ends."""
+        """Restore the stored state.
+
+        `used` holds each counter's last id, or None if it was lost (non-durable memory). `alone`
+        means that the directory has since been used outside a cluster, so ids may have been used
+        past the ends of their blocks.
+        """
         self._number = boot << 24
         self._founder = "founder" in rows
         self._keeper = rows.get("keeper", "")
@@ -107,12 +113,17 @@ class IdAllocator:
             counter.reserve = max(counter.reserve, counter.value + 1)
 
     def attach(self, node: IdTransport, witnesses: IdWitnesses) -> None:
-        """Comes before all that concerns other members. Without it ids are only counted here."""
+        """Connect to the cluster. Call this before any method that involves other members.
+
+        Without it, ids are only counted locally.
+        """
         self._node, self._witnesses = node, witnesses
 
     def doubt(self) -> None:
-        """There are other members, so the data may be an older copy. Ids that it may have used
-        since are left out."""
+        """Skip the ids that may have been used if this node's data is an older copy.
+
+        Called at startup when there are other members.
+        """
         for counter in self._counters.values():
             counter.blocks.clear()
             counter.reserve = self._random_region_start()
@@ -120,15 +131,18 @@ class IdAllocator:
             self._id_recovery = IdRecoveryPoll(self._counters, lost=False)
 
     def _random_region_start(self) -> int:
-        """A random place in the lower half of the region, in case another life or node has the same
-        one. The upper half stays free to be shared."""
+        """Return a random id in the lower half of the region.
+
+        This guards against another epoch or node having the same region. The upper half stays free
+        for granting to others.
+        """
         if self._region is None:
             return 0
         first, last = self._region
         return first + self._node.rng.randrange(max(1, min(last - first + 1, REGION) // 2))
 
     def found(self) -> None:
-        """This node is the first of a cluster: it keeps all frontiers, and all regions."""
+        """Initialize this node as a cluster's founder, which owns all frontiers and regions."""
         if self._founder or self._region is not None:
             return
         self._founder = True
@@ -143,7 +157,9 @@ class IdAllocator:
         self._record(rows)
 
     def resign(self) -> None:
-        """This node goes over to another cluster: what it had to give is worth nothing there."""
+        """Discard all blocks, frontiers and the region, which are invalid in the cluster that this
+        node is moving to.
+        """
         self._founder = False
         self._region = None
         self._keeper = ""
@@ -161,8 +177,11 @@ class IdAllocator:
     # --- handlers --------------------------------------------------------------------------------
 
     def after(self, name: str, last: int) -> int:
-        """The id that follows `last` on this node. Changes nothing that a failing handler would
-        have to undo. Raises SomaError when the node has no ids yet."""
+        """Return the id that follows `last` on this node.
+
+        Changes nothing that a failed handler would need to roll back. Raises SomaError if the node
+        has no ids yet.
+        """
         counter = self._counters[name]
         if self._unsaved:
             self._record({})
@@ -172,7 +191,7 @@ class IdAllocator:
         return found
 
     def used(self, name: str, value: int) -> None:
-        """A commit has used ids up to this one."""
+        """Record that a commit has used the ids up to `value`."""
         counter = self._counters[name]
         counter.value = value
         for index, (first, last) in enumerate(counter.blocks):
@@ -182,14 +201,17 @@ class IdAllocator:
         self._prefetch(name, counter)
 
     def _extend(self, name: str, counter: IdCounter) -> int:
-        """Takes a new block from the frontier or, if another node keeps it, from the region;
-        returns its first id."""
+        """Allocate a block and return its first id.
+
+        The block comes from the frontier if this node is the allocator, and otherwise from its
+        region.
+        """
         keeps = self._is_allocator(counter) and counter.frontier <= self._last_usable_id(counter)
         size = counter.want if keeps else self._config.id_block
         if keeps:
             first, end = counter.frontier, self._last_usable_id(counter)
         elif self._region is not None:
-            self._prefetch(name, counter)  # for what comes afterwards: ids shall stay small
+            self._prefetch(name, counter)  # prefer small ids again afterwards
             first, end = counter.reserve or self._region[0], self._region[1]
         else:
             raise SomaError(
@@ -211,18 +233,17 @@ class IdAllocator:
         return first
 
     def _is_allocator(self, counter: IdCounter) -> bool:
-        """Whether ids of a frontier are handed out here."""
+        """Return whether this node currently allocates from the counter's frontier."""
         return counter.frontier > 0 and self._id_recovery is None
 
     def _last_usable_id(self, counter: IdCounter) -> int:
-        """The last id of the frontier that this node may use itself: the ceiling, once anybody has
-        heard of one."""
+        """Return the last frontier id that this node may use: the ceiling, once a peer has one."""
         return counter.ceiling or last_frontier_id(counter.frontier)
 
     def _add_block(
         self, name: str, counter: IdCounter, block: Span, rows: dict[tuple[str, str], str | None]
     ) -> None:
-        """Adds a block to this node's. That is stored before any commit that uses it."""
+        """Add a block to this node's counter. It is stored before any commit that uses it."""
         now = self._clock.monotonic()
         lasted = now - counter.given
         most = self._config.id_block * MOST_BLOCKS
@@ -236,9 +257,12 @@ class IdAllocator:
         self._record(rows)
 
     def _record(self, rows: SystemRows) -> None:
-        """Stores rows. If that fails, the next call stores the whole state, before another id is
-        used. Memory keeps the change, as a handler may already use the ids. A block is always
-        stored with the new frontier or region."""
+        """Store `rows`. After a failure, the next call stores the full state before another id is
+        used.
+
+        The in-memory change is not undone, because a handler may already be using the ids. A block
+        is always stored together with the new frontier or region.
+        """
         if self._unsaved:
             self._unsaved = False
             rows = {**self._everything(), **rows}
@@ -261,10 +285,10 @@ class IdAllocator:
             rows[TABLE, _blocks_key(name)] = json.dumps(counter.blocks)
         return rows
 
-    # --- asking ----------------------------------------------------------------------------------
+    # --- requests ---------------------------------------------------------------------------------
 
     def peers(self, linked: Iterable[str]) -> None:
-        """Takes the members that this node has links with now."""
+        """Update the set of members that this node is connected to."""
         before, self._peers = self._peers, sorted(linked)
         for name, counter in self._counters.items():
             if self._is_allocator(counter):
@@ -278,7 +302,7 @@ class IdAllocator:
         self.tick()
 
     def tick(self) -> None:
-        """Asks for the ids that are missing, and asks another member when one has not answered."""
+        """Request any missing ids, and retry timed-out requests with another member."""
         if not self._peers or not self._counters:
             return
         now = self._clock.monotonic()
@@ -311,7 +335,7 @@ class IdAllocator:
         )
 
     def _ask(self, name: str, after: str = "") -> None:
-        """Asks the keeper if it is known, else one member after another."""
+        """Send a request to the allocator if it is known, or else to each member in turn."""
         if not self._peers:
             return
         peer = self._keeper
@@ -339,19 +363,19 @@ class IdAllocator:
         self._node.bell.rung = True
 
     def take(self) -> list[Output]:
-        """The messages to send, each once."""
+        """Remove and return the queued outgoing messages."""
         outputs, self._outputs = self._outputs, []
         return outputs
 
-    # --- how far the frontiers are ---------------------------------------------------------------
+    # --- ceilings and recovery --------------------------------------------------------------------
 
     def _raise_ceiling(self, name: str, counter: IdCounter) -> None:
-        """Tells the others a higher ceiling in time."""
+        """Announce a higher ceiling before the frontier reaches the current one."""
         if counter.frontier + counter.headroom // 2 > counter.ceiling:
             self._announce_ceiling(name, counter.frontier + counter.headroom, self._peers)
 
     def _announce_ceiling(self, name: str, ceiling: int, peers: Iterable[str]) -> None:
-        """Asks members to remember a ceiling and to say which one they knew, if not under way."""
+        """Ask `peers` to store a ceiling and report their previous one, unless already asked."""
         ceiling = min(ceiling, last_frontier_id(self._counters[name].frontier))
         enough = max(0, ceiling - self._counters[name].headroom // 2)
         asked = {(q.counter, q.peer): q.ceiling for q in self._questions.values() if q.due}
@@ -364,21 +388,24 @@ class IdAllocator:
                 self._send(peer, message)
 
     def _on_ceiling_ack(self, peer: str, question: PendingIdRequest, passed: int) -> None:
-        """A member has stored a ceiling, and said which one it knew before (`passed`). If this life
-        had not told it any yet, that one comes from an earlier life."""
+        """Handle a member's acknowledgement of a ceiling. `passed` is its previous ceiling.
+
+        If this is its first acknowledgement since this node started, `passed` stems from an earlier
+        run.
+        """
         counter = self._counters[question.counter]
         own = counter.told if (question.counter, peer) in self._informed else counter.known()
         self._informed.add((question.counter, peer))
         if self._id_recovery is None and passed <= own:
             counter.ceiling = max(counter.ceiling, question.ceiling)
             return
-        if self._id_recovery is None:  # this node has forgotten how far it was
+        if self._id_recovery is None:  # this node has lost part of its state
             self._id_recovery = IdRecoveryPoll(self._counters, lost=False)
         self._id_recovery.heard(question.counter, peer, passed)
         self._poll_members()
 
     def _poll_members(self) -> None:
-        """Asks members that have not answered yet, and goes on when enough have."""
+        """Query the members that have not responded, and finish recovery once enough have."""
         if self._id_recovery is not None:
             for name in self._id_recovery.open:
                 self._announce_ceiling(name, 0, self._id_recovery.missing(name, self._peers))
@@ -402,7 +429,7 @@ class IdAllocator:
             self.tick()
 
     def _store_ceiling(self, name: str, passed: int, then: Callable[[], None]) -> None:
-        """Remembers the keeper's ceiling for it, and calls `then` when that is stored."""
+        """Store the allocator's ceiling, and call `then` once it is durable."""
         counter = self._counters.get(name)
         if counter is None or passed <= counter.passed:
             then()
@@ -418,7 +445,7 @@ class IdAllocator:
         self._ledger.on_durable(self._ledger.record(row), told)
 
     def _step_down(self) -> None:
-        """This node is no longer the keeper: another member is."""
+        """Give up the allocator role, which another member now holds."""
         rows: dict[tuple[str, str], str | None] = {(TABLE, "founder"): None}
         for name, counter in self._counters.items():
             counter.passed = counter.known()
@@ -429,8 +456,10 @@ class IdAllocator:
         self._record(rows)
 
     def transfer_leadership(self, live: Iterable[str]) -> None:
-        """This node leaves for good: the first live member with a link becomes the keeper. If the
-        message is lost there is no keeper any more, and nodes take ids from their regions."""
+        """Hand the allocator role to the first live, connected member before leaving permanently.
+
+        If the message is lost, the cluster has no allocator and nodes use their regions.
+        """
         heir = next((peer for peer in sorted(live) if peer in self._peers), None)
         kept = {name: c.frontier for name, c in self._counters.items() if c.frontier}
         if heir is None or not kept:
@@ -467,7 +496,7 @@ class IdAllocator:
     # --- messages --------------------------------------------------------------------------------
 
     def receive(self, peer: str, message: Message) -> None:
-        """A request or an answer of another member."""
+        """Handle a request or response from another member."""
         if isinstance(message, IdRequest):
             if message.region:
                 self._grant_region(peer, message)
@@ -516,7 +545,7 @@ class IdAllocator:
         self, peer: str, message: IdRequest, span: Span, rows: SystemRows
     ) -> None:
         def told(ok: bool) -> None:
-            if ok:  # else these ids are nobody's
+            if ok:  # otherwise these ids are never used
                 self._reply(peer, message, span)
                 self._node.wake()
 
@@ -534,15 +563,15 @@ class IdAllocator:
             return
         question = self._questions.pop(message.request, None)
         if question is None or question.counter != message.counter or question.peer != peer:
-            return  # a repetition: its ids have been taken
+            return  # a duplicate: its ids were already added
         if message.keeper_here and (self._id_recovery or (self._founder and peer < self._node.me)):
-            self._step_down()  # this one had handed its frontiers over, and has forgotten it
+            self._step_down()  # this node handed off its frontiers, then lost that record
         self._record_allocator(peer if message.keeper_here else message.keeper)
         span = (message.first, message.last)
         if message.last == 0 and not question.is_block_request:
             self._on_ceiling_ack(peer, question, message.passed)
         elif message.last == 0:
-            if question.due:  # none to give: after a while another is asked
+            if question.due:  # the peer has none: try another one after a delay
                 retry = self._clock.monotonic() + self._config.resend_ms
                 self._questions[-message.request] = PendingIdRequest(question.counter, peer, retry)
         elif not question.counter:
@@ -554,12 +583,12 @@ class IdAllocator:
         if not keeper or keeper == self._keeper:
             return
         if keeper == self._node.me:
-            if not self._founder and self._id_recovery is None:  # it has lost what it kept
+            if not self._founder and self._id_recovery is None:  # it has lost its frontiers
                 self._id_recovery = IdRecoveryPoll(self._counters, lost=True)
                 self._poll_members()
             return
         if self._id_recovery is not None and self._id_recovery.lost:
-            self._id_recovery = None  # what it kept has gone on to another one
+            self._id_recovery = None  # another member has taken over the frontiers
         self._keeper = keeper
         self._ledger.record({(TABLE, "keeper"): keeper})
 
@@ -572,7 +601,7 @@ class IdAllocator:
                 rows[TABLE, f"reserve/{name}"] = str(counter.reserve)
             self._record(rows)
 
-    # --- for those who look ----------------------------------------------------------------------
+    # --- inspection -------------------------------------------------------------------------------
 
     @property
     def counters(self) -> tuple[str, ...]:
@@ -580,36 +609,38 @@ class IdAllocator:
         return tuple(self._counters)
 
     def highest(self, name: str) -> int | None:
-        """The highest id of the frontier that any node may have used. None if this node is not
-        the keeper: then the next block that it gets begins above it."""
+        """Return the highest frontier id that any node may have used.
+
+        Returns None if this node is not the allocator; its next block then starts above that id.
+        """
         counter = self._counters[name]
         return counter.known() if self._is_allocator(counter) else None
 
     def known(self, name: str) -> int:
-        """Up to where this node knows that ids of the frontier may have been given out."""
+        """Return the highest frontier id that may have been allocated, as far as this node knows."""
         return self._counters[name].known()
 
     def blocks_end(self, name: str) -> int:
-        """The last id of the frontier that this node may use."""
+        """Return the last frontier id that this node may use."""
         counter = self._counters[name]
         ends = [counter.value, *(last for _, last in counter.blocks)]
         return max((end for end in ends if is_frontier_id(end)), default=0)
 
     def fetch_block(self, name: str) -> None:
-        """Asks for another block, however many ids are left."""
+        """Request another block, regardless of how many ids are left."""
         self._ask(name)
         self._node.wake()
 
     @property
     def is_awaiting_block(self) -> bool:
-        """Whether ids from the keeper are about to come."""
+        """Whether ids from the allocator are expected soon."""
         if self._id_recovery is not None and not self._id_recovery.lost:
             return True
         return any(not c.frontier and not c.blocks for c in self._counters.values())
 
     @property
     def has_ids_available(self) -> bool:
-        """Whether `next_id` works in every handler now."""
+        """Whether `next_id` currently works in every handler."""
         return not self._counters or self._region is not None
 
 

@@ -1,4 +1,4 @@
-"""The blocks of ids that a node has for one `next_id`, and the order in which they are used."""
+"""The id blocks that a node holds for one `next_id` counter, and their order of use."""
 
 from __future__ import annotations
 
@@ -11,38 +11,39 @@ from typing import Protocol
 from .replica_state import SystemRows
 
 REGION_FIRST = 1 << 40
-"""Ids below this number are given out in order by the keeper (the frontier); those from here on are
-divided into regions, one for each node."""
+"""Ids below this are handed out in order by the allocator (the frontier). Ids from here on are
+divided into regions, one per node.
+"""
 LAST_ID = (1 << 53) - 1
-"""The largest id: JSON readers that know only floating point can still tell it from the next."""
+"""The largest id that JSON parsers using floating point can distinguish from its successor."""
 
 RESTORED_FIRST, RESTORED_LAST = 1 << 42, (1 << 51) - 1
-"""After a restore the frontier goes on among these ids, which no region ever reaches."""
+"""The range in which the frontier continues after a restore. No region overlaps it."""
 _RESTORED_SINCE_MS = 1_735_689_600_000
 _RESTORED_PER_MS = 1 << 10
-"""From 2025 on, each millisecond has so many of them: enough until 2094."""
+"""The ids reserved for each millisecond from 2025 on, which lasts until 2094."""
 _RESTORED_GAP = 1 << 32
 _RESTORED_REGION = 1 << 50
 
 Span = tuple[int, int]
-"""The first and the last id of a block."""
+"""The first and last id of a block."""
 
 
 def is_frontier_id(number: int) -> bool:
-    """Whether an id is one that a keeper hands out in order, and not one of a region."""
+    """Return whether an id comes from the allocator's frontier rather than from a region."""
     return number < REGION_FIRST or RESTORED_FIRST <= number <= RESTORED_LAST
 
 
 def last_frontier_id(frontier: int) -> int:
-    """Return the last id that a keeper may hand out when it has come this far."""
+    """Return the last id of the range that `frontier` is in."""
     return RESTORED_LAST if frontier >= RESTORED_FIRST else REGION_FIRST - 1
 
 
 def first_id_after_restore(now: int, highest: int, rng: Random) -> int:
-    """Return where a counter goes on that was at `highest` in a backup; `now` is Unix time in ms.
+    """Return the next id of a counter that was at `highest` in a backup; `now` is Unix time in ms.
 
-    The result is above all ids that were issued since, also after earlier restores, as long as the
-    clock is right and fewer than a million were issued per second (decision 049).
+    The result is above all ids issued since, even across earlier restores, provided that the clock
+    is correct and fewer than a million ids were issued per second (decision 049).
     """
     first = RESTORED_FIRST + max(0, now - _RESTORED_SINCE_MS) * _RESTORED_PER_MS
     if now < _RESTORED_SINCE_MS or (is_frontier_id(highest) and highest >= first):
@@ -52,14 +53,17 @@ def first_id_after_restore(now: int, highest: int, rng: Random) -> int:
 
 
 def region_after_restore(rng: Random) -> Span:
-    """Return the ids that a restored cluster divides into regions. A founded cluster takes its own
-    from both ends of all ids; a random place keeps two restored ones apart."""
+    """Return the id range that a restored cluster divides into regions.
+
+    A newly founded cluster takes its regions from both ends of the id space. The random offset
+    keeps two restored clusters apart.
+    """
     first = RESTORED_LAST + 1 + REGION_FIRST + rng.randrange(_RESTORED_REGION // 2)
     return first, first + _RESTORED_REGION - 1
 
 
 class IdStateStore(Protocol):
-    """Stores the state of the ids: the engine."""
+    """Storage for the allocation state, implemented by the backend."""
 
     def record(self, rows: SystemRows) -> int: ...
 
@@ -68,40 +72,43 @@ class IdStateStore(Protocol):
 
 @dataclass(slots=True)
 class IdCounter:
-    """One `next_id` on this node: blocks in the order in which they are used."""
+    """The local state of one `next_id` counter. `blocks` are in order of use."""
 
     blocks: list[Span] = field(default_factory=list)
     value: int = 0
-    """The last id that a commit of this node has used."""
+    """The last id used by a commit on this node."""
     reserve: int = 0
-    """The next unused id of this node's region; 0: it has not used any."""
+    """The next unused id in this node's region, or 0 if none has been used."""
     frontier: int = 0
-    """The next id that the keeper gives out; 0: this node is not the keeper."""
+    """The next id to allocate, or 0 if this node is not the allocator."""
     ceiling: int = 0
-    """As the keeper: up to where the other members know that ids may have been given out."""
+    """On the allocator: the allocation bound that other members have acknowledged."""
     told: int = 0
-    """As the keeper: the highest ceiling that this life of the node knows. A member that knows a
-    higher one knows of ids that this node has forgotten."""
+    """On the allocator: the highest ceiling known since this start. A member with a higher one
+    knows of allocations that this node has lost.
+    """
     passed: int = 0
-    """As another node: the keeper's ceiling, as this node was told."""
+    """On other nodes: the ceiling announced by the allocator."""
     want: int = 0
     given: int = 0
-    """When the last block came (monotonic, ms)."""
+    """When the last block arrived (monotonic clock, ms)."""
 
     @property
     def headroom(self) -> int:
-        """By how much the keeper raises its ceiling at a time: so many ids it can give out while it
-        reaches nobody, and so many its next start skips at most. The step grows with the ids, since
-        each time all members must be told."""
+        """The step by which the allocator raises its ceiling.
+
+        This is how many ids it can allocate while isolated, and the most that a restart skips. The
+        step grows with the frontier, because each raise is announced to all members.
+        """
         return min(max(1 << 10, self.frontier >> 6), 1 << 16)
 
     def known(self) -> int:
-        """Up to where ids of the frontier have been given out, as far as this node knows."""
+        """Return the highest allocated frontier id that this node knows of."""
         ends = [self.value, self.passed, self.frontier - 1, *(last for _, last in self.blocks)]
         return max(end for end in ends if is_frontier_id(end))
 
     def left(self) -> int:
-        """How many unused ids this node has."""
+        """Return the number of unused ids in this node's blocks."""
         total = 0
         for first, last in self.blocks:
             used = self.value - first + 1 if first <= self.value <= last else 0
@@ -110,9 +117,11 @@ class IdCounter:
 
 
 def next_id_after(blocks: list[Span], last: int, used: int) -> int | None:
-    """The id after `last`, which the asking transaction took before. If its block has been given
-    up, the first id of the first block that no commit has begun; `used` is the last id that a
-    commit has used."""
+    """Return the id after `last`, the calling transaction's previous id, or None if none is left.
+
+    If the block of `last` has been discarded, return the first id of the first block that no commit
+    has used. `used` is the last committed id.
+    """
     place = _block_index(blocks, last)
     if place is None:
         begun = _block_index(blocks, used)

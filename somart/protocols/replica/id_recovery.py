@@ -1,7 +1,7 @@
-"""What other members know of the ids that have been given out (decision 017).
+"""Recovery of the id allocator's frontier from other members (decision 017).
 
-The keeper of the ids knows up to where they have been given out. When it starts again, its data may
-be an older copy, or lost. Then it asks the other members, who were told each time.
+After a restart, the allocator's data may be an older copy, or lost. It therefore polls the other
+members, which have stored each ceiling that it announced.
 """
 
 from __future__ import annotations
@@ -14,41 +14,42 @@ from typing import Protocol
 from ..wire.timer_queue import WakeupFlag
 
 UNKNOWING = -1
-"""Stands for the answer of a member whose version of Soma does not say what it knows."""
+"""The response of a member whose version of Soma does not report its ceiling."""
 
 
 class IdTransport(Protocol):
-    """The node through which the ids talk to other members (`context.py`)."""
+    """The node through which the allocator communicates with other members."""
 
     me: str
     rng: Random
     bell: WakeupFlag
 
     def wake(self) -> None:
-        """There is something to send at a time when nobody looks for it."""
+        """Wake the driver to send messages that were queued outside its normal turn."""
 
 
 class IdWitnesses(Protocol):
-    """The members that a keeper asks after a start (`cluster/replication/stale_restore.py`)."""
+    """The members that the allocator polls after a start (`cluster/replication/stale_restore.py`)."""
 
     retryable: bool
-    """Whether members that have not answered yet may still do so soon."""
+    """Whether members that have not responded may still do so soon."""
 
     def others(self) -> Iterable[str]:
-        """All other members of the ring."""
+        """Return all other members of the ring."""
 
 
 @dataclass(slots=True)
 class PendingIdRequest:
-    """What the keeper, or a peer that gives a region, has been asked."""
+    """An outstanding request for a block, a region or a ceiling."""
 
     counter: str
-    """Empty: for a region."""
+    """The counter's name, or empty in a request for a region."""
     peer: str
     due: int
     ceiling: int = -1
-    """0 or more: the question asks for no ids, but tells the peer this ceiling and asks which one
-    it knows."""
+    """If not negative, the request is not for ids: it announces this ceiling and asks for the
+    peer's previous one.
+    """
 
     @property
     def is_block_request(self) -> bool:
@@ -56,7 +57,9 @@ class PendingIdRequest:
 
 
 class IdRecoveryPoll:
-    """The answers so far, by counter and member. `lost`: the keeper has no data of its own left."""
+    """The poll responses so far, by counter and member. `lost` means that the allocator has no data
+    of its own.
+    """
 
     def __init__(self, counters: Iterable[str], lost: bool) -> None:
         self.lost = lost
@@ -64,23 +67,26 @@ class IdRecoveryPoll:
 
     @property
     def open(self) -> tuple[str, ...]:
-        """The counters of which not enough is known yet."""
+        """The counters that need more responses."""
         return tuple(self._told)
 
     def heard(self, name: str, member: str, passed: int) -> None:
-        """A member has said up to where it knows ids to be given out."""
+        """Record the highest id that `member` knows may have been allocated."""
         if name in self._told:
             self._told[name][member] = passed
 
     def missing(self, name: str, members: Iterable[str]) -> list[str]:
-        """Which of these members have not answered yet."""
+        """Return those of `members` that have not responded yet."""
         told = self._told.get(name, {})
         return [member for member in members if member not in told]
 
     def highest_known_id(self, name: str, others: Set[str], retryable: bool) -> int | None:
-        """The highest id that any member knows of, once all `others` have answered; None before. A
-        keeper that has data of its own is content with the members that it reaches once it is no
-        longer `retryable`."""
+        """Return the highest id that any member reported, or None until all `others` have
+        responded.
+
+        Once `retryable` is false, an allocator that still has its own data settles for the
+        responses it has.
+        """
         told = self._told[name]
         enough = bool(told) and not retryable and not self.lost
         if not enough and not others <= told.keys():

@@ -1,13 +1,12 @@
-"""The version of a key, and how two replicas of it become one: pure functions on
-`protocols/conflict_resolution.py`.
+"""Key versions and their merge, as pure functions built on `protocols/conflict_resolution.py`.
 
-A key's *version* is the stamp of its last write and, for convergent integers, per node how often
-and how much was added since. A *state* is a version with what the key shows. Merging states is
-commutative, associative and idempotent (a join, Shapiro and others 2011): the later stamp wins;
-under the same stamp the additions of every node count, once. So concurrent additions are all kept,
-and a later write replaces the value together with the additions to it.
+A key's *version* is the HLC timestamp of its last write and, for convergent integers, the count and
+sum of each node's increments since then. A *state* is a version together with the key's value.
+Merging states is commutative, associative and idempotent (a join; Shapiro et al., 2011): the later
+timestamp wins, and under equal timestamps each node's increments count exactly once. Concurrent
+increments are thus all preserved, and a later write replaces the value along with its increments.
 
-These functions know no clock, no storage and no table.
+These functions do not depend on clocks, storage or tables.
 """
 
 from __future__ import annotations
@@ -20,43 +19,44 @@ from typing import Any, Final, NamedTuple
 from ..conflict_resolution import BEGINNING, HlcTimestamp, latest, tick
 
 Additions = Mapping[str, tuple[int, int]]
-"""Per node: how many additions it has made, and their sum. More additions of a node know all of its
-earlier ones, so the larger count wins."""
+"""The count and sum of each node's increments. A higher count includes all of that node's earlier
+increments, so it wins.
+"""
 
 ABSENT: Final = object()
-"""What a key shows that was deleted, or never written."""
+"""The value of a key that was deleted or never written."""
 
 
 class Version(NamedTuple):
-    """The stamp of the last write of a key, and the additions since; None when there are none."""
+    """The timestamp of a key's last write, and the increments since then (None if there are none)."""
 
     stamp: HlcTimestamp
     added: Additions | None = None
 
     @property
     def total(self) -> int:
-        """The sum of the additions of all nodes."""
+        """The sum of all nodes' increments."""
         return sum(amount for _, amount in self.added.values()) if self.added else 0
 
 
 class KeyState(NamedTuple):
-    """A key as one replica has it; `value` is ABSENT or the value with the additions in it."""
+    """A key's state on one replica. `value` is ABSENT, or the value including increments."""
 
     version: Version
     value: Any = ABSENT
 
     @property
     def stamp(self) -> HlcTimestamp:
-        """The stamp of the last write."""
+        """The timestamp of the last write."""
         return self.version.stamp
 
 
 NEVER = KeyState(Version(BEGINNING))
-"""A key that nobody has written."""
+"""The state of a key that has never been written."""
 
 
 def merge(mine: KeyState, other: KeyState) -> KeyState:
-    """The state of a key after two replicas have told each other theirs."""
+    """Return the merge of two replicas' states of a key."""
     if mine.version.stamp != other.version.stamp:
         return latest(mine, other)
     if not mine.version.added and not other.version.added:
@@ -66,7 +66,7 @@ def merge(mine: KeyState, other: KeyState) -> KeyState:
 
 
 def merge_increments(mine: Additions | None, other: Additions | None) -> Additions | None:
-    """The additions that at least one of both sides knows."""
+    """Return the union of the increments known to both sides."""
     if not mine or not other or mine == other:
         return mine or other
     joined = dict(mine)
@@ -78,22 +78,27 @@ def merge_increments(mine: Additions | None, other: Additions | None) -> Additio
 
 
 def _base(state: KeyState) -> Any:
-    """The value without the additions. Only Ints are ever added to."""
+    """Return the value without its increments. Only Ints are ever incremented."""
     return state.value - state.version.total if state.version.added else state.value
 
 
 def _merge_base(mine: Any, other: Any) -> int:
-    """The value without additions, where two replicas know it under the same stamp. They differ
-    only if a handler found the key absent and counted from the default of its `??`. Then the larger
-    default counts."""
+    """Merge the base values that two replicas hold under the same timestamp.
+
+    They differ only if a handler found the key absent and counted from its `??` default. The larger
+    default then wins.
+    """
     if mine is ABSENT or other is ABSENT:
         return int(other if mine is ABSENT else mine)
     return int(max(mine, other))
 
 
 def increment(state: KeyState, node: str, amount: int, default: int = 0) -> KeyState:
-    """The state after `node` has added `amount`. An absent key counts from `default`, and keeps its
-    stamp: that of its deletion, or `BEGINNING`."""
+    """Return the state after `node` has added `amount`.
+
+    An absent key starts from `default` and keeps its timestamp, which is that of its deletion or
+    `BEGINNING`.
+    """
     known = state.version.added or {}
     count, total = known.get(node, (0, 0))
     added = {**known, node: (count + 1, total + amount)}
@@ -101,11 +106,11 @@ def increment(state: KeyState, node: str, amount: int, default: int = 0) -> KeyS
     return KeyState(Version(state.version.stamp, added), base + amount)
 
 
-# --- a text for storage and digests ------------------------------------------------------------
+# --- string encoding for storage and digests ------------------------------------------------------
 
 
 def encode_version(version: Version) -> str:
-    """A version as text; equal versions have equal texts."""
+    """Encode a version as a canonical string: equal versions give equal strings."""
     physical, logical, node = version.stamp
     text = f"{physical} {logical} {node}"
     if version.added:
@@ -115,7 +120,7 @@ def encode_version(version: Version) -> str:
 
 
 def decode_version(text: str) -> Version:
-    """The version behind a text of `encode_version`. Raises ValueError for any other text."""
+    """Decode the result of `encode_version`. Raises ValueError for any other string."""
     head, _, rest = text.partition("\n")
     physical, logical, node = head.split(" ", 2)
     stamp = HlcTimestamp(int(physical), int(logical), intern(node))
@@ -124,34 +129,35 @@ def decode_version(text: str) -> Version:
     return Version(stamp, {name: (count, total) for name, count, total in json.loads(rest)})
 
 
-# --- the keys of log records ---------------------------------------------------------------------
+# --- log record keys ------------------------------------------------------------------------------
 
 _LOGICAL_MOST = 0xFFFFFF
 _STAMP_CHARS = 18
 
 
 def record_key(stamp: HlcTimestamp) -> str:
-    """The key of a log record: keys order as their stamps do. The counter must fit in 24 bits."""
+    """Return a log record key that sorts in timestamp order. The counter must fit in 24 bits."""
     assert stamp.logical <= _LOGICAL_MOST
     return f"{stamp.physical:012x}{stamp.logical:06x}{stamp.node}"
 
 
 def record_timestamp(key: str) -> HlcTimestamp:
-    """The stamp in the key of a log record. Raises ValueError for any other text."""
+    """Return the timestamp in a log record key. Raises ValueError for any other string."""
     return HlcTimestamp(int(key[:12], 16), int(key[12:18], 16), key[18:])
 
 
 def later_record_key(last: str, now: int) -> str:
-    """The key of the next log record on a node that has left its cluster. `last` is the key before;
-    it need not be that of a record when there are none."""
+    """Return the next log record key on a node that has left its cluster.
+
+    `last` is the previous key, which need not be a record key if the log is empty.
+    """
     if len(last) < _STAMP_CHARS:
         return record_key(HlcTimestamp(now, 0, ""))
     return record_key(carry_counter_overflow(tick(record_timestamp(last), now, "")))
 
 
 def carry_counter_overflow(stamp: HlcTimestamp) -> HlcTimestamp:
-    """The stamp, or a later one if its counter does not fit into the key of a record: then the next
-    millisecond is used."""
+    """Return `stamp`, or the next millisecond if its counter does not fit in a record key."""
     if stamp.logical <= _LOGICAL_MOST:
         return stamp
     return HlcTimestamp(stamp.physical + 1, 0, stamp.node)

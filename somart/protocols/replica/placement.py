@@ -1,4 +1,4 @@
-"""Which tables of a program are replicated, and to how many nodes (spec 3 §4.2 and §5.8)."""
+"""Which tables of a program are replicated, and to how many nodes."""
 
 from __future__ import annotations
 
@@ -16,29 +16,31 @@ if TYPE_CHECKING:
 
 STRONG = "strong"
 ANSWERS = "#answers"
-"""The strong table of the answers that are kept for repeated requests (`http/idempotency.py`)."""
+"""The strong table of responses saved for idempotent retries (`http/idempotency.py`)."""
 
 
 class Placement(NamedTuple):
-    """Where the keys of a table belong. `copies` None: on every member."""
+    """How a table is replicated. If `copies` is None, every member holds every key."""
 
     cell: str
     consistency: str
     copies: int | None = None
     stamped: bool = False
-    """Whether the table is a log, whose keys are stamps."""
+    """Whether the table is a log keyed by HLC timestamps."""
 
 
 def placements_of(spec: ProgramSpec) -> dict[str, Placement]:
-    """The replicated tables: shared slots with their logs and versions, shared machines, stored
-    calls."""
+    """Return the tables replicated under `eventual` or `causal` consistency.
+
+    They include shared slots with their logs and versions, shared state machines, and jobs.
+    """
     found: dict[str, Placement] = {}
     for cell in spec.all_cells:
         if cell.soma_scale is not None and cell.soma_scale.consistency != STRONG:
             found.update(_placements_of(cell, cell.soma_scale))
             if any(timer.kind == "every" for timer in cell.soma_timers):
                 place = Placement(cell.soma_path, cell.soma_scale.consistency)
-                found[due_table(cell.soma_path)] = place  # whoever leads next goes on from there
+                found[due_table(cell.soma_path)] = place  # the next leader resumes from it
     if found and revokes_sessions(spec):
         # A program that stays available in a partition must still accept its sessions there.
         found[REVOCATIONS] = next(iter(found.values()))._replace(copies=None, stamped=False)
@@ -46,8 +48,7 @@ def placements_of(spec: ProgramSpec) -> dict[str, Placement]:
 
 
 def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:
-    """The tables that consensus replicates: those of cells whose consistency is strong, and the
-    kept answers."""
+    """Return the tables replicated by Raft: those of strong cells, and the saved responses."""
     found: dict[str, Placement] = {}
     for cell in spec.all_cells:
         if cell.soma_scale is not None and cell.soma_scale.consistency == STRONG:
@@ -73,7 +74,7 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
         if machine.shared:
             name = f"{cell.soma_path}.#machine.{machine.name}"
             found[name] = Placement(cell.soma_path, scale.consistency)
-            if scale.consistency == STRONG:  # for etcd; elsewhere it goes along with the state
+            if scale.consistency == STRONG:  # for etcd; otherwise sent with the state
                 found[name + HISTORY] = found[name]
             if timed_states(cell, machine):
                 found[name + SINCE] = found[name]
@@ -87,10 +88,10 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
 
 
 def _copies(scale: ScaleSpec) -> int | None:
-    """`tolerance + 1`; strong memory is not sharded but held by consensus."""
+    """Return `tolerance + 1`, or None for strong memory, which is not sharded."""
     return None if scale.consistency == "strong" else scale.tolerance + 1
 
 
 def counters_of(spec: ProgramSpec) -> list[str]:
-    """The tables of the `next_id` counters that all nodes share: those of cells with `scale`."""
+    """Return the tables of the cluster-wide `next_id` counters: those of cells with `scale`."""
     return [f"{cell.soma_path}.#next_id" for cell in spec.all_cells if cell.soma_scale is not None]
