@@ -1,7 +1,7 @@
-"""What a node holds of replicated memory, at which versions, and how it merges writes of others.
+"""A node's replicated data, its key versions, and the merging of remote writes.
 
-The replica decides what changes, and the engine changes it (`ReplicaStore.apply`): entries and
-versions change together in memory at once, and are stored in one commit. Nothing here waits.
+The replica decides what changes, and the backend applies it (`ReplicaStore.apply`). Entries and
+versions change atomically in memory and are stored in one commit. Nothing here blocks.
 """
 
 from __future__ import annotations
@@ -29,26 +29,29 @@ from .placement import Placement
 from .version_table import VersionsInMemory, VersionTable
 
 DRIFT_MS = 3_600_000
-"""Stamps further ahead of this node's clock are refused: one wrong clock must not decide for years
-which write is the later one."""
+"""Timestamps further ahead of the local clock than this are rejected, so that one wrong clock
+cannot win every conflict for years.
+"""
 EXPIRED_MS = 60_000
-"""How long the version of an expired entry is kept: longer than clocks of nodes differ."""
+"""How long the version of an expired entry is retained. This must exceed the clock skew between
+nodes.
+"""
 COLLECTED = 1_000
-"""How many deleted keys one call of `collect` forgets."""
+"""The maximum number of tombstones that one call of `collect` discards."""
 
 NODE = "node"
-"""The system table with what a node has to remember of itself."""
+"""The system table that holds a node's own metadata."""
 
 SystemRows = Mapping[tuple[str, str], str | bytes | None]
-"""By system table and key the value to store; None deletes the row."""
+"""Maps (system table, key) to the value to store, or to None to delete the row."""
 
 
 Deletion = tuple[str, str, HlcTimestamp]
-"""A deleted key: its table, the key, and the stamp of the deletion."""
+"""A tombstone: its table, key and timestamp."""
 
 
 class KeyChange(NamedTuple):
-    """The new state of one key. `version` None: every trace of the key is removed."""
+    """The new state of one key. If `version` is None, the key is removed without a tombstone."""
 
     table: Table
     versions: VersionTable
@@ -59,46 +62,47 @@ class KeyChange(NamedTuple):
 
 
 class ReplicaStore(Protocol):
-    """The engine, as the replica sees it."""
+    """The interface that the replica needs to the backend."""
 
     def replicated(self, name: str) -> tuple[Table, VersionTable] | None:
-        """The replicated table of this name with its versions, loaded; None if the program has
-        none."""
+        """Return the loaded table of this name and its versions, or None if it is not replicated."""
 
     def apply(self, changes: Sequence[KeyChange], rows: SystemRows) -> int:
-        """Makes the changes in memory at once, and stores them in one commit with the rows. Returns
-        its ticket."""
+        """Apply `changes` in memory immediately, and store them in one commit with `rows`.
+
+        Returns the commit's ticket.
+        """
 
 
 class OriginProvider(Protocol):
-    """Decides under which name a node writes (`cluster/replication/stale_restore.py`)."""
+    """Chooses the origin under which a node writes (`cluster/replication/stale_restore.py`)."""
 
     def claim(self) -> None:
-        """A write of this node is about to get its stamp. This may change `Replica.origin`."""
+        """Prepare to timestamp a local write. This may change `Replica.origin`."""
 
 
 @dataclass(slots=True)
 class MergeResult:
-    """What merging writes of another node has done."""
+    """The result of merging another node's writes."""
 
     ticket: int = 0
-    """The ticket of the commit to wait for before the writes are acknowledged; 0: there is none."""
+    """The ticket to wait for before acknowledging the writes, or 0 if there is none."""
     applied: int = 0
-    """How many keys have changed."""
+    """The number of keys that changed."""
     conflicts: int = 0
-    """How many keys had a different value, which has been replaced."""
+    """The number of keys whose different value was replaced."""
     stale: list[tuple[str, str]] | None = None
-    """Tables and keys of which this node knows more than the sender."""
+    """The (table, key) pairs for which the sender lacks changes that this node has."""
     lacking: list[tuple[str, str]] = field(default_factory=list)
-    """Tables and keys of entities that have made steps before these, which have not come here."""
+    """The (table, key) pairs of entities whose earlier transitions have not arrived here."""
     unknown: int = 0
-    """How many writes were to tables that this program does not have."""
+    """The number of writes to tables that this program does not have."""
     refused: str = ""
-    """Why nothing at all was merged: a sentence for the log. The sender must keep what it has."""
+    """If all writes were rejected, the reason, for the log. The sender must retain them."""
 
 
 class Replica:
-    """The replicated memory of one node. Not thread safe."""
+    """The replicated data of one node. Not thread-safe."""
 
     def __init__(
         self,
@@ -110,82 +114,84 @@ class Replica:
         self.placements = placements
         self.clock = clock
         self.origin = origin
-        """The name under which this node writes, in stamps and additions. Each life of its data
-        directory has another one (`origins.py`). Set before the first write."""
+        """The name under which this node writes timestamps and increments. It differs for each
+        epoch of the data directory, and is set before the first write.
+        """
         self.last = BEGINNING
         self.floor = BEGINNING
-        """Deletions before this stamp have been forgotten or are about to be, so those that arrive
-        are ignored."""
+        """Tombstones older than this have been or are about to be collected, so incoming ones are
+        ignored.
+        """
         self._store = store
         self._namer: OriginProvider | None = None
 
-    # --- what there is ---------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     @property
     def tables(self) -> list[str]:
-        """The names of all replicated tables of the program, ascending."""
+        """The names of the program's replicated tables, sorted."""
         return sorted(self.placements)
 
     def copies(self, table: str) -> int | None:
-        """On how many nodes each key of a table lies; None: on all members."""
+        """Return the number of replicas of each key in a table, or None for all members."""
         return self.placements[table].copies
 
     def consistency(self, table: str) -> str:
-        """The consistency of the cell that a table belongs to: `eventual` or `causal`."""
+        """Return the consistency level of a table's cell: `eventual` or `causal`."""
         return self.placements[table].consistency
 
     def digests(self, table: str) -> Mapping[int, int]:
-        """Per segment a digest of its keys and versions; a segment without any is not there."""
+        """Return a digest of the keys and versions of each non-empty segment."""
         return self._versions(table).digests
 
     def present(self, table: str) -> Mapping[int, int]:
-        """Per segment a digest of the keys that are not deleted, and their versions."""
+        """Return a digest of the keys and versions of each segment, excluding tombstones."""
         return self._versions(table).present
 
     def segments(self, table: str) -> list[int]:
-        """The segments of which this node holds any key, ascending."""
+        """Return the segments in which this node holds any key, sorted."""
         return self._versions(table).segments()
 
     def size(self, table: str, segment: int) -> int:
-        """How many keys of a segment this node holds, deleted ones too."""
+        """Return the number of keys that this node holds in a segment, including tombstones."""
         return self._versions(table).size(segment)
 
     def keys_of(self, table: str, segment: int) -> list[str]:
-        """The keys of a segment, deleted ones too, ascending."""
+        """Return the sorted keys of a segment, including tombstones."""
         return self._versions(table).keys_of(segment)
 
     def summary(self, table: str, segment: int) -> list[tuple[str, VersionWire]]:
-        """The keys of a segment with their versions, deleted ones too, ascending."""
+        """Return the sorted keys of a segment with their versions, including tombstones."""
         items = self._versions(table).items_of(segment)
         return [(key, to_wire(version)) for key, version in items]
 
     def version(self, table: str, key: str) -> Version | None:
-        """The version of a key on this node; None if nothing is known of it."""
+        """Return the local version of a key, or None if the key is unknown."""
         return self._versions(table).get(key)
 
     def knows(self, table: str, key: str, version: VersionWire) -> bool:
-        """Whether merging that version could not change anything here."""
+        """Return whether the local version already covers `version`, so a merge would be a no-op."""
         held = self._versions(table).get(key)
         return held is not None and covers(held, from_wire(version))
 
     def write_of(self, table: str, key: str) -> Write | None:
-        """A key as it is here; None when nothing is known of it."""
+        """Return the local state of a key as a `Write`, or None if the key is unknown."""
         found = self._tables(table)
         return None if found is None else _write_of(*found, key)
 
     def writes_of(self, table: str, keys: Iterable[str]) -> list[Write]:
-        """Several keys as they are here, without those of which nothing is known."""
+        """Return the local state of several keys as writes, omitting unknown keys."""
         found = self._tables(table)
         if found is None:
             return []
         return [write for key in keys if (write := _write_of(*found, key)) is not None]
 
     def count(self, table: str, segment: int) -> int:
-        """How many keys of a segment have an entry, reserved ones not counted."""
+        """Return the number of keys in a segment that have an entry, excluding reserved keys."""
         return sum(1 for _ in self.visible(table, segment))
 
     def visible(self, table: str, segment: int) -> Iterator[str]:
-        """The keys of a segment that `keys` of a slot shows, ascending."""
+        """Yield, in order, the keys of a segment that a slot's `keys` would list."""
         found = self._tables(table)
         if found is not None:
             held = found[0]
@@ -193,7 +199,7 @@ class Replica:
             yield from (key for key in keys if held.has(key) and key[:2] != "__")
 
     def shows(self, table: str, key: str) -> bool:
-        """Whether a key has an entry."""
+        """Return whether a key has an entry."""
         found = self._tables(table)
         return found is not None and found[0].has(key)
 
@@ -204,36 +210,42 @@ class Replica:
         found = self._store.replicated(name)
         return VersionsInMemory(name) if found is None else found[1]
 
-    # --- stamps ----------------------------------------------------------------------------------
+    # --- timestamps -------------------------------------------------------------------------------
 
     def doubt(self, namer: OriginProvider) -> None:
-        """`origin` may have been used further than the data here know: from now on `namer` is asked
-        before each write."""
+        """Consult `namer` before each write from now on.
+
+        Used when `origin` may have written more than the local data records.
+        """
         self._namer = namer
 
     def tick(self, after: HlcTimestamp = BEGINNING) -> HlcTimestamp:
-        """A stamp for a write of this node, later than `after` and all that it has seen."""
+        """Return a timestamp for a local write, later than `after` and all timestamps seen."""
         if self._namer is not None:
             self._namer.claim()
         return self.now(after)
 
     def now(self, after: HlcTimestamp = BEGINNING) -> HlcTimestamp:
-        """A stamp later than `after` and all that this node has seen, for anything but a write."""
+        """Return a timestamp later than `after` and all timestamps seen. Not for writes."""
         self.last = carry_counter_overflow(
             tick(max(self.last, after), self.clock.wall(), self.origin)
         )
         return self.last
 
     def rejected_for_ms(self) -> int:
-        """For how long (ms) others will refuse what this node writes. Stamps never go back, so
-        after its clock was far ahead they stay there until the others' clocks are near. 0: others
-        take its writes."""
+        """Return for how many more milliseconds peers will reject this node's writes, or 0.
+
+        Timestamps never decrease, so after the clock was far ahead they stay ahead until the peers'
+        clocks come close.
+        """
         ahead = self.last.physical - self.clock.wall()
         return max(0, ahead - DRIFT_MS) if self.placements else 0
 
     def observe(self, stamp: HlcTimestamp) -> bool:
-        """Makes all further stamps of this node later than this one. Returns False, and does
-        nothing, if the stamp is too far in the future."""
+        """Advance the HLC so that all future timestamps are later than `stamp`.
+
+        Returns False, and does nothing, if `stamp` is too far in the future.
+        """
         if stamp.physical - self.clock.wall() > DRIFT_MS:
             return False
         if stamp > self.last:
@@ -243,11 +255,10 @@ class Replica:
     # --- merging ---------------------------------------------------------------------------------
 
     def merge(self, writes: Sequence[Write], rows: SystemRows | None = None) -> MergeResult:
-        """Merges writes of another node, and stores `rows` in the same commit. Merging them again
-        changes nothing.
+        """Merge another node's writes, and store `rows` in the same commit. This is idempotent.
 
-        No handler and no invariant runs. Transactions under way that have read a changed key will
-        run again.
+        No handlers or invariants run. Running transactions that have read a changed key will be
+        retried.
         """
         latest = max((write.version.stamp for write in writes), default=BEGINNING)
         if not self.observe(HlcTimestamp(*latest)):
@@ -282,11 +293,11 @@ class Replica:
         held = versions.get(write.key) if pending is None else pending.version
         theirs = from_wire(write.version)
         if held is None and 0 < write.expires < self.clock.wall() - EXPIRED_MS:
-            return  # it has been forgotten here, as it will be there
+            return  # already discarded here, as it will be on the sender
         if self._is_collected_tombstone(write, held, theirs):
             return
         if write.past and table.beside is not None:
-            table.beside.hear(write.past)  # also a step that another has overtaken was made
+            table.beside.hear(write.past)  # even a superseded transition happened
             if write.after > version_ordinal(held):
                 result.lacking.append(place)
         if held is not None and covers(held, theirs):
@@ -306,8 +317,10 @@ class Replica:
         changes[place] = KeyChange(table, versions, write.key, after, merged.version, write.expires)
 
     def _is_collected_tombstone(self, write: Write, held: Version | None, theirs: Version) -> bool:
-        """Whether a write is a deletion that all members have known and this node may have
-        forgotten already. It must not delete what this node has added to the key since."""
+        """Return whether a write is a tombstone that all members saw and that may be collected.
+
+        Such a write must not delete increments that this node has made since.
+        """
         return (
             write.kind is None
             and not write.expires
@@ -316,15 +329,15 @@ class Replica:
         )
 
     def hear(self, write: Write) -> None:
-        """Takes nothing of a write but the history in it. It is stored with the next commit."""
+        """Take only the history lines from a write. They are stored with the next commit."""
         found = self._tables(write.table)
         if found is not None and found[0].beside is not None:
             found[0].beside.hear(write.past)
 
-    # --- forgetting ------------------------------------------------------------------------------
+    # --- garbage collection -----------------------------------------------------------------------
 
     def forget(self, table: str, keys: Iterable[str], rows: SystemRows | None = None) -> int:
-        """Removes every trace of keys that other nodes hold. Returns the ticket."""
+        """Remove keys that other nodes hold, without leaving tombstones. Returns the ticket."""
         found = self._tables(table)
         if found is None:
             return 0
@@ -339,9 +352,11 @@ class Replica:
     def collect(
         self, before: HlcTimestamp, note: Callable[[list[Deletion]], SystemRows] = lambda gone: {}
     ) -> int:
-        """Forgets keys that were deleted before a stamp, which all members must know. Forgets at
-        most COLLECTED keys, and returns how many. The rows that `note` makes of them are stored in
-        the same commit."""
+        """Discard up to COLLECTED tombstones older than `before`, and return how many.
+
+        All members must already have these tombstones. The rows that `note` builds from them are
+        stored in the same commit.
+        """
         gone: list[KeyChange] = []
         deletions: list[Deletion] = []
         for name in self.tables:
@@ -362,8 +377,10 @@ class Replica:
         return len(gone)
 
     def expire(self) -> int:
-        """Forgets versions whose entries expired a while ago. Every node does so at about the same
-        time, without a message. Returns how many."""
+        """Discard the versions of entries that expired over EXPIRED_MS ago, and return how many.
+
+        Every node does this at about the same time, without coordination.
+        """
         before = self.clock.wall() - EXPIRED_MS
         gone: list[KeyChange] = []
         for name in self.tables:
@@ -380,18 +397,18 @@ class Replica:
 
 
 def to_wire(version: Version) -> VersionWire:
-    """The wire form of a version."""
+    """Convert a version to its wire format."""
     return VersionWire((*version.stamp,), dict(version.added) if version.added else None)
 
 
 def from_wire(wire: VersionWire) -> Version:
-    """The version behind its wire form."""
+    """Convert a version from its wire format."""
     physical, logical, node = wire.stamp
     return Version(HlcTimestamp(physical, logical, intern(node)), wire.added or None)
 
 
 def covers(mine: Version, other: Version) -> bool:
-    """Whether `mine` contains all that `other` has."""
+    """Return whether `mine` includes every change in `other`."""
     if mine.stamp != other.stamp:
         return mine.stamp > other.stamp
     known = mine.added or {}
@@ -401,13 +418,15 @@ def covers(mine: Version, other: Version) -> bool:
 
 
 def state_of(version: Version, entry: TableEntry | None) -> KeyState:
-    """The state of a key, as `versions.merge` takes it."""
+    """Return the state of a key, for `key_versions.merge`."""
     return KeyState(version, ABSENT if entry is None else entry.value)
 
 
 def entry_of_write(write: Write) -> TableEntry | None:
-    """The entry that a write puts into the table; None if it deletes the key. Raises SomaError for
-    a value that cannot be read."""
+    """Return the entry that a write stores, or None for a deletion.
+
+    Raises SomaError if the value cannot be decoded.
+    """
     if write.kind is None:
         return None
     return TableEntry(decode(write.kind, write.value), write.written, write.expires)
@@ -426,8 +445,10 @@ def write_from(
     expires: int = 0,
     past: str = "",
 ) -> Write:
-    """The write for an entry, with the history of its entity if it has one. Raises SomaError for a
-    value that cannot be stored."""
+    """Return the `Write` for an entry, including its entity's history, if any.
+
+    Raises SomaError if the value cannot be encoded.
+    """
     if entry is None:
         return Write(table, key, to_wire(version), None, "", 0, expires)
     kind, text = encode(entry.value)
@@ -435,7 +456,7 @@ def write_from(
 
 
 def version_ordinal(version: Version | None) -> int:
-    """A number that is larger for a version that was made after another was seen; 0 for none."""
+    """Return a number that increases with the causal order of versions, or 0 for None."""
     if version is None:
         return 0
     physical, logical, _ = version.stamp

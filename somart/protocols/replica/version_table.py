@@ -1,8 +1,8 @@
-"""The versions of one table's keys, with a digest per segment that is kept up to date.
+"""The key versions of one table, with an incrementally maintained digest per segment.
 
-A digest is the XOR of hashes of key and version, so each write changes it in constant time, and two
-replicas of a segment are equal when their digests are. Versions lie in memory, or, where there are
-many, on disk (`disk_versions.py`).
+A digest is the XOR of the hashes of each key and version. A write updates it in constant time, and
+two replicas of a segment are equal if their digests are. Versions are held in memory or, for large
+tables, on disk (`disk_versions.py`).
 """
 
 from __future__ import annotations
@@ -17,12 +17,13 @@ from ..wire.ring_hash import segment_of
 from .key_versions import Version, decode_version, encode_version
 
 Loader = Callable[[], Iterable[tuple[str, str, int, bool]]]
-"""Returns the stored versions: key, version as text, when its entry expires (0: never), and whether
-the key has an entry."""
+"""Returns the stored versions as (key, encoded version, expiry time or 0, whether the key has an
+entry).
+"""
 
 
 def fingerprint(table: str, key: str, version: Version) -> int:
-    """A digest (64 bits) of a key and its version."""
+    """Return a 64-bit hash of a key and its version."""
     return _fingerprint(table, key, encode_version(version))
 
 
@@ -32,8 +33,7 @@ def _fingerprint(table: str, key: str, version: str) -> int:
 
 
 class VersionInfo(NamedTuple):
-    """What is known of a key: its version, when its entry expires or expired (0: never), and
-    whether it has an entry at all."""
+    """A key's version, its entry's expiry time (0 for never), and whether it has an entry."""
 
     version: Version
     expires: int
@@ -41,7 +41,7 @@ class VersionInfo(NamedTuple):
 
 
 class VersionChange(NamedTuple):
-    """A key before and after a commit; None: nothing is known of it."""
+    """A key's version before and after a commit. None means that the key is unknown."""
 
     key: str
     before: VersionInfo | None
@@ -49,70 +49,70 @@ class VersionChange(NamedTuple):
 
 
 class VersionSnapshot(Protocol):
-    """The versions of a table as they were when this was made, read while others write."""
+    """A point-in-time view of a table's versions, unaffected by later writes."""
 
     def get(self, key: str) -> VersionInfo | None:
-        """What was known of a key."""
+        """Return a key's version information as of the snapshot."""
 
     def items(self) -> Iterable[tuple[str, VersionInfo]]:
-        """All keys, in any order."""
+        """Return all keys with their version information, in any order."""
 
 
 class VersionTable(Protocol):
-    """All versions of a table, by segment and key. Reading may raise SomaError."""
+    """The versions of a table, by segment and key. Reads may raise SomaError."""
 
     @property
     def digests(self) -> Mapping[int, int]:
-        """By segment the digest of its keys and versions; a segment without keys is missing."""
+        """The digest of the keys and versions of each non-empty segment."""
 
     @property
     def present(self) -> Mapping[int, int]:
-        """By segment the digest of the keys that are not deleted. It is the same on all nodes,
-        although each forgets deletions at another time."""
+        """The digest of each segment, excluding tombstones.
+
+        It is the same on all nodes even though they collect tombstones at different times.
+        """
 
     def __len__(self) -> int: ...
 
     def ready(self) -> None:
-        """Every use begins with it."""
+        """Prepare the table. Call this before each use."""
 
     def get(self, key: str) -> Version | None:
-        """The version of a key; None if nothing is known of it."""
+        """Return the version of a key, or None if the key is unknown."""
 
     def held(self, key: str) -> VersionInfo | None:
-        """All that is known of a key."""
+        """Return the full version information of a key, or None if the key is unknown."""
 
     def segments(self) -> list[int]:
-        """The segments with any keys, ascending."""
+        """Return the non-empty segments, sorted."""
 
     def size(self, segment: int) -> int:
-        """How many keys a segment has, deleted ones too."""
+        """Return the number of keys in a segment, including tombstones."""
 
     def keys_of(self, segment: int) -> list[str]:
-        """The keys of a segment, deleted ones too, ascending."""
+        """Return the sorted keys of a segment, including tombstones."""
 
     def items_of(self, segment: int) -> list[tuple[str, Version]]:
-        """The keys of a segment with their versions, ascending."""
+        """Return the sorted keys of a segment with their versions."""
 
     def moment(self) -> VersionSnapshot:
-        """All versions as they are now, whatever is written later."""
+        """Return a snapshot of all versions."""
 
     def step(self, step: VersionChange) -> None:
-        """A commit changes a key. This reads nothing, so it cannot fail."""
+        """Apply a commit's change to a key. This reads nothing, so it cannot fail."""
 
     def take_back(self, step: VersionChange) -> None:
-        """The commit of a step is lost, and so are all after it, whose steps were taken back
-        before."""
+        """Undo the change of a lost commit. Later changes must have been undone first."""
 
     def take_expired(self, before: int) -> Iterable[str]:
-        """Keys whose entries expired before that time; the caller drops them."""
+        """Return keys whose entries expired before the given time, for the caller to drop."""
 
     def take_deleted(self, before: HlcTimestamp, most: int) -> Iterable[str]:
-        """Up to `most` keys that were deleted before that stamp and not written since; the caller
-        drops them."""
+        """Return up to `most` keys with tombstones older than `before`, for the caller to drop."""
 
 
 class VersionsInMemory:
-    """A `VersionTable` in dicts. Loaded when first used."""
+    """An in-memory `VersionTable`, loaded on first use."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -126,7 +126,7 @@ class VersionsInMemory:
         self._loader: Loader | None = None
 
     def load_lazily(self, loader: Loader) -> None:
-        """Forgets everything; the next `ready` reads it again."""
+        """Discard all versions. The next call of `ready` reloads them from `loader`."""
         self._loader = loader
         self.digests = {}
         self.present = {}
@@ -137,9 +137,9 @@ class VersionsInMemory:
         self._deleted = []
 
     def ready(self) -> None:
-        """Loads the versions if that has not happened yet; every use begins with it."""
+        """Load the versions if necessary. Call this before each use."""
         if self._loader is not None:
-            stored = list(self._loader())  # may fail, and then is tried again
+            stored = list(self._loader())  # if this fails, the next call retries
             self._loader = None
             for key, text, expires, present in stored:
                 self._load(key, text, expires, present)
@@ -187,7 +187,7 @@ class VersionsInMemory:
         self.step(VersionChange(step.key, step.after, step.before))
 
     def put(self, key: str, version: Version, expires: int = 0, present: bool = True) -> None:
-        """Sets the version of a key."""
+        """Set the version of a key."""
         segment = segment_of(key)
         keys = self._segments.get(segment)
         if keys is None:
@@ -203,7 +203,7 @@ class VersionsInMemory:
         self._track_expiry(key, version, expires, present)
 
     def _load(self, key: str, text: str, expires: int, present: bool) -> None:
-        """Does what `put` does, but quicker, for a key that is new."""
+        """Add a new key. Equivalent to `put`, but faster."""
         segment, version = segment_of(key), decode_version(text)
         self._segments.setdefault(segment, {})[key] = version
         digest = _fingerprint(self.name, key, text)
@@ -224,7 +224,7 @@ class VersionsInMemory:
             heappush(self._deleted, (version.stamp, key))
 
     def drop(self, key: str) -> Version | None:
-        """Forgets a key altogether, and returns its version."""
+        """Remove a key entirely and return its version."""
         segment = segment_of(key)
         old = self._segments.get(segment, {}).pop(key, None)
         if old is not None:

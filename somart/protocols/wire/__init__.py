@@ -1,1 +1,1 @@
-"""What nodes tell each other, and the times and options by which they do."""
+"""The wire protocol between nodes, with its timeouts and options."""

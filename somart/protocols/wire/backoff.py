@@ -1,4 +1,4 @@
-"""How long to wait between two attempts to reach somebody."""
+"""Backoff between connection attempts."""
 
 from __future__ import annotations
 
@@ -8,10 +8,9 @@ from .cluster_config import ClusterConfig
 
 
 class Backoff:
-    """Pauses in seconds. Each is twice the one before, up to a bound; a random part of up to a half
-    is taken off.
+    """Capped exponential backoff, with jitter that shortens each delay by up to half.
 
-    The random part keeps many nodes from dialling one that has just come back at the same moment.
+    The jitter keeps many nodes from dialling a restarted node at the same moment.
     """
 
     def __init__(self, config: ClusterConfig, rng: Random) -> None:
@@ -21,11 +20,11 @@ class Backoff:
         self._next = self._first
 
     def reset(self) -> None:
-        """The last attempt succeeded."""
+        """Return to the initial delay after a successful attempt."""
         self._next = self._first
 
     def pause(self) -> float:
-        """The next pause, in seconds."""
+        """Return the next delay, in seconds."""
         whole = self._next
         self._next = min(whole * 2, self._most)
         return whole * (1 - self._rng.random() / 2) / 1000

@@ -1,5 +1,4 @@
-"""The two clocks that a node uses: one never goes back, the other tells the date but may be
-wrong."""
+"""A node's monotonic clock and wall clock."""
 
 from __future__ import annotations
 
@@ -8,17 +7,17 @@ from typing import Protocol
 
 
 class Clock(Protocol):
-    """Milliseconds, as integers."""
+    """A source of time in integer milliseconds."""
 
     def monotonic(self) -> int:
-        """For intervals: never goes back, and counts from no particular date."""
+        """Return a time for measuring intervals. It never decreases and has an arbitrary origin."""
 
     def wall(self) -> int:
-        """Since the epoch, as far as this machine knows; may jump."""
+        """Return the Unix time according to this machine. It may be wrong, and may jump."""
 
 
 class SystemClock:
-    """The clocks of this machine."""
+    """The operating system's clocks."""
 
     def monotonic(self) -> int:
         return time.monotonic_ns() // 1_000_000

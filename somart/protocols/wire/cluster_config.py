@@ -1,4 +1,4 @@
-"""Every interval and bound of the cluster, in one place."""
+"""The intervals, timeouts and limits of a cluster."""
 
 from __future__ import annotations
 
@@ -13,85 +13,86 @@ _PROPORTIONAL = {
 
 @dataclass(frozen=True, slots=True)
 class ClusterConfig:
-    """Intervals in milliseconds (their names end in `_ms`), counts and bytes otherwise."""
+    """Cluster parameters. Names ending in `_ms` are milliseconds; the rest are counts or bytes."""
 
     heartbeat_ms: int = 3_000
-    """The interval between two probes, each of one member (the paper's heartbeat)."""
+    """The interval between probes, each sent to one member (the Soma paper's heartbeat)."""
     probe_timeout_ms: int = 1_000
-    """When a member has not answered a probe for so long, others are asked to probe it."""
+    """How long to wait for a probe reply before asking other members to probe indirectly."""
     indirect_probes: int = 3
     dead_ms: int = 15_000
-    """The time from the last sign of life of a member until it is declared dead."""
+    """How long after it was last heard from a member is declared dead."""
     suspicion_ms: int = 6_000
-    """The least time that a suspected member has to refute the suspicion."""
+    """The minimum time that a suspected member has to refute the suspicion."""
     gossip_ms: int = 500
-    """The interval between two rounds of gossip, while there is news."""
+    """The interval between gossip rounds while there are changes to spread."""
     gossip_fanout: int = 3
-    """The number of members that each round goes to."""
+    """The number of members contacted in each gossip round."""
     gossip_entries: int = 8
-    """The most changes that one message carries."""
+    """The maximum number of changes in one message."""
     members_page: int = 64
-    """The most members that one page of the full table carries."""
+    """The maximum number of members in one page of the member table."""
     members_most: int = 2_000
-    """The most members that are remembered, those removed included."""
+    """The maximum size of the member table, including removed members."""
     compare_ms: int = 30_000
-    """The interval between two comparisons of the table of members, each with one random member."""
+    """The interval between member table comparisons, each with one random member."""
     forget_ms: int = 600_000
-    """A member dead or gone for so long leaves the ring."""
+    """How long a member may be dead or gone before it is removed from the ring."""
     election_ms: int = 700
-    """Strong cells: an election begins after one to two times so long without the leader."""
+    """The Raft election timeout for strong cells, randomized to between one and two times this."""
     read_timeout_ms: int = 2_000
-    """How long a read waits for owners (paper 4.4)."""
+    """How long a read waits for the owners of a key."""
     sync_interval_ms: int = 10_000
-    """The interval between two rounds of anti-entropy, each with one peer."""
+    """The interval between anti-entropy rounds, each with one peer."""
     tombstone_ms: int = 60_000
-    """Deletions younger than that are never forgotten, whoever knows of them."""
+    """The minimum age of a tombstone before it is collected, even if all members have it."""
     resend_ms: int = 1_000
-    """Batches not acknowledged for so long are sent again."""
+    """How long to wait for an acknowledgement before resending a batch."""
     window: int = 128
-    """The most batches that are on their way to one peer and not acknowledged yet."""
+    """The maximum number of unacknowledged batches in flight to one peer."""
     journal_batches: int = 10_000
-    """The most own batches that are kept for members that have not acknowledged them. Members that
-    lag further behind get the entries by anti-entropy."""
+    """The maximum number of local batches retained for members that have not acknowledged them.
+    Members that lag further catch up through anti-entropy.
+    """
     page_bytes: int = 256 * 1024
-    """The most that one message of a stream of entries carries."""
+    """The maximum size of one page in a stream of entries."""
     frame_bytes: int = 64 * 1024 * 1024
-    """The largest frame accepted from those who have proved themselves: a commit travels in one."""
+    """The largest frame accepted from an authenticated peer. A commit must fit in one."""
     queue_frames: int = 65_536
-    """Frames waiting for one link: room for the emits of one handler. A reader that falls further
-    behind loses the link."""
+    """The maximum number of frames queued for one link, sized for the emits of one handler. A
+    reader that falls further behind is disconnected.
+    """
     queue_bytes: int = 32 * 1024 * 1024
-    """Bytes waiting for one link, likewise."""
+    """The maximum number of bytes queued for one link before the reader is disconnected."""
     send_ms: int = 15_000
-    """How long one write to a link may take before it counts as dead."""
+    """How long a write to a link may take before the link is considered dead."""
     handshake_ms: int = 5_000
-    """How long a connection may take to prove itself, and to be made."""
+    """The timeout for establishing and for authenticating a connection."""
     pending_links: int = 64
-    """The most connections that have not proved themselves yet; one more, and the oldest is
-    closed."""
+    """The maximum number of unauthenticated connections. Beyond it, the oldest is closed."""
     links: int = 1_024
-    """The most connections that have proved themselves."""
+    """The maximum number of authenticated connections."""
     watch_frames: int = 1_024
-    """The most messages that wait for one `bus tail`; further ones are counted instead of shown."""
+    """The maximum number of messages queued for one `bus tail`. The excess is only counted."""
     signals: int = 256
-    """The most signals of one link whose handlers have run while their commits are on their way to
-    disk."""
+    """The maximum number of signals per link that have been handled but are not yet durable."""
     hops: int = 32
-    """How many links a chain of signals that cause each other may cross: so an endless ping-pong
-    ends."""
+    """The maximum number of links that a chain of signals may cross, which ends infinite loops."""
     dial_first_ms: int = 100
     dial_most_ms: int = 1_000
-    """The first and the longest pause between two attempts to dial. A founder may be a member that
-    has lost its disk: it waits a little longer than this for members of its earlier cluster."""
+    """The initial and maximum backoff between connection attempts. A founder may be a member that
+    has lost its disk, so it waits slightly longer than the maximum for members of its former
+    cluster.
+    """
     virtual_nodes: int = 128
     id_block: int = 64
-    """How many ids the keeper hands out at a time."""
+    """The base number of ids in a block from the id allocator."""
 
     def adjusted(self, intervals: Mapping[str, int]) -> ClusterConfig:
-        """A configuration with intervals that a user has set. Intervals that depend on them change
-        in proportion, so that a quicker heartbeat is not held up by a suspicion as slow as before.
+        """Return a copy with the user's `intervals` applied.
 
-        Raises ValueError where the intervals don't make sense together.
+        Dependent intervals are scaled in proportion, so that a faster heartbeat is not held back by
+        the original suspicion timeout. Raises ValueError if the intervals are inconsistent.
         """
         given = dict(intervals)
         for source, names in _PROPORTIONAL.items():
@@ -108,8 +109,7 @@ class ClusterConfig:
         return config
 
     def scaled(self, factor: float) -> ClusterConfig:
-        """A configuration with all intervals times `factor`, at least 1 ms: for quick clusters in
-        tests."""
+        """Return a copy with all intervals multiplied by `factor` (minimum 1 ms), for tests."""
         times = {
             item.name: max(1, int(getattr(self, item.name) * factor))
             for item in fields(self)

@@ -1,4 +1,4 @@
-"""How a node takes part in a cluster: command line, environment and `soma.toml` together."""
+"""A node's cluster options, from the command line, the environment and `soma.toml`."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ MAX_PORT = 65_535
 _HOST = re.compile(r"[\w.-]*")
 LocalData = Literal["ask", "merge", "discard"]
 BUS_OFFSET = 2
-"""The bus listens on the HTTP port + 2 (spec 3 §8.1)."""
+"""The bus listens on the HTTP port plus this offset."""
 
 
 @dataclass(frozen=True, slots=True)
 class TlsFiles:
-    """The certificate and key of this node, and the authority that signs those of all members."""
+    """This node's certificate and key, and the certificate authority of all members."""
 
     certificate: Path
     key: Path
@@ -31,11 +31,9 @@ class TlsFiles:
 
 @dataclass(frozen=True, slots=True)
 class ClusterOptions:
-    """The seeds to join, the protection of the bus, and what becomes of data that a joining node
-    brings.
+    """The seeds to join, the bus security settings, and the policy for a joining node's data.
 
-    `advertise` is the address that others dial, if it differs from the one that the node listens
-    on.
+    `advertise` is the address that other nodes dial, if it differs from the listening address.
     """
 
     join: tuple[str, ...] = ()
@@ -49,7 +47,7 @@ class ClusterOptions:
 
 
 def add_cluster_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declares the options of a cluster node."""
+    """Add the cluster options to `parser`."""
     group = parser.add_argument_group("cluster")
     add = group.add_argument
     add(
@@ -96,9 +94,9 @@ def cluster_options_of(
     http_port: int,
     intervals: Mapping[str, int],
 ) -> ClusterOptions:
-    """The options behind parsed arguments: `--join`, else `SOMA_SEEDS`, else `[cluster] seeds`.
+    """Build the cluster options from parsed arguments, exiting with code 2 on a usage error.
 
-    Leaves the process with code 2 on misuse.
+    Seeds come from `--join`, or else `SOMA_SEEDS`, or else `[cluster] seeds`.
     """
     given = tuple(found.join) or _split_commas(environment.get("SOMA_SEEDS", "")) or seeds
     for address in given:
@@ -108,7 +106,7 @@ def cluster_options_of(
     here = found.advertise or found.host
     joined = tuple(address for address in given if not _is_own(address, own, here))
     if not found.join and here and given and _is_own(given[0], own, here):
-        joined = ()  # all nodes have the same list: the first one founds their cluster
+        joined = ()  # all nodes share the list, and its first node founds the cluster
     if found.join and not joined:
         parser.error("a node cannot join itself: --join takes the address of another one")
     if found.dead_after is not None:
@@ -134,7 +132,7 @@ def cluster_options_of(
 
 
 def _parse_host(word: str) -> str:
-    """A name or an address that others can dial, IPv6 with or without brackets; empty: none."""
+    """Parse a host name or IP address (IPv6 with or without brackets). Empty means none."""
     host = word[1:-1] if word.startswith("[") and word.endswith("]") else word
     if not _HOST.fullmatch(host):
         try:
@@ -147,7 +145,7 @@ def _parse_host(word: str) -> str:
 
 
 def _parse_interval(word: str) -> int:
-    """Seconds as milliseconds."""
+    """Parse a number of seconds and return milliseconds."""
     try:
         milliseconds = int(float(word) * 1000)
     except (ValueError, OverflowError):
@@ -158,7 +156,7 @@ def _parse_interval(word: str) -> int:
 
 
 def split_address(address: str) -> tuple[str, int] | None:
-    """Host and port of `host:port` or `[v6]:port`; None when it is neither."""
+    """Split `host:port` or `[v6]:port` into host and port. Returns None if it is malformed."""
     host, _, word = address.rpartition(":")
     if host.startswith("[") and host.endswith("]"):
         host = host[1:-1]
@@ -170,13 +168,13 @@ def split_address(address: str) -> tuple[str, int] | None:
 
 
 def bus_address_for(address: str) -> str | None:
-    """The address of the bus of a node that serves HTTP at this address."""
+    """Return the bus address of the node that serves HTTP at `address`."""
     found = split_address(address)
     return None if found is None else join_address(found[0], found[1] + BUS_OFFSET)
 
 
 def join_address(host: str, port: int) -> str:
-    """The text of an address that `split_address` reads."""
+    """Format an address. This is the inverse of `split_address`."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
@@ -185,7 +183,7 @@ def _split_commas(text: str) -> tuple[str, ...]:
 
 
 def _is_own(address: str, bus_port: int, here: str | None) -> bool:
-    """Whether this node itself listens at an address; `here` is the host that it tells others."""
+    """Return whether `address` refers to this node. `here` is its advertised host."""
     found = split_address(address)
     own = ("localhost", "127.0.0.1", "::1", here)
     return found is not None and found[0] in own and found[1] in (bus_port, bus_port - 2)

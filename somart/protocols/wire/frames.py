@@ -1,9 +1,9 @@
-"""Frames of the bus: a length (u32, big-endian), a body, and a seal when the link has a key.
+"""Bus framing: a length (u32, big-endian), a body, and a MAC if the link has a key.
 
-The body is msgpack, `[sequence number, message]`. The seal is an HMAC-SHA256 of the body, cut to 16
-bytes, under a key of this link and direction: nobody in between can add, change, leave out or
-repeat a frame, since the seal covers the sequence number. The seal does not hide the contents; TLS
-does.
+The body is msgpack, `[sequence number, message]`. The MAC is an HMAC-SHA256 of the body, truncated
+to 16 bytes, with a key specific to the link and direction. Because it covers the sequence number,
+an attacker cannot insert, modify, drop or replay a frame undetected. The MAC provides no
+confidentiality; TLS does.
 """
 
 from __future__ import annotations
@@ -17,19 +17,20 @@ HEADER = Struct(">I")
 SEAL_BYTES = 16
 
 MESSAGE_BYTES = 256 * 1024 * 1024
-"""The largest message that is put together from pieces. It leaves room for transactions that were
-stored by versions which had no limit on their size."""
+"""The maximum size of a reassembled message. It leaves room for transactions stored by versions
+that had no size limit.
+"""
 
 Received = tuple[Message, int]
-"""A message, and the bytes that it took on the wire."""
+"""A message and its size on the wire, in bytes."""
 
 
 class FrameError(Exception):
-    """What arrived is no frame; the text says why, for the log. The link must be closed."""
+    """An invalid frame was received, and the link must be closed. The message is for the log."""
 
 
 def frame(body: bytes) -> bytes:
-    """A body with its length before it."""
+    """Prefix `body` with its length."""
     return HEADER.pack(len(body)) + body
 
 
@@ -38,9 +39,9 @@ def _compute_mac(key: bytes, body: bytes | memoryview) -> bytes:
 
 
 class FrameReader:
-    """Takes bytes and gives frames: first bodies one by one (the handshake), then sealed messages.
+    """An incremental frame parser: raw bodies during the handshake, then verified messages.
 
-    A frame that is too long is an error as soon as its length is there, before it is buffered.
+    An oversized frame is rejected as soon as its length arrives, before it is buffered.
     """
 
     def __init__(self, most: int) -> None:
@@ -52,16 +53,16 @@ class FrameReader:
         self._gathered = 0
 
     def feed(self, data: bytes | bytearray) -> None:
-        """Takes what has arrived."""
+        """Buffer received bytes."""
         self._buffer += data
 
     @property
     def beginning(self) -> bytes:
-        """The first bytes in the buffer, from which other protocols (HTTP) can be recognised."""
+        """The first buffered bytes, used to detect other protocols such as HTTP."""
         return bytes(self._buffer[:8])
 
     def body(self) -> bytes | None:
-        """The next whole body, if it is there. Raises FrameError."""
+        """Return the next complete body, or None. Raises FrameError."""
         buffer = self._buffer
         if len(buffer) < HEADER.size:
             return None
@@ -73,12 +74,12 @@ class FrameReader:
         return found
 
     def begin(self, most: int, key: bytes | None) -> None:
-        """From now on frames are messages of up to `most` bytes, sealed if there is a key."""
+        """Switch to messages of up to `most` bytes, with a MAC if `key` is given."""
         self._most = most
         self._key = key
 
     def messages(self) -> list[Received]:
-        """All whole messages that have arrived, with their sizes. Raises FrameError."""
+        """Return all complete messages received, with their sizes. Raises FrameError."""
         buffer = self._buffer
         size = len(buffer)
         found: list[Received] = []
@@ -99,7 +100,7 @@ class FrameReader:
         return found
 
     def _reassemble(self, piece: Message) -> Received | None:
-        """Adds a piece; returns the whole message after its last one."""
+        """Add a fragment, and return the whole message if it was the last one."""
         assert isinstance(piece, Piece)
         self._pieces.append(piece.data)
         self._gathered += len(piece.data)
@@ -141,7 +142,7 @@ def _decode_body(body: bytes | memoryview) -> tuple[int, Message]:
 
 
 class FrameWriter:
-    """Messages in, frames out: numbered, and sealed if there is a key."""
+    """Encodes messages as numbered frames, with a MAC if there is a key."""
 
     def __init__(self, most: int, key: bytes | None = None) -> None:
         self._most = most
@@ -149,17 +150,18 @@ class FrameWriter:
         self._number = 0
 
     def frame(self, message: Message) -> bytes:
-        """The next frame. Raises ValueError, and uses up no number, for what cannot travel."""
+        """Return the next frame for `message`.
+
+        Raises ValueError, without consuming a sequence number, if the message cannot be sent.
+        """
         return self.seal(self.body(message), message)
 
     def body(self, message: Message) -> bytes:
-        """The body of the next frame; `seal` makes the frame of it. Raises ValueError for what
-        cannot travel."""
+        """Return the body of the next frame, for `seal`. Raises ValueError if it cannot be encoded."""
         return encode(self._number + 1, message)
 
     def seal(self, body: bytes, message: Message) -> bytes:
-        """The frame of the message whose `body` was made last. Raises ValueError if the frame is
-        too long."""
+        """Return the frame for the most recent `body`. Raises ValueError if it is too long."""
         if self._key is not None:
             body += _compute_mac(self._key, body)
         if len(body) > self._most:

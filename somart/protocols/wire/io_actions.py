@@ -1,4 +1,4 @@
-"""What the sans-I/O parts of the cluster ask of the shell that drives them."""
+"""The I/O actions that the sans-I/O cluster components request from their driver."""
 
 from __future__ import annotations
 
@@ -8,16 +8,14 @@ from .messages import Message
 
 
 class Send(NamedTuple):
-    """Send a message over the link with a peer. Without a link it is lost, as any message may
-    be."""
+    """Send a message to a peer. If there is no link, it is dropped, as any message may be."""
 
     to: str
     message: Message
 
 
 class Dial(NamedTuple):
-    """Keep trying to get a link with this bus address, until `Undial`. The pauses are up to the
-    shell."""
+    """Keep trying to connect to this bus address until `Undial`. The driver handles backoff."""
 
     address: str
 
@@ -29,14 +27,14 @@ class Undial(NamedTuple):
 
 
 class DropLink(NamedTuple):
-    """Close the link with a peer."""
+    """Close the link to a peer."""
 
     peer: str
     reason: str
 
 
 class LogLine(NamedTuple):
-    """Write a line to the log of the node."""
+    """Write a line to the node's log."""
 
     text: str
 

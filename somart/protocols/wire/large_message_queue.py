@@ -1,7 +1,7 @@
-"""Large messages of one link, and what must not overtake them.
+"""A link's queue of large messages and of the messages that must stay behind them.
 
-Large messages travel in pieces. Between these go heartbeats, votes and whatever else keeps a
-cluster together: otherwise a large transaction on a slow network would make its node look dead. All
+Large messages are sent in fragments. Heartbeats, votes and other control messages are interleaved
+with these; otherwise a large transaction on a slow network would make its node appear dead. All
 other messages keep their order.
 """
 
@@ -26,8 +26,8 @@ from .messages import Alive, Heartbeat, Message, Piece, ProbeRequest
 
 PIECE_BYTES = 64 * 1024
 WHOLE_BYTES = 512 * 1024
-"""A message up to this size is sent as one frame. Most entries of the log and pages of entries are
-smaller."""
+"""The largest message that is sent as one frame. Most log entries and pages of entries are smaller.
+"""
 
 _OVERTAKE = frozenset(
     {
@@ -48,25 +48,27 @@ _OVERTAKE = frozenset(
 
 
 class LargeMessageQueue:
-    """Bodies of messages that wait; a part of the first one may have been sent. A body larger than
-    `most` has to be sent by way of this queue; if the peer does not take `pieces`, none is."""
+    """The queued message bodies, of which the first may be partly sent.
+
+    A body larger than `most` must go through this queue. If the peer does not accept `pieces`, none
+    does.
+    """
 
     def __init__(self, writer: FrameWriter, pieces: bool) -> None:
         self.most = WHOLE_BYTES if pieces else sys.maxsize
         self.waiting = 0
-        """Bytes of all bodies but the first one, which may be of any size."""
+        """The total size of the bodies after the first, which itself may be of any size."""
         self._writer = writer
         self.bodies: deque[bytes] = deque()
         self._sent = 0
 
     @staticmethod
     def can_overtake(message: Message) -> bool:
-        """Whether a message may go before those that wait here."""
+        """Return whether a message may be sent ahead of the queued ones."""
         return message.__class__ in _OVERTAKE
 
     def add(self, body: bytes) -> int:
-        """Takes the body of a message; gives its size. Raises ValueError for one that no peer would
-        take."""
+        """Queue a message body and return its size. Raises ValueError if no peer would accept it."""
         if len(body) > MESSAGE_BYTES:
             raise ValueError(f"a message of {len(body)} bytes cannot be sent")
         if self.bodies:
@@ -75,7 +77,7 @@ class LargeMessageQueue:
         return len(body)
 
     def next_frame(self) -> bytes:
-        """The next piece."""
+        """Return the frame for the next fragment."""
         body, begin = self.bodies[0], self._sent
         end = begin + PIECE_BYTES
         last = end >= len(body)
