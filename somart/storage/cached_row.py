@@ -1,11 +1,11 @@
-"""A row of a table on disk while it is in memory, too.
+"""A cached row of a disk-backed table.
 
-Hundreds of thousands of them come and go all the time. As ordinary objects they would always be
-young to the collector of cyclic garbage, which would stop the node for a quarter of a second to go
-through them. Values have no cycles, so it need not know of them.
+Hundreds of thousands of these are created and freed continuously. As ordinary objects they would
+always be in the cyclic garbage collector's young generation, and traversing them would pause the
+node for a quarter of a second. Values have no cycles, so the collector need not track them.
 
-The module is imported with the first table that lies on disk: most programs have none, and start
-sooner without msgspec.
+This module is imported only with the first disk-backed table. Most programs have none, and start
+faster without msgspec.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from .table import TableEntry
 if TYPE_CHECKING:
 
     class Kept(TableEntry):
-        """To its users it is an entry like others."""
+        """For type checking, a cached row is an ordinary `TableEntry`."""
 
         size: int
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 else:
 
     class Kept(msgspec.Struct, gc=False, eq=False):
-        """The fields of an `TableEntry`, and what it takes here, in bytes."""
+        """The fields of a `TableEntry`, plus its size in memory in bytes."""
 
         value: Any
         written: int

@@ -1,11 +1,12 @@
-"""The rows of a table that is too large for the memory: read when they are asked for.
+"""A table that is too large for memory, whose rows are read from disk on demand.
 
-In memory are the rows that were used last, and all that is committed but not stored yet: a read
-always sees the last commit.
+Memory holds recently used rows and all committed rows that are not yet stored, so a read always
+sees the latest commit.
 
-Transactions that run side by side find out by revisions whether what they have read has changed.
-Rows on disk have none. A row that is read gets that of the last write to any key of its bucket:
-another one than before if it has changed since, and the same, but for chance, if it has not.
+Concurrent transactions use revisions to detect changes to what they have read, but rows on disk
+have none. A row that is read gets the revision of the last write to any key in its bucket. That
+revision always differs if the row has changed, and is otherwise the same except for bucket
+collisions.
 """
 
 from __future__ import annotations
@@ -25,21 +26,23 @@ from .table import Key, TableEntry, is_reserved_key
 from .value_codec import encode
 
 Items = list[tuple[Key, Any]]
-"""Keys with their entries, or with None where only keys were asked for."""
+"""Pairs of key and entry. The entry is None if only keys were requested."""
 Fetch = Callable[[Key | None, int, bool, int], Items]
 """`RowStore.page` or `RowStore.keys`."""
 
 _BUCKETS = 4_096
 _UNKNOWN: Any = object()
 _FIRST_PAGE = 8
-"""Rows that are read before anybody knows how large they are."""
+"""The number of rows in the first page, before their size is known."""
 
 _END: Any = object()
 _ALL = 1 << 62
 
 
 class StoredCounts(NamedTuple):
-    """So many visible and reserved rows are stored for certain. Any others have these keys."""
+    """The numbers of visible and reserved rows known to be stored. Any further rows have keys in
+    `others`.
+    """
 
     visible: int
     reserved: int
@@ -47,63 +50,72 @@ class StoredCounts(NamedTuple):
 
 
 class RowStore(Protocol):
-    """What is stored of one table. `now`: entries whose time is over then are not given. All of it
-    raises SomaError when the data are damaged."""
+    """The stored rows of one table.
+
+    Methods with a `now` parameter treat entries as expired as of that time; `page` and `keys` omit
+    them. All methods raise SomaError if the data is corrupt.
+    """
 
     def more_than(self, number: int) -> bool:
-        """Whether there are more rows; does not read all."""
+        """Return whether there are more than `number` rows, without reading them all."""
 
     def count(self, known: StoredCounts | None = None) -> tuple[int, int]:
-        """The numbers of visible and of reserved rows. From the first time on they are kept beside
-        the rows; that reads all keys, but for those that are `known`."""
+        """Return the numbers of visible and reserved rows.
+
+        The first call reads all keys except those covered by `known`. From then on the counts are
+        stored with the rows.
+        """
 
     def last(self) -> Key | None:
-        """The largest key."""
+        """Return the largest key."""
 
     def read(self, key: Key) -> Kept | None:
-        """One row."""
+        """Return the row for `key`, or None."""
 
     def some(self, keys: Sequence[Key]) -> Items:
-        """The rows of up to `limits.KEYS_AT_ONCE` keys, in any order."""
+        """Return the rows for up to `limits.KEYS_AT_ONCE` keys, in any order."""
 
     def has(self, key: Key) -> bool:
-        """Whether there is a row."""
+        """Return whether `key` has a row."""
 
     def page(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
-        """Rows in the order of their keys."""
+        """Return up to `most` rows after the key `after`, in key order."""
 
     def keys(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
-        """The same with None in place of entries."""
+        """Return the keys that `page` would, with None in place of each entry."""
 
     def over(self, now: int, most: int) -> list[Key]:
-        """Keys of entries whose time is over, those first that ended first."""
+        """Return the keys of up to `most` expired entries, earliest expiry first."""
 
     def count_expired(self, now: int) -> int:
-        """How many there are."""
+        """Return the number of expired entries."""
 
     def next_expiry(self, now: int) -> int:
-        """When the next entry ends after that time, 0 for none."""
+        """Return the first expiry time after `now`, or 0 if there is none."""
 
 
 class TableSnapshot:
-    """The entries of a table as they were when this was made, read while others write."""
+    """A point-in-time view of a table's entries, unaffected by later writes."""
 
     def __init__(self) -> None:
         self.before: dict[Key, TableEntry | None] = {}
-        """What has changed since, of what is still to be read."""
+        """The old entries of keys that have changed but have not been read yet."""
         self.passed: Key | None = None
 
     def note(self, key: Key, entry: TableEntry | None) -> None:
-        """An entry is about to change."""
+        """Save the old entry of a key that is about to change."""
         ahead = self.passed is None or (self.passed is not _END and key > self.passed)
         if ahead:
             self.before.setdefault(key, entry)
 
 
 class DiskTable:
-    """See above. `entries` are those that are in memory already, `size` is what one of them takes;
-    all but those of `unflushed_keys` are on disk as they are here. `number` counts visible keys,
-    None: as on disk. `revision` is that of the last commit, `name` that of the table."""
+    """A disk-backed table with a row cache and a buffer of unflushed writes.
+
+    `entries` are the rows already in memory, each taking `size` bytes. All of them match the disk
+    except those in `unstored`. `numbers` are the visible and reserved key counts, or None to use
+    the stored ones. `revision` is that of the last commit.
+    """
 
     def __init__(
         self,
@@ -125,37 +137,39 @@ class DiskTable:
             k: entries.pop(k, None) for k in self._tickets
         }
         self._parts = [OrderedDict[Key, TableEntry]() for _ in range(limits.CACHE_PARTS)]
-        """Rows that were used, in each part the last of them at the end."""
+        """The partitions of the LRU cache, each with its most recently used row last."""
         self._clean = [self._parts[bucket % len(self._parts)] for bucket in range(_BUCKETS)]
-        """The part for the keys of each bucket."""
+        """The cache partition for each bucket."""
         self._former = entries
-        """Rows that were here before, and were not used since. They go first: to put all of them in
-        order now would take too long."""
+        """The initial rows that have not been used since. They are evicted first, because adding
+        them all to the LRU order now would take too long.
+        """
         self._leaving = iter(list(entries))
         self._passing: dict[Key, Kept] = {}
-        """The last rows that were read together and not kept. A transaction may ask for their
-        revisions next."""
+        """The last batch of rows that bypassed the cache. A transaction may ask for their revisions
+        next.
+        """
         self._passed = 0
         self._size = size
         self._stamps = [revision] * _BUCKETS
         self._missing: Key | None = None
-        """The key that was not found last: who looks for it is about to write it."""
+        """The last key that was not found, since the caller is likely to write it next."""
         self._moments: WeakSet[TableSnapshot] = WeakSet()
         self.now = 0
-        """When the time of entries was looked at last."""
+        """The time of the last expiry check."""
         self._ends = self._earliest_expiry(0)
-        """No entry ends before; 0 if none ever does."""
+        """A lower bound on the next expiry time, or 0 if no entry expires."""
         self.behind = False
-        """Whether entries are left whose time is over."""
+        """Whether expired entries remain to be deleted."""
         self._number, self._reserved = stored if numbers is None else numbers
-        """Of visible keys, with those that are left, and of the others."""
+        """The counts of visible keys (including undeleted expired ones) and of reserved keys."""
         self._closed = False
         self.cached = len(entries) * size
         cache.large[name] = self
         cache.add_size(self.cached)
 
     def close(self) -> None:
-        """Gives its memory back. What is stored may belong to nobody from now on."""
+        """Release the cached rows. The stored rows may no longer belong to any table."""
         self._closed = True
         self._cache.subtract_size(self.cached)
         del self._cache.large[self._name]
@@ -163,7 +177,7 @@ class DiskTable:
     # --- single keys -----------------------------------------------------------------------------
 
     def entry(self, key: Key, held: bool = False) -> TableEntry | None:
-        """See `Table.entry`, and `Table.held`."""
+        """See `Table.entry` and `Table.held`."""
         found = self._unstored.get(key, _UNKNOWN) if self._unstored else _UNKNOWN
         if found is _UNKNOWN:
             bucket = _bucket(key)
@@ -184,7 +198,7 @@ class DiskTable:
         return found
 
     def entries(self, keys: Sequence[Key]) -> Items:
-        """See `Table.entries`. One statement for many rows takes half as long as one for each."""
+        """See `Table.entries`. One batched statement takes half as long as one per row."""
         clean, unstored, former = self._clean, self._unstored, self._former
         found: dict[Key, Any] = dict.fromkeys(keys)
         buckets: dict[Key, int] = {}
@@ -229,7 +243,7 @@ class DiskTable:
         """See `Table.total`."""
         return self._number + self._reserved
 
-    # --- many keys -------------------------------------------------------------------------------
+    # --- key ranges -------------------------------------------------------------------------------
 
     def keys(self, after: Key | None, most: int | None, backwards: bool) -> list[Key]:
         """See `Table.keys`."""
@@ -240,7 +254,7 @@ class DiskTable:
         return self._visible(self._page, after, most, backwards)
 
     def _page(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
-        """Rows with their revisions, by which a transaction notices that they have changed."""
+        """Return a page of rows with revisions, so that a transaction can detect changes to them."""
         page = self._rows.page(after, most, backwards, now)
         for key, kept in page:
             kept.revision = self._stamps[_bucket(key)]
@@ -267,8 +281,11 @@ class DiskTable:
     def _pages(
         self, fetch: Fetch, after: Key | None, rows: int | None, backwards: bool
     ) -> Iterator[tuple[Items, Key]]:
-        """Rows in order, with what is not stored yet in its place; and up to which key they are
-        all, `_END` after the last page. Without a number of `rows` a page has as many as fit."""
+        """Yield pages of rows in order, with unflushed writes overlaid.
+
+        Each page comes with the last key that it covers, or `_END` for the final page. If `rows` is
+        None, pages are sized by bytes.
+        """
         last, size = after, min(_FIRST_PAGE, limits.ROWS_PER_PAGE) if rows is None else rows
         while last is not _END:
             page = fetch(last, size, backwards, self.now)
@@ -301,8 +318,10 @@ class DiskTable:
     # --- writing ---------------------------------------------------------------------------------
 
     def write(self, key: Key, entry: TableEntry | None) -> bool:
-        """Puts an entry, or with None takes it away; it is stored later. Gives whether there are
-        other keys than before."""
+        """Write an entry, or delete it if `entry` is None, to be flushed later.
+
+        Returns whether the set of keys changed.
+        """
         bucket = _bucket(key)
         clean = self._clean[bucket]
         before = (key in clean and not self._ends) or self.has(key)
@@ -329,7 +348,7 @@ class DiskTable:
         return change != 0 or left
 
     def _has_expired_entry(self, key: Key) -> bool:
-        """Of a key that is not seen: whether there is an entry whose time is over."""
+        """Return whether a key that is not visible still has an expired entry."""
         if not self._ends:
             return False
         if key in self._unstored:
@@ -337,16 +356,16 @@ class DiskTable:
         return key != self._missing and self._rows.has(key)
 
     def unflushed_keys(self) -> list[Key]:
-        """The keys that are not on disk yet as they are here."""
+        """Return the keys whose latest write is not yet on disk."""
         return list(self._unstored)
 
     def queued(self, key: Key, ticket: int) -> None:
-        """That commit will write a key."""
+        """Record that the commit with `ticket` will write `key`."""
         if key in self._tickets:
             self._tickets[key] = ticket
 
     def stored(self, key: Key, ticket: int, row: tuple[Any, ...] | None) -> None:
-        """That commit is on disk now, and with it a row. It may not be the last for the key."""
+        """Record that the commit with `ticket` has stored `row`. The key may have changed since."""
         if self._tickets.get(key) != ticket:
             return
         del self._tickets[key]
@@ -357,7 +376,7 @@ class DiskTable:
             self._cache_row(self._clean[_bucket(key)], key, kept)
 
     def take_back(self, revision: int) -> None:
-        """All that is not stored is lost; `revision` is one that no commit has had."""
+        """Discard all unflushed writes. `revision` must be one that no commit has used."""
         self._unstored.clear()
         self._tickets.clear()
         self._missing = None
@@ -365,7 +384,7 @@ class DiskTable:
         self._number, self._reserved = self._rows.count()
         self._ends = self._earliest_expiry(0)
 
-    # --- the rows in memory ----------------------------------------------------------------------
+    # --- row cache --------------------------------------------------------------------------------
 
     def _cache_row(self, clean: OrderedDict[Key, TableEntry], key: Key, entry: Kept) -> None:
         if entry.size <= self._cache.largest:
@@ -374,8 +393,11 @@ class DiskTable:
             self._cache.add_size(entry.size)
 
     def _bypasses_cache(self, read: Items, buckets: dict[Key, int]) -> bool:
-        """Whether rows that come from the disk together are not kept. A full cache takes them only
-        now and then: most are not asked for again soon, and would push out those that are."""
+        """Return whether a batch of rows read from disk bypasses the cache.
+
+        A full cache admits only an occasional batch: most such rows are not read again soon, and
+        would evict rows that are.
+        """
         if not self._cache.full:
             return False
         self._passed = (self._passed + 1) % limits.ADMITTED_EVERY
@@ -388,7 +410,7 @@ class DiskTable:
         return True
 
     def _cache_rows(self, read: Items, buckets: dict[Key, int]) -> None:
-        """Rows that come from the disk together."""
+        """Cache a batch of rows read from disk."""
         clean, stamps, largest, size = self._clean, self._stamps, self._cache.largest, 0
         for key, kept in read:
             bucket = buckets[key]
@@ -400,7 +422,7 @@ class DiskTable:
         self._cache.add_size(size)
 
     def evict_cached(self, size: int) -> None:
-        """Forgets the rows that have not been used for longest, up to so many bytes of them."""
+        """Evict about `size` bytes of the least recently used rows."""
         for key in self._leaving:
             if (former := self._former.pop(key, None)) is not None:
                 self._shrink(former)
@@ -420,11 +442,13 @@ class DiskTable:
         self.cached -= size
         self._cache.subtract_size(size)
 
-    # --- time ------------------------------------------------------------------------------------
+    # --- expiry -----------------------------------------------------------------------------------
 
     def take_expired(self, now: int, room: int) -> list[Key]:
-        """Entries whose time is over are not seen any more. Gives the keys of some, which are to be
-        deleted now: of those that are stored no more than `room`."""
+        """Hide the entries that have expired by `now`, and return keys to delete.
+
+        The result has at most `room` stored keys, plus any unflushed ones.
+        """
         self.now = now
         if not self._ends or now < self._ends:
             return []
@@ -436,7 +460,7 @@ class DiskTable:
         return found[:room] + [key for key, entry in own.items() if _is_expired(entry, now)]
 
     def overdue(self, now: int) -> list[Key]:
-        """See `Table.overdue`: nothing is hidden."""
+        """See `Table.overdue`. Unlike `take_expired`, this hides nothing."""
         if not self._ends or now < self._ends:
             return []
         own = self._unstored
@@ -453,12 +477,12 @@ class DiskTable:
 
 
 def _bucket(key: Key) -> int:
-    """The same in every process, so that a simulation can be repeated."""
+    """Return a key's bucket. It is the same in every process, so simulations are reproducible."""
     return crc32(str(key).encode("utf-8", "surrogatepass")) % _BUCKETS
 
 
 def _spans_reserved(one: Key, other: Key) -> bool:
-    """Whether reserved keys may lie from one key to another."""
+    """Return whether the range between two keys can contain reserved keys."""
     return one.__class__ is str and min(one, other) < "_`" and max(one, other) >= "__"
 
 
@@ -473,7 +497,7 @@ def _overlay_page(
     end: Key,
     backwards: bool,
 ) -> Items:
-    """A page with other entries in place of its own, where there are any between two keys."""
+    """Return `page` overlaid with the entries of `others` between `after` and `end`."""
     keys = [key for key in others if _between(key, after, end, backwards)]
     if not keys:
         return page
@@ -490,7 +514,7 @@ def _between(key: Key, after: Key | None, end: Key, backwards: bool) -> bool:
 
 
 def _next_page_size(page: Items) -> int:
-    """How many rows the next page may have, judged by some of this one."""
+    """Return the row count for the next page, estimated from a sample of this one."""
     some = page[:: 1 + len(page) // _FIRST_PAGE]
     usual = sum(size_of(*encode(entry.value)) for _, entry in some) // len(some)
     return max(1, min(limits.ROWS_PER_PAGE, 8 * len(page), limits.PAGE_BYTES // usual))

@@ -1,8 +1,8 @@
-"""A table of a node on its own. If it is durable, it lies in memory whole while it is small, and on
-disk when it is not.
+"""A node's local table. A durable one stays fully in memory while small, and moves to disk when
+large.
 
-Slots that evict look at all of their entries, and are bounded: they always lie in memory, and so do
-other tables that somebody looks through often.
+Slots with eviction are bounded and examine all their entries, so they always stay in memory, as do
+other tables that are scanned often.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ if TYPE_CHECKING:
     from .table import Loader
 
 _SAMPLE = 16
-"""Rows at each end of a table by which its size is guessed."""
+"""The number of rows sampled at each end of a table to estimate its size."""
 _LEAST = size_of("string", "") + 50
-"""Hardly any row is smaller."""
+"""A practical lower bound on the size of a row."""
 
 
 class StoredTable(Table):
-    """See above, and `DiskTable`."""
+    """A table that is either resident in memory or delegates to a `DiskTable`."""
 
     __slots__ = ("_cache", "_disk", "_rows", "_since", "_unprepared", "_usual")
 
@@ -39,24 +39,28 @@ class StoredTable(Table):
         self._rows: RowStore | None = None
         self._cache = cache
         self._usual = 0
-        """What an entry takes, in bytes."""
+        """The estimated size of an entry, in bytes."""
         self._since = 1
-        """The revision of what is read from disk."""
+        """The revision assigned to rows read from disk."""
         self._unprepared = rules.ttl is not None
-        """Whether the file may lack what finds the ends of its entries."""
+        """Whether the file may still lack the index on expiry times."""
         super().__init__(name, rules, log)
         cache.add(self)
 
     def load_from(self, rows: RowStore | None, loader: Loader) -> None:
-        """Forgets everything in memory. What is stored are these rows, if they can be read one by
-        one, and `loader` gives all of them."""
+        """Discard the in-memory contents and set the source of the stored rows.
+
+        `rows` gives access to individual rows, if that is possible; `loader` yields them all.
+        """
         self._rows = rows
         self.load_lazily(loader)
 
     def replace(self, rows: RowStore, revision: int, breathe: Callable[[], None]) -> None:
-        """Other rows are in the place of all that there were, from that revision on. Many of them
-        are left on disk, since others wait meanwhile; `breathe` is called now and then if they
-        have to be read."""
+        """Replace all contents with `rows`, as of `revision`.
+
+        A large table is left on disk, because loading it would block other work. If the rows must
+        be loaded, `breathe` is called periodically.
+        """
         self._since = revision
         self.load_from(rows, lambda: _all(rows, revision, breathe))
         if self.movable and rows.more_than(limits.ROWS_PER_TURN):
@@ -79,17 +83,17 @@ class StoredTable(Table):
 
     @property
     def movable(self) -> bool:
-        """Whether it may go to disk."""
+        """Whether the table may be moved to disk."""
         looked_through = self.looked_through or self.order is not None
         return self._rows is not None and not looked_through
 
     @property
     def size(self) -> int:
-        """What it takes while it is in memory whole, in bytes, by the last `measure`."""
+        """The table's size in bytes while it is resident, as of the last `measure`."""
         return 0 if self._rows is None else len(self._entries) * self._usual
 
     def measure(self) -> None:
-        """Finds out how large entries are now, by the first and the last of them."""
+        """Estimate the entry size from the first and last entries."""
         entries = self._entries
         if entries and self._rows is not None:
             values = entries.values()
@@ -97,11 +101,11 @@ class StoredTable(Table):
             self._usual = sum(size_of(*encode(entry.value)) for entry in some) // len(some)
             if self._unprepared and len(entries) >= limits.ENDS_INDEXED_ROWS and self.movable:
                 self._unprepared = False
-                with suppress(SomaError):  # it is damaged, which its next use will say
+                with suppress(SomaError):  # corrupt: its next use will report that
                     self._rows.count()
 
     def _load(self, most: int | None) -> None:
-        """Reads all of it, unless that turns out to be too much."""
+        """Load the table, or move it to disk if it turns out to be too large."""
         rows = self._rows
         if rows is None or not self.movable:
             super()._load(most)
@@ -119,14 +123,19 @@ class StoredTable(Table):
             self._move(rows, self._open(rows, self._take_entries(), self._since))
 
     def _take_entries(self) -> dict[Key, TableEntry]:
-        """Empty the table in memory, and return what may stay in the cache: nothing of a load that
-        has not ended, because only its end verifies the checksums."""
+        """Empty the in-memory table and return the entries that may stay cached.
+
+        An unfinished load yields none, because checksums are only verified at its end.
+        """
         entries, self._entries = self._entries, {}
         return entries if self._loader is None else {}
 
     def _may_fit(self, rows: RowStore, room: int) -> bool:
-        """Judged by the number of rows and the first of them, so that a start reads nothing in
-        vain. Beside tables on disk, many rows that are asked for by key are not worth the wait."""
+        """Estimate from the row count and the first rows whether the table fits in `room`.
+
+        This avoids useless reads at startup. If other tables are on disk, a large table that is
+        accessed by key is not worth loading.
+        """
         if len(self._entries) > limits.ROWS_PER_TURN:
             return True
         most = room // (self._usual if self._entries else _LEAST)
@@ -135,16 +144,17 @@ class StoredTable(Table):
         return not rows.more_than(most)
 
     def move_to_disk(self, unstored: Unstored, revision: int, alone: bool = False) -> None:
-        """Makes room for others; see `DiskTable`. `alone`: nothing but commits of this node has
-        changed it, so that memory says what is stored, unless entries end by themselves."""
+        """Move the table to disk to free memory. See `DiskTable`.
+
+        `alone` means that only local commits have changed it, so the stored row counts can be
+        derived from memory unless entries expire.
+        """
         rows = self._rows
         numbers = None if self._loader is not None else (self.visible(), self._hidden)
         assert rows is not None, "a table that is not stored is not movable"
         tickets = {**unstored, **dict.fromkeys(self.dead, 0)}
         if alone and numbers is not None and self.rules.ttl is None:
-            rows.count(
-                self._stored_counts(list(tickets))
-            )  # to read all keys would hold the node up
+            rows.count(self._stored_counts(list(tickets)))  # reading all keys would block the node
         disk = self._open(rows, self._take_entries(), revision, tickets, numbers)
         self._move(rows, disk, same=numbers is not None)
 
@@ -162,22 +172,22 @@ class StoredTable(Table):
         unstored: Unstored | None = None,
         numbers: tuple[int, int] | None = None,
     ) -> DiskTable:
-        from .disk_table import DiskTable  # only here: see `cached_row.py`
+        from .disk_table import DiskTable  # imported lazily: see `cached_row.py`
 
-        # Else its rows would count twice, and half of all would go at once.
+        # Otherwise its rows would count twice, and half of the cache would be evicted at once.
         self._cache.update_resident_size()
         return DiskTable(
             rows, self._cache, entries, self._usual, unstored, numbers, revision, self.name
         )
 
     def _move(self, rows: RowStore, disk: DiskTable, same: bool = False) -> None:
-        """`same`: those who watch have seen all of these rows."""
+        """Switch to `disk`. `same` means that the watchers have already seen all of its rows."""
         if self.log and self._loader is not None and (last := rows.last()) is not None:
             self._continue_log(last)
         self._loader = self._rest = self._sorted = None
         self._hidden, self._expiry, self.loading = 0, [], False
         self._disk, self.entry, self.has = disk, disk.entry, disk.has
-        if self.state_counts is not None:  # it counts what is in memory
+        if self.state_counts is not None:  # they cover only in-memory rows
             self.state_counts.clear()
         if not same:
             self._notify_reset()
@@ -234,22 +244,24 @@ class StoredTable(Table):
     # --- writing ---------------------------------------------------------------------------------
 
     def put(self, key: Key, entry: TableEntry) -> TableEntry | None:
-        """See `Table.put`; gives None on disk, where `take_back` needs no more."""
+        """See `Table.put`. On disk this returns None, since `take_back` needs no old entry."""
         if self._disk is None:
-            return Table.put(self, key, entry)  # sooner than by `super`
+            return Table.put(self, key, entry)  # faster than `super()`
         self._write(self._disk, key, entry)
         return None
 
     def drop(self, key: Key) -> TableEntry | None:
-        """See `Table.drop`; gives None on disk."""
+        """See `Table.drop`. On disk this returns None."""
         if self._disk is None:
             return super().drop(key)
         self._write(self._disk, key, None)
         return None
 
     def _previous_entry(self, disk: DiskTable, key: Key) -> TableEntry | None:
-        """What there was for those who watch, also if its time is over. That it cannot be read
-        stops no commit: they begin anew."""
+        """Return a key's previous entry for the watchers, even if it has expired.
+
+        A read error does not fail the commit; the watchers are reset instead.
+        """
         try:
             return disk.entry(key, True)
         except SomaError:
@@ -272,7 +284,7 @@ class StoredTable(Table):
                 watcher(self, key, before, entry)
 
     def expire(self, now: int) -> None:
-        """See `Table.expire`; on disk all that is over is hidden, and deleted by and by."""
+        """See `Table.expire`. On disk, expired entries are hidden at once and deleted gradually."""
         if self._disk is None or self.agreed:
             super().expire(now)
             return
@@ -285,7 +297,7 @@ class StoredTable(Table):
         return super().overdue(now) if self._disk is None else self._disk.overdue(now)
 
     def unflushed_keys(self) -> Iterable[Key]:
-        """The keys that are not on disk yet as they are here."""
+        """Return the keys whose latest write is not yet on disk."""
         return () if self._disk is None else self._disk.unflushed_keys()
 
     def queued(self, key: Key, ticket: int) -> None:
@@ -294,8 +306,11 @@ class StoredTable(Table):
             self._disk.queued(key, ticket)
 
     def take_back(self, revision: int) -> None:
-        """Of all commits that are not on disk, none will ever be. No commit has that revision. What
-        all replicas have agreed on is in their log, and stored another time."""
+        """Discard the commits that are not on disk, as they will never be stored.
+
+        `revision` must be one that no commit has used. Strong tables are unaffected: their writes
+        are in the Raft log and will be stored again.
+        """
         if self._disk is not None and not self.agreed:
             self._disk.take_back(revision)
             self.dead = []

@@ -1,5 +1,4 @@
-"""A log that nobody can flood from outside: it takes some lines at a time, and of the rest only the
-number."""
+"""Rate-limited logging, so that remote peers cannot flood the log."""
 
 from __future__ import annotations
 
@@ -12,7 +11,7 @@ INTERVAL_MS = 10_000
 
 
 class RateLimitedLog:
-    """Passes on `LINES` lines in `INTERVAL_MS`, and counts the rest."""
+    """A log that writes at most `LINES` lines per `INTERVAL_MS` and counts the rest."""
 
     def __init__(self, clock: Clock, log: Callable[[str], None]) -> None:
         self._clock = clock
@@ -21,7 +20,7 @@ class RateLimitedLog:
         self._said = self._withheld = 0
 
     def say(self, line: str) -> None:
-        """Logs a line, unless there have been too many lately."""
+        """Log a line, unless the rate limit has been reached."""
         now = self._clock.monotonic()
         if now - self._began >= INTERVAL_MS:
             if self._withheld:

@@ -1,9 +1,9 @@
-"""Where keys and nodes lie on the ring: FNV-1a with a mixing finaliser.
+"""The hash that places keys and nodes on the ring: FNV-1a with a mixing finalizer.
 
-Plain FNV-1a (Fowler, Noll and Vo; constants of spec 3 §9.1) hardly moves its high bits when only
-the last characters differ: `T000` to `T999` all fell on one of three nodes. MurmurHash3's 64-bit
-finaliser (Appleby, 2011, `fmix64`) is a bijection in which every bit of the input flips every bit
-of the output half the time; it comes after both keys and points of the ring.
+Plain FNV-1a (Fowler, Noll and Vo) barely changes its high bits when only the last characters
+differ: `T000` to `T999` all landed on one of three nodes. MurmurHash3's 64-bit finalizer (`fmix64`;
+Appleby, 2011) is a bijection in which each input bit flips each output bit half the time. It is
+applied to both keys and ring points.
 """
 
 from __future__ import annotations
@@ -11,10 +11,12 @@ from __future__ import annotations
 from functools import lru_cache
 
 SEGMENTS = 4_096
-"""Equal parts of the hash space: the unit of ownership, digests and hand-over (decision 012)."""
+"""The number of equal parts of the hash space. A segment is the unit of ownership, digests and
+handoff (decision 012).
+"""
 
 SEGMENT_SHIFT = 52
-"""A segment holds 2^52 hashes: 4,096 of them make 2^64."""
+"""A segment spans 2^52 hashes, so 4,096 segments cover 2^64."""
 
 FNV_OFFSET = 0xCBF29CE484222325
 FNV_PRIME = 0x100000001B3
@@ -22,14 +24,14 @@ _MASK = 0xFFFFFFFFFFFFFFFF
 
 
 def fnv1a(data: bytes, state: int = FNV_OFFSET) -> int:
-    """FNV-1a, 64 bits. `state` is the result for what came before `data`, to share a prefix."""
+    """Return the 64-bit FNV-1a hash. Pass a prefix's hash as `state` to continue from it."""
     for byte in data:
         state = ((state ^ byte) * FNV_PRIME) & _MASK
     return state
 
 
 def fmix64(value: int) -> int:
-    """The finaliser `fmix64` of MurmurHash3."""
+    """Apply MurmurHash3's `fmix64` finalizer."""
     value ^= value >> 33
     value = (value * 0xFF51AFD7ED558CCD) & _MASK
     value ^= value >> 33
@@ -38,11 +40,11 @@ def fmix64(value: int) -> int:
 
 
 def hash64(text: str) -> int:
-    """The place of a text on the ring, 0 to 2^64 - 1; any text has one, lone surrogates too."""
+    """Return a string's ring position, from 0 to 2^64 - 1. Lone surrogates are allowed."""
     return fmix64(fnv1a(text.encode("utf-8", "surrogatepass")))
 
 
 @lru_cache(maxsize=1 << 16)
 def segment_of(key: str) -> int:
-    """The segment that a key belongs to, 0 to 4,095."""
+    """Return the segment of a key, from 0 to 4,095."""
     return hash64(key) >> SEGMENT_SHIFT

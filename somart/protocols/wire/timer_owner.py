@@ -1,8 +1,8 @@
-"""Who runs `every` and `after` in cells without consensus: the live node with the lowest id, as
-each node sees it (paper 4.1).
+"""Ownership of `every` and `after` timers in cells without consensus.
 
-In a partition each side has such a node, so both run their schedules; only consensus could prevent
-that. An `after` runs once: a node that takes over runs those that are due and that no other has
+The owner is the live node with the lowest id, in each node's own view (section 4.1 of the Soma
+paper). During a partition each side has an owner, so both run their schedules; only consensus could
+prevent that. An `after` runs once: a new owner runs those that are due and that no other node has
 announced as run.
 """
 
@@ -14,7 +14,7 @@ from .messages import TimerRan
 
 
 class TimerOwnership:
-    """Which timers one node runs. `leader` returns the id of the node that runs them now."""
+    """Tracks which timers one node runs. `leader` returns the id of the current owner."""
 
     def __init__(self, me: str, leader: Callable[[], str]) -> None:
         self.me = me
@@ -26,11 +26,11 @@ class TimerOwnership:
 
     @property
     def leads(self) -> bool:
-        """Whether this node runs `every` blocks now."""
+        """Whether this node currently runs `every` blocks."""
         return self._leader() == self.me
 
     def after_due(self, timer: str) -> bool:
-        """The time of an `after` has come on this node. True: run it, then call `after_ran`."""
+        """Record that an `after` block is due. If this returns True, run it and call `after_ran`."""
         if timer in self._ran or timer in self._running:
             return False
         if not self.leads:
@@ -40,17 +40,19 @@ class TimerOwnership:
         return True
 
     def has_run(self, timer: str) -> bool:
-        """Whether an `after` has run somewhere, or is running here."""
+        """Return whether an `after` block has run on any node or is running here."""
         return timer in self._ran or timer in self._running
 
     def after_ran(self, timer: str) -> TimerRan:
-        """An `after` has run here, successfully or not. Returns the message to send to all
-        peers."""
+        """Record that an `after` block ran here, successfully or not.
+
+        Returns the message to broadcast.
+        """
         self._mark_done(timer)
         return TimerRan(timer)
 
     def heard(self, message: TimerRan) -> None:
-        """An `after` has run on another node."""
+        """Record that an `after` block ran on another node."""
         self._mark_done(message.timer)
 
     def _mark_done(self, timer: str) -> None:
@@ -59,12 +61,14 @@ class TimerOwnership:
         self._running.pop(timer, None)
 
     def announcements(self) -> list[TimerRan]:
-        """The messages for a node that has just got a link."""
+        """Return the messages to send to a newly connected node."""
         return [TimerRan(timer) for timer in self._ran]
 
     def take_over_timers(self) -> list[str]:
-        """To be called when members have changed: the `after` blocks to run now, because this node
-        has come to lead. Call `after_ran` for each when it has."""
+        """Return the `after` blocks to run now if this node has just become the owner.
+
+        Call this after a membership change, and call `after_ran` when each block has run.
+        """
         leads = self.leads
         changed, self._was = leads and not self._was, leads
         if not changed:

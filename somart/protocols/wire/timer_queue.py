@@ -1,5 +1,8 @@
-"""What the sans-I/O parts have to do, and when. The shell asks after every message whether there is
-anything, so both answers lie ready in attributes: `TimerQueue.first` and `WakeupFlag.rung`."""
+"""Timers and wakeups for the sans-I/O components.
+
+The driver checks for work after every message, so both checks are plain attribute reads:
+`TimerQueue.first` and `WakeupFlag.rung`.
+"""
 
 from __future__ import annotations
 
@@ -7,11 +10,11 @@ from collections.abc import Callable
 from heapq import heappop, heappush
 
 NEVER = 1 << 62
-"""A time that does not come."""
+"""A time that is never reached."""
 
 
 class WakeupFlag:
-    """A part rings it when it has something for the next `take`; whoever takes resets it."""
+    """A flag that a component sets when it has output for the next `take`. The reader resets it."""
 
     __slots__ = ("rung",)
 
@@ -20,7 +23,7 @@ class WakeupFlag:
 
 
 class ScheduledAction:
-    """An action to be run later, unless `cancel` is called before."""
+    """A handle for a scheduled action, which can be cancelled until it runs."""
 
     __slots__ = ("_agenda", "action")
 
@@ -34,18 +37,17 @@ class ScheduledAction:
 
 
 class TimerQueue:
-    """Actions by time (ms), in a heap, so that a tick costs what is due."""
+    """A heap of actions ordered by time (ms), so that a tick only visits those that are due."""
 
     def __init__(self) -> None:
         self.first = NEVER
-        """When `run` has something to do next."""
+        """The time at which `run` next has work to do."""
         self._heap: list[tuple[int, int, ScheduledAction]] = []
         self._count = 0
         self._closed = False
 
     def add(self, at: int, action: Callable[[], None]) -> ScheduledAction:
-        """Has `action` called by the first `run` at `at` or later. What is due at the same time
-        runs in the order in which it was added."""
+        """Schedule `action` for the first `run` at or after `at`. Ties run in insertion order."""
         timer = ScheduledAction(self, action)
         if not self._closed:
             self._count += 1
@@ -54,7 +56,7 @@ class TimerQueue:
         return timer
 
     def run(self, now: int) -> None:
-        """Runs what is due, in the order of its time."""
+        """Run the actions that are due, earliest first."""
         while self.first <= now:
             action = heappop(self._heap)[2].action
             self.review()
@@ -62,14 +64,14 @@ class TimerQueue:
             action()
 
     def review(self) -> None:
-        """Finds the first action that has not been cancelled."""
+        """Drop cancelled actions from the top of the heap and update `first`."""
         heap = self._heap
         while heap and heap[0][2].action is None:
             heappop(heap)
         self.first = heap[0][0] if heap else NEVER
 
     def close(self) -> None:
-        """Nothing is run any more, be it planned already or added later."""
+        """Discard all scheduled actions and ignore any that are added later."""
         self._closed = True
         self._heap.clear()
         self.first = NEVER

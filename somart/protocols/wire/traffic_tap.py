@@ -1,5 +1,4 @@
-"""Copies of a node's traffic for `bus tail`: bounded, and never in the way of the traffic
-itself."""
+"""Bounded summaries of a node's traffic for `bus tail`, which never block the traffic itself."""
 
 from __future__ import annotations
 
@@ -13,38 +12,39 @@ from .clocks import Clock
 from .messages import Batch, Message, Signal, Traffic, Write, name_of
 
 SHOWN = 120
-"""How many characters of a value or of a list of arguments are shown."""
+"""The number of characters shown of a value or argument list."""
 
 SUMMARY = 1_000
 ITEMS = 3
-"""How many items of a list are shown."""
+"""The number of items shown of a list."""
 
 CONCEALED = "(encrypted)"
 
 Sink = Callable[[Traffic], bool]
-"""Takes a copy without waiting; False when there is no room for it."""
+"""Accepts a traffic record without blocking. Returns False if it has no room."""
 
 
 class TrafficWatchers:
-    """The links over which `bus tail` watches this node. `concealed` tells the tables whose values
-    nobody may see."""
+    """The `bus tail` subscribers of this node. `concealed` returns whether a table's values must be
+    redacted.
+    """
 
     def __init__(self, clock: Clock, concealed: Callable[[str], bool]) -> None:
         self._clock = clock
         self._concealed = concealed
         self.sinks: dict[Sink, int] = {}
-        """Who watches, each with the number of copies that it has lost."""
+        """Each subscriber, with the number of records that it has missed."""
 
     def add(self, sink: Sink) -> None:
-        """Sends copies to this sink from now on."""
+        """Subscribe a sink."""
         self.sinks[sink] = 0
 
     def remove(self, sink: Sink) -> None:
-        """Sends no more copies to this sink."""
+        """Unsubscribe a sink."""
         self.sinks.pop(sink, None)
 
     def note(self, direction: str, peer: str, message: Message, size: int) -> None:
-        """A message of `size` bytes was sent to (`out`) or has come from (`in`) a peer."""
+        """Report a message of `size` bytes sent to (`out`) or received from (`in`) a peer."""
         summary = summarise(message, self._concealed)
         now = self._clock.wall()
         for sink, lost in self.sinks.items():
@@ -53,7 +53,7 @@ class TrafficWatchers:
 
 
 def summarise(message: Message, concealed: Callable[[str], bool]) -> str:
-    """A message in one line, without what nobody may see."""
+    """Return a one-line summary of a message, with concealed values redacted."""
     if isinstance(message, Signal):
         text = (
             f"{message.name}{_truncate(message.args)} from {message.origin} number {message.number}"
@@ -101,7 +101,7 @@ def _format_value(value: Any, concealed: Callable[[str], bool]) -> str:
         ]
         more = [f"… {len(value)}"] if len(value) > ITEMS else []
         return f"{{{', '.join([*shown, *more])}}}" if value else ""
-    if isinstance(value, bytes):  # packed, and nobody here knows what of it may be seen
+    if isinstance(value, bytes):  # opaque, and may contain concealed values
         return f"{len(value)} bytes" if value else ""
     return "" if value is None else _truncate(str(value))
 

@@ -1,4 +1,4 @@
-"""What protects the bus: a shared secret, TLS, or being reachable from this machine only."""
+"""Bus security: a shared secret, TLS, or listening on loopback only."""
 
 from __future__ import annotations
 
@@ -15,20 +15,23 @@ if TYPE_CHECKING:
 
 
 LEAST_BYTES = 16
-"""The least length of a secret: too long to be found by trying."""
+"""The minimum length of a secret, long enough to resist brute force."""
 
 
 class BusSecurityError(Exception):
-    """The bus cannot be protected as asked, or would be open; the text is for the terminal."""
+    """The bus cannot be secured as requested, or would be open. The message is shown to the user."""
 
 
 SEPARATOR = b"---"
-"""A line between two secrets of one file."""
+"""The line that separates secrets in a file."""
 
 
 def parse_secrets(content: bytes) -> tuple[bytes, ...]:
-    """The secrets of a file. The node proves that it knows the first one. It also accepts the
-    others, from nodes whose secret is still to be changed, or has been changed already."""
+    """Parse the secrets in a file.
+
+    The node authenticates with the first. It also accepts the others, from nodes that are before or
+    after it in a secret rotation.
+    """
     parts: list[list[bytes]] = [[]]
     for line in content.splitlines(keepends=True):
         if line.strip() == SEPARATOR:
@@ -39,10 +42,10 @@ def parse_secrets(content: bytes) -> tuple[bytes, ...]:
 
 
 class SecretFile:
-    """The secrets of a file, which may be replaced while the node runs."""
+    """A file of secrets, which may be replaced while the node runs."""
 
     def __init__(self, file: Path, least: int) -> None:
-        """`least` is how many bytes a secret has to have. Raises OSError."""
+        """Read the file. `least` is the minimum secret length in bytes. Raises OSError."""
         self._file = file
         self._least = least
         self._state = _file_signatures((file,))
@@ -50,8 +53,9 @@ class SecretFile:
 
     @property
     def known(self) -> tuple[bytes, ...]:
-        """All secrets in the file now. If it is gone, or has one that is too short, the former ones
-        stay valid."""
+        """The file's current secrets. If it is missing or a secret is too short, the previous ones
+        remain valid.
+        """
         state = _file_signatures((self._file,))
         if state and state != self._state:
             with suppress(OSError):
@@ -62,28 +66,27 @@ class SecretFile:
 
 
 class MutualTls:
-    """Both ends of mutual TLS: each shows a certificate that the cluster's authority has signed.
+    """The contexts for mutual TLS, in which each end presents a certificate from the cluster's CA.
 
-    Host names are not checked: nodes move, and the authority signs certificates of nodes only.
-    Changed files are used from the next connection on, so that certificates can be renewed while
-    nodes run.
+    Host names are not verified, because nodes move and the CA signs only node certificates. Changed
+    files take effect with the next connection, so certificates can be renewed without a restart.
     """
 
     def __init__(self, files: TlsFiles) -> None:
-        """Raises ProtectionError when the files do not fit together."""
+        """Load the files. Raises BusSecurityError if they are invalid or do not match."""
         self._files = files
         self._state = self._stat_files()
         self._server, self._client = _contexts_of(files)
 
     @property
     def server(self) -> ssl.SSLContext:
-        """The context for connections that others make."""
+        """The context for incoming connections."""
         self._reload()
         return self._server
 
     @property
     def client(self) -> ssl.SSLContext:
-        """The context for connections that this node makes."""
+        """The context for outgoing connections."""
         self._reload()
         return self._client
 
@@ -91,7 +94,7 @@ class MutualTls:
         state = self._stat_files()
         if state == self._state:
             return
-        with suppress(BusSecurityError):  # perhaps only one of them has been replaced yet
+        with suppress(BusSecurityError):  # the files may be only partly replaced
             self._server, self._client = _contexts_of(self._files)
             self._state = state
 
@@ -100,7 +103,7 @@ class MutualTls:
 
 
 def _file_signatures(files: Iterable[Path]) -> list[tuple[int, int, int]]:
-    """Values that differ when one of the files has been replaced; empty while one is missing."""
+    """Return values that change when any of the files is replaced; empty if one is missing."""
     try:
         found = [file.stat() for file in files]
     except OSError:
@@ -110,35 +113,33 @@ def _file_signatures(files: Iterable[Path]) -> list[tuple[int, int, int]]:
 
 @dataclass(frozen=True, slots=True)
 class BusSecurity:
-    """How connections of the bus are protected. If nothing is set, the bus is open to this machine
-    only."""
+    """The security settings of the bus. If none is set, the bus is limited to this machine."""
 
     secret: bytes | None = field(default=None, repr=False)
     tls: MutualTls | None = None
     file: SecretFile | None = None
-    """The file that the secret is from, if it may be replaced."""
+    """The file that the secret is reloaded from, if any."""
 
     @property
     def secrets(self) -> tuple[bytes, ...]:
-        """The secrets that peers may know; this node itself uses the first one."""
+        """The secrets accepted from peers. This node uses the first."""
         if self.file is not None:
             return self.file.known
         return () if self.secret is None else (self.secret,)
 
     @property
     def uses_mac(self) -> bool:
-        """Whether frames carry seals. With TLS they need none."""
+        """Whether frames carry a MAC, which is unnecessary with TLS."""
         return self.secret is not None and self.tls is None
 
     @property
     def authenticates(self) -> bool:
-        """Whether peers have to prove that they belong here."""
+        """Whether peers must authenticate."""
         return self.secret is not None or self.tls is not None
 
 
 def is_loopback(host: str) -> bool:
-    """Whether an address can be reached from this machine only. Of names only `localhost`
-    counts."""
+    """Return whether `host` is a loopback address or the name `localhost`."""
     try:
         return ip_address(host.strip("[]").partition("%")[0]).is_loopback
     except ValueError:
@@ -146,7 +147,7 @@ def is_loopback(host: str) -> bool:
 
 
 def check_bus_security(host: str, secret: bytes | None, tls: bool, insecure: bool) -> str | None:
-    """Why the bus must not listen on `host` with this protection; None if it may."""
+    """Return why the bus must not listen on `host` with these settings, or None if it may."""
     if secret is not None or tls or insecure or is_loopback(host):
         return None
     return (
@@ -156,7 +157,7 @@ def check_bus_security(host: str, secret: bytes | None, tls: bool, insecure: boo
 
 
 def bus_security_of(options: ClusterOptions) -> BusSecurity:
-    """The protection that the options of a node ask for. Raises ProtectionError."""
+    """Build the security settings from a node's options. Raises BusSecurityError."""
     tls = None if options.tls is None else MutualTls(options.tls)
     try:
         file = None if options.secret_file is None else SecretFile(options.secret_file, LEAST_BYTES)
