@@ -1,7 +1,7 @@
-"""Encryption at rest for [encrypted] slots: AES-256-GCM, one random nonce for each record.
+"""Encryption at rest for [encrypted] slots: AES-256-GCM with a random nonce per record.
 
-The slot and the key of a record are its associated data, so that a record moved to another
-place, like a changed one, does not decrypt.
+A record's slot and key are its associated data, so a record that was moved fails to decrypt, just
+like one that was modified.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _LOST = "put the copy that you have kept in its place; nothing else opens the en
 
 
 class Cipher:
-    """Seals and opens records with one key."""
+    """Encrypts and decrypts records with one key."""
 
     def __init__(self, key: bytes) -> None:
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -26,12 +26,12 @@ class Cipher:
         self._aead = AESGCM(key)
 
     def seal(self, plain: str, place: str) -> bytes:
-        """The nonce and the sealed text, bound to its place."""
+        """Return the nonce followed by the ciphertext, with `place` as associated data."""
         nonce = os.urandom(_NONCE_BYTES)
         return nonce + self._aead.encrypt(nonce, plain.encode(), place.encode())
 
     def open(self, sealed: bytes, place: str) -> str:
-        """The text. Raises SomaError when the key is wrong or the record was changed or moved."""
+        """Decrypt a record. Raises SomaError if the key is wrong or it was modified or moved."""
         from cryptography.exceptions import InvalidTag
 
         nonce, body = sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:]
@@ -42,10 +42,11 @@ class Cipher:
 
 
 def load_key(path: Path, create: bool) -> bytes:
-    """The key in a file. With `create`, when nothing is encrypted yet, a new one if the file is
-    absent, or empty: a node died before it had written it.
+    """Read the key from a file.
 
-    Raises SomaError when the file is missing, unreadable or not a key.
+    Pass `create` when nothing is encrypted yet: a new key is then generated if the file is missing
+    or empty (the node crashed before writing it). Raises SomaError if the file is missing,
+    unreadable or not a key.
     """
     try:
         if create and (not path.exists() or not path.stat().st_size):
@@ -62,7 +63,7 @@ def load_key(path: Path, create: bool) -> bytes:
 
 
 def check_key(cipher: Cipher, proof: bytes, path: Path) -> None:
-    """Raises SomaError when the key is not the one that the data were written with."""
+    """Raise SomaError unless the key is the one that the data was encrypted with."""
     try:
         cipher.open(proof, "proof")
     except SomaError as error:

@@ -1,8 +1,8 @@
-"""Which entries of a full slot make room for others: `evict(lru | lfu | fifo | random)`.
+"""Eviction policies for full slots: `evict(lru | lfu | fifo | random)`.
 
-A table keeps its entries in the order in which they go (`EvictionOrder`); a transaction remembers
-how far down that order it has come (`EvictionCursor`). So a write looks at the entries that it
-evicts, and at no others, whatever the size of the slot.
+A table keeps its entries in eviction order (`EvictionOrder`), and a transaction tracks its position
+in that order (`EvictionCursor`). A write therefore examines only the entries that it evicts,
+regardless of the size of the slot.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ if TYPE_CHECKING:
 Key = Any  # str, or int for logs
 
 _BLOCK = 512
-"""Ranks per block: a change moves the rest of one block, and finds it among n / 512."""
+"""Ranks per block. An update searches n / 512 blocks and shifts the rest of one."""
 
 _USE = 1 << 48
-"""One use under `lfu`: it outweighs the age of an entry, which decides between equals."""
+"""The rank increment for one use under `lfu`. It outweighs age, which only breaks ties."""
 
 
 class _RankedKeys:
-    """Keys by rank, ascending, in blocks. Ranks are never equal."""
+    """Keys sorted by their unique ranks, stored in blocks."""
 
     def __init__(self) -> None:
         self._ranks: list[list[int]] = []
@@ -64,8 +64,7 @@ class _RankedKeys:
             self._merge_blocks(block)
 
     def _merge_blocks(self, block: int) -> None:
-        """Makes one block of this one and the next if both are small, so that there are never
-        many."""
+        """Merge a block with the next if both are small, to bound the number of blocks."""
         following = block + 1
         if block < 0 or following >= len(self._ranks):
             return
@@ -75,7 +74,7 @@ class _RankedKeys:
             del self._last[block]
 
     def victims(self, _rng: Random) -> Iterator[Key]:
-        """The keys by rank. Those that change their rank meanwhile come where they are then."""
+        """Yield the keys by rank. A key whose rank changes meanwhile appears at its new rank."""
         rank = -1
         while (block := bisect_right(self._last, rank)) < len(self._last):
             ranks = self._ranks[block]
@@ -85,7 +84,7 @@ class _RankedKeys:
 
 
 class _RandomKeys:
-    """Keys to draw lots among."""
+    """A set of keys that supports random selection."""
 
     def __init__(self) -> None:
         self._keys: list[Key] = []
@@ -102,7 +101,7 @@ class _RandomKeys:
             self._at[last] = at
 
     def victims(self, rng: Random) -> Iterator[Key]:
-        """All keys, each once, shuffled as they are asked for."""
+        """Yield each key once, in a lazily shuffled order."""
         keys, moved = self._keys, dict[int, Key]()
         for end in range(len(keys) - 1, -1, -1):
             at = rng.randint(0, end)
@@ -116,9 +115,9 @@ class _RandomKeys:
 
 
 class EvictionOrder:
-    """The entries of one table in the order in which its policy gives them up.
+    """The entries of one table, in the order in which its policy evicts them.
 
-    Those that `retain` (milliseconds) still protects wait aside, and come to their place later.
+    Entries still protected by `retain` (milliseconds) are held separately until they are released.
     """
 
     def __init__(self, policy: str, retain: int | None) -> None:
@@ -130,14 +129,15 @@ class EvictionOrder:
             _RandomKeys() if policy == "random" else _RankedKeys()
         )
         self._held: dict[Key, int] = {}
-        """Until when an entry is retained."""
+        """The time until which each protected entry is retained."""
         self._ends: list[tuple[int, Key]] = []
         self.entered = 0
-        """Counts keys that have come, or come back, or gone: who goes through `victims` may have
-        passed their place, and has to begin anew."""
+        """Incremented when a key is added, released, restored or removed. An iteration over
+        `victims` may have passed that key's position, and must then restart.
+        """
 
     def wrote(self, key: Key, written: int) -> None:
-        """An entry was added or replaced, at that time in milliseconds."""
+        """Record that an entry was added or replaced at time `written` (ms)."""
         if key not in self._ranks:
             self.entered += 1
             self._set_rank(key, self._next_rank())
@@ -147,7 +147,7 @@ class EvictionOrder:
             self._hold(key, written + self._retain)
 
     def used(self, key: Key) -> None:
-        """An entry was read, or is about to be replaced."""
+        """Record that an entry was read or is about to be replaced."""
         rank = self._ranks.get(key)
         if rank is None:
             return
@@ -157,7 +157,7 @@ class EvictionOrder:
             self._set_rank(key, rank + _USE)
 
     def gone(self, key: Key) -> None:
-        """An entry was deleted."""
+        """Record that an entry was deleted."""
         rank = self._ranks.pop(key, None)
         if rank is not None:
             self.entered += 1
@@ -165,21 +165,21 @@ class EvictionOrder:
                 self._free.remove(rank, key)
 
     def rank(self, key: Key) -> int | None:
-        """The place of a key, for `restore_rank`; None if it has none."""
+        """Return a key's rank for `restore_rank`, or None if it has none."""
         return self._ranks.get(key)
 
     def restore_rank(self, key: Key, rank: int | None) -> None:
-        """What has moved a key was undone."""
+        """Restore a key's rank after the operation that changed it was rolled back."""
         if rank is not None and key in self._ranks:
             self.entered += 1
             self._set_rank(key, rank)
 
     def victims(self, rng: Random) -> Iterator[Key]:
-        """The keys that may go, in the order in which they do."""
+        """Return the evictable keys in eviction order."""
         return self._free.victims(rng)
 
     def release(self, now: int) -> None:
-        """Lets those go whose retention has ended."""
+        """Make the entries whose retention has ended evictable."""
         ends = self._ends
         while ends and ends[0][0] <= now:
             until, key = heappop(ends)
@@ -205,14 +205,17 @@ class EvictionOrder:
             self._free.remove(self._ranks[key], key)
         self._held[key] = until
         heappush(self._ends, (until, key))
-        if len(self._ends) > 2 * len(self._held) + 64:  # of entries that were replaced since
+        if len(self._ends) > 2 * len(self._held) + 64:  # mostly stale items of replaced entries
             self._ends = [(time, held) for held, time in self._held.items()]
             heapify(self._ends)
 
 
 class EvictionCursor:
-    """What one transaction can still evict from a table: first what was there, by the table's
-    order, then what it has added itself, the oldest first."""
+    """One transaction's position in a table's eviction order.
+
+    Existing entries come first, in the table's order, then those that the transaction added, oldest
+    first.
+    """
 
     def __init__(self, order: EvictionOrder, added: Iterable[Key] = ()) -> None:
         self._order = order
@@ -221,7 +224,7 @@ class EvictionCursor:
         self._victims: Iterator[Key] = iter(())
 
     def add(self, key: Key) -> None:
-        """The transaction has added a key, which may have been there before it."""
+        """Record that the transaction added a key, which may have existed before it began."""
         self._added[key] = None
         self._added.move_to_end(key)
 
@@ -231,8 +234,10 @@ class EvictionCursor:
         find: Callable[[Key], TableEntry | None],
         stays: Callable[[TableEntry], bool],
     ) -> Key | None:
-        """The next key to evict, None if there is none. `find` gives an entry as the transaction
-        sees it, `stays` says whether it is retained."""
+        """Return the next key to evict, or None.
+
+        `find` returns an entry as the transaction sees it, and `stays` whether it is retained.
+        """
         if self._entered != self._order.entered:
             self._entered = self._order.entered
             self._victims = self._order.victims(rng)
@@ -244,7 +249,7 @@ class EvictionCursor:
             key = next(iter(self._added))
             entry = find(key)
             if entry is not None and stays(entry):
-                return None  # and so do those that were added later
+                return None  # keys added later are retained too
             del self._added[key]
             if entry is not None:
                 return key

@@ -1,9 +1,10 @@
-"""The file in which the indexes of one table on disk lie, and how it outlives its process.
+"""The index file of a disk-backed table, and its recovery after a restart.
 
-Indexes change at once, in memory and in the file's cache; the file takes many changes together.
-Which rows it may lack when a process is killed stands in a log (`index_redo_log.py`): the next
-process looks them up in the data. The file is not synced before the node ends, so it fits only as
-long as the computer runs. If anything else may have written the data, the indexes are made anew.
+Indexes are updated immediately in memory and in the file's page cache, but committed to the file in
+large batches. A redo log (`index_redo_log.py`) lists the rows that the file may lack after a crash,
+and the next process looks them up in the data. The file is not synced until shutdown, so until then
+it is valid only as long as the machine does not reboot. If anything else may have written the data,
+the indexes are rebuilt.
 """
 
 from __future__ import annotations
@@ -33,55 +34,55 @@ if TYPE_CHECKING:
 DATA = "soma.db"
 PREFIX = "soma.index-"
 _FORMAT = 3
-"""Of an index and its log; another one whenever a value gets another place."""
+"""The format version of an index and its log. Change it whenever a value's index key changes."""
 _BOOT = Path("/proc/sys/kernel/random/boot_id")
 
 Places = tuple[Place | None, ...]
 Step = tuple[int, Places | None, Places | None]
-"""The number of an index, with what a row had there, and what it has."""
+"""A change to one index: its number, and a row's index keys before and after."""
 
 
 Apply = Callable[["apsw.Connection", Key, Iterable[Step]], None]
 
 
 class DatabaseHealth(Protocol):
-    """What is wrong with a database."""
+    """The health status of a database."""
 
     doubt: str
 
 
 class IndexedDatabase(Protocol):
-    """What is needed of the database."""
+    """The interface that index files need to the database."""
 
     opens: int
 
     @property
     def condition(self) -> DatabaseHealth:
-        """What is wrong with it."""
+        """The database's health status."""
 
     def rows_of(self, table: Table) -> RowStore | None:
-        """What is stored of a table."""
+        """Return the stored rows of a table."""
 
 
 class CommitTickets(Protocol):
-    """What is needed of the commits."""
+    """The source of the latest commit ticket."""
 
     last: int
 
 
 class JournalListener(Protocol):
-    """Indexes that have a file. None of it raises anything."""
+    """Indexes that have a file. These methods never raise."""
 
     def announce(self) -> None:
-        """Commits are about to be stored."""
+        """Called before commits are stored."""
 
     def keep(self) -> None:
-        """Commits have been stored."""
+        """Called after commits have been stored."""
 
 
 @dataclass(slots=True)
 class IndexChange:
-    """What one write has changed. `ticket` is that of its commit."""
+    """The index changes made by one write. `ticket` identifies its commit."""
 
     ticket: int
     key: Key
@@ -89,25 +90,28 @@ class IndexChange:
 
 
 class IndexJournal:
-    """What an engine and the index files of its tables tell each other. If it stores rows later
-    than others see them, it does not `keep` the files for the next process."""
+    """Coordinates a backend with the index files of its tables.
+
+    A backend that stores rows later than they become visible passes `keep=False`, so that the files
+    are not reused by the next process.
+    """
 
     def __init__(self, folder: Path, commits: CommitTickets, keep: bool = True) -> None:
         self.folder = folder
         self.commits = commits
         self.keeps = keep
         self.settled = 0
-        """The ticket of the last commit of which it is known whether it is stored."""
+        """The ticket of the last commit whose outcome, stored or lost, is known."""
         self.users: tuple[JournalListener, ...] = ()
         self.database: IndexedDatabase | None = None
         self.found = ("", "")
 
     def look(self) -> None:
-        """Notes how the last process has left the data, which are about to be opened."""
+        """Record the state in which the previous process left the data, before it is opened."""
         self.found = _file_signature(self.folder / DATA)
 
     def begin(self, database: IndexedDatabase, tables: Iterable[Table]) -> None:
-        """The data are open. What their last process has left is kept if it fits."""
+        """Once the database is open, adopt the valid index files and delete the others."""
         self.database = database
         if not self.keeps:
             tables = ()
@@ -118,28 +122,28 @@ class IndexJournal:
 
     @property
     def sure(self) -> bool:
-        """Whether the data are as they are here, and not with a commit that has failed."""
+        """Whether the stored data is known to match memory, with no failed commit in doubt."""
         return self.database is not None and not self.database.condition.doubt
 
     def announce(self) -> None:
-        """Commits are about to be stored."""
+        """Notify the listeners that commits are about to be stored."""
         for user in self.users:
             user.announce()
 
     def stored(self, ticket: int) -> None:
-        """All commits up to that one are."""
+        """Notify the listeners that all commits up to `ticket` are stored."""
         self.settled = ticket
         for user in self.users:
             user.keep()
 
     def mark(self, ended: bool = False) -> dict[str, Any]:
-        """What a file has to say of the data, to fit them."""
+        """Return the marker that ties an index file to the current state of the data."""
         file, state = _file_signature(self.folder / DATA)
         opens = 0 if self.database is None else self.database.opens
         return {"file": file, "opens": opens, "ended": state if ended else "", "boot": _boot_id()}
 
     def fits(self, mark: dict[str, Any]) -> bool:
-        """Whether nobody has opened the data since the process that has left this mark."""
+        """Return whether the data has not been opened since the process that wrote `mark`."""
         assert self.database is not None
         file, ended = self.found
         if not file or mark["file"] != file or mark["opens"] != self.database.opens - 1:
@@ -150,8 +154,10 @@ class IndexJournal:
 
 
 def _file_signature(data: Path) -> tuple[str, str]:
-    """Which file it is, and what another one says after whatever change; that is empty as long as
-    there is a log beside it, which a process leaves that was killed."""
+    """Return a file's identity, and a signature that changes whenever the file is modified.
+
+    The signature is empty while there is a non-empty WAL, as left by a killed process.
+    """
     try:
         found = data.stat()
         log = data.with_name(f"{data.name}-wal")
@@ -166,7 +172,7 @@ def _identity(found: stat_result) -> str:
 
 
 def _boot_id() -> str:
-    """Another one after each start of the computer; empty if the system does not say."""
+    """Return an id that changes with each reboot, or "" if the system provides none."""
     try:
         return _BOOT.read_text(encoding="ascii").strip()
     except OSError:
@@ -174,8 +180,11 @@ def _boot_id() -> str:
 
 
 class IndexFile:
-    """See above. `about` is what the indexes depend on besides the data, and `apply` carries out
-    steps. Everything here may raise apsw.Error, OSError or SomaError."""
+    """The SQLite file that holds one table's indexes.
+
+    `about` is what the indexes depend on besides the data, and `apply` applies steps. All methods
+    may raise apsw.Error, OSError or SomaError.
+    """
 
     def __init__(self, journal: IndexJournal, table: str, about: Any, apply: Apply) -> None:
         self.path = journal.folder / f"{PREFIX}{sha256(table.encode()).hexdigest()[:16]}"
@@ -183,26 +192,28 @@ class IndexFile:
         self._journal = journal
         self._log_path = self.path.with_name(f"{self.path.name}-log")
         self._log: IndexLog | None = None
-        """Without one the file serves no process that comes after a kill."""
+        """The redo log. Without it, the file cannot be reused after a crash."""
         self._about = [_FORMAT, about]
         self.sorts: dict[str, int] = {}
-        """Those that columns have had."""
+        """The type flags seen in each column."""
         self._logged: dict[str, int] = {}
         self._apply = apply
         self._since: deque[IndexChange] = deque()
-        """What the file lacks."""
+        """The changes not yet committed to the file."""
         self._unannounced: list[tuple[Key, list[Step]]] = []
-        """What the log lacks of that."""
+        """The changes not yet written to the redo log."""
         self._unlogged = 0
-        """Commits up to this one are in no log."""
+        """Commits up to this ticket are not in the redo log."""
         self._whole = False
-        """Whether the file has all rows, and would serve another process."""
+        """Whether the file has all rows and could be reused by another process."""
 
-    # --- the beginning ---------------------------------------------------------------------------
+    # --- opening ----------------------------------------------------------------------------------
 
     def begin(self, source: apsw.Connection | None = None) -> None:
-        """An empty file, or a copy of indexes in memory. Before it has all rows nobody could use
-        it, so it needs no journal."""
+        """Create an empty file, or a copy of the in-memory indexes in `source`.
+
+        The file cannot be reused until it has all rows, so it needs no SQLite journal yet.
+        """
         self.remove()
         open(self.path, "xb", opener=private_opener).close()
         self._open("OFF")
@@ -212,8 +223,11 @@ class IndexFile:
         self.connection.execute("BEGIN EXCLUSIVE")
 
     def adopt(self, mend: Apply) -> bool:
-        """Takes over what the last process has left, if it fits. Else there is no file. `mend` puts
-        a row where it belongs, whichever of some steps were carried out."""
+        """Reuse the previous process's file if it is valid, or else delete it; return whether
+        reused.
+
+        `mend` repairs a row's index entries, regardless of which of its steps were applied.
+        """
         if not self.path.exists():
             return False
         import apsw
@@ -234,7 +248,7 @@ class IndexFile:
                 self.keep()
                 return True
         except (apsw.Error, OSError, SomaError, ValueError, TypeError, IndexError):
-            pass  # it was being made, or is not ours
+            pass  # it is incomplete, or not ours
         self.remove()
         return False
 
@@ -253,37 +267,40 @@ class IndexFile:
     # --- changes ---------------------------------------------------------------------------------
 
     def complete(self) -> None:
-        """All rows are in the indexes. From now on changes are logged."""
+        """Record that all rows are indexed. Changes are logged from now on."""
         self._unlogged = self._journal.commits.last
 
     def log(self, key: Key, steps: list[Step]) -> None:
-        """These steps were carried out for the next commit."""
+        """Record steps that were applied for the next commit."""
         if steps and self._journal.keeps:
             self._since.append(IndexChange(self._journal.commits.last + 1, key, steps))
             self._unannounced.append((key, steps))
 
     def announce(self) -> None:
-        """Writes into the log what it lacks: to be called before any of that is stored."""
+        """Write pending changes to the redo log. Call this before their commits are stored."""
         fresh = {} if self.sorts == self._logged else dict(self.sorts)
         changes, self._unannounced = self._unannounced, []
         if (changes or fresh) and self._log is not None:
             self._logged.update(fresh)
             try:
                 self._log.append((changes, fresh))
-            except OSError:  # a full disk, on which questions still have to be answered
+            except OSError:  # the disk is full, but queries must still work
                 self._drop_log()
 
     @property
     def due(self) -> bool:
-        """Whether the file lacks much."""
+        """Whether the file is far enough behind for a checkpoint, and one is possible."""
         if self._whole and len(self._since) < limits.INDEX_CHANGES:
             return False
         journal = self._journal
         return journal.keeps and journal.sure and self._unlogged <= journal.settled
 
     def keep(self) -> None:
-        """Writes into the file what is stored, and only that. The log begins anew then, so no
-        commit may be on its way to the disk that has changed the indexes."""
+        """Checkpoint: commit to the file exactly those changes whose commits are stored.
+
+        This clears the redo log, so no commit that changed the indexes may be in the process of
+        being written.
+        """
         late = self._undo_unstored()
         if not self._whole:
             self.connection.execute("CREATE TABLE about(id INTEGER PRIMARY KEY, mark TEXT)")
@@ -302,13 +319,15 @@ class IndexFile:
         self._unannounced = [(change.key, change.steps) for change in late]
 
     def roll_back(self) -> bool:
-        """The commits that are not stored never will be. Whether the indexes are without them now:
-        of those from before the log began nobody knows the steps."""
+        """Undo the changes of the commits that will never be stored.
+
+        Returns False if that is impossible, because steps from before the log began are unknown.
+        """
         if not self._journal.keeps or self._unlogged > self._journal.settled:
             return False
         self._undo_unstored()
         if self._log is not None and self._log.size > limits.INDEX_LOG_BYTES:
-            self._drop_log()  # as long as nothing is stored, it would only grow
+            self._drop_log()  # it would keep growing while nothing is stored
         return True
 
     def _undo_unstored(self) -> deque[IndexChange]:
@@ -322,16 +341,15 @@ class IndexFile:
         return late
 
     def _write_metadata(self, ended: bool = False) -> None:
-        """Ends the transaction with what the file holds."""
+        """Write the metadata that describes the file's contents, and commit."""
         text = json.dumps([self._journal.mark(ended), self._about, self.sorts])
         self.connection.execute("INSERT OR REPLACE INTO about VALUES (0, ?)", (text,))
         self.connection.execute("COMMIT")
 
-    # --- the end ---------------------------------------------------------------------------------
+    # --- closing ----------------------------------------------------------------------------------
 
     def leave(self) -> None:
-        """The data are closed: the next process finds the file in order, also after the computer
-        was off."""
+        """Sync and close the file after the data is closed, so that it survives a reboot."""
         if not (self._journal.keeps and self._journal.sure):
             self.remove()
             return
@@ -351,7 +369,7 @@ class IndexFile:
         self._log_path.unlink(missing_ok=True)
 
     def remove(self) -> None:
-        """Nobody needs it any more."""
+        """Close and delete the file and its logs."""
         with suppress(OSError):
             self._drop_log()
         if hasattr(self, "connection"):

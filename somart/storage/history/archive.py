@@ -1,12 +1,12 @@
-"""Where the lines of histories stay on disk (decision 031).
+"""Long-term disk storage for history lines (decision 031).
 
-A hash of its name gives each entity one of 1,024 *shelves*. New lines are put there as one more
-row, so nothing is read or written again for them. When a shelf has three times what its first row
-has, its rows are made one, without the lines that nobody wants any more. If that is large, it is
-divided among 16 shelves below it, by the next digit of the hash. So a history is read from a few
-small shelves, however many entities there are.
+Each entity is hashed by name to one of 1,024 buckets (*shelves* in the code). New lines are
+appended to a bucket as an additional row, so nothing is read or rewritten. When a bucket grows to
+three times the size of its first row, it is compacted into one row, dropping the lines that are no
+longer retained. If the result is large, it is split into 16 child buckets by the next digit of the
+hash. Reading a history thus touches a few small buckets, regardless of the number of entities.
 
-The key of a row is its shelf, the time, a number that makes it unique, and its length.
+A row's key consists of its bucket, the time, a number that makes it unique, and its length.
 """
 
 from __future__ import annotations
@@ -22,37 +22,41 @@ if TYPE_CHECKING:
     from ..disk_table import RowStore
 
 TOP = 3
-"""Hexadecimal digits in the names of the first shelves."""
+"""The number of hexadecimal digits in the name of a root bucket."""
 _SPARED = 2
-"""Bits by which a hash is shorter than its eight digits. With fewer shelves each gets more lines at
-a time, which costs a transition less; with more of them less is read for a history."""
+"""The number of bits by which a hash is shorter than its eight digits. Fewer buckets receive more
+lines per write, which makes transitions cheaper; more buckets make reading a history cheaper.
+"""
 TOP_SHIFT = 32 - 4 * TOP + _SPARED
 SHELVES_AT_THE_TOP = 1 << 32 - TOP_SHIFT
 _LOWEST = 6
-"""The same for those that are not divided any more."""
+"""The number of digits in the name of a bucket that is not split any further."""
 
 Stored = dict[str, str | None]
-"""Rows by their keys; None for one that goes."""
+"""Rows to write, by key. None deletes the row."""
 
 
 def hash_of(name: str) -> str:
-    """Its first digits are the shelves of an entity."""
+    """Return the hash of an entity's name, whose prefixes name its buckets."""
     return f"{crc32(name.encode()) >> _SPARED:08x}"
 
 
 def root_bucket(number: int) -> str:
-    """The name of one of the first shelves."""
+    """Return the name of a root bucket."""
     return f"{number:0{TOP}x}"
 
 
 def key_of(shelf: str, now: int, number: int, text: str) -> str:
-    """That of a new row."""
+    """Return the key for a new row."""
     return f"{shelf}-{now}-{number}-{len(text)}"
 
 
 class HistoryStore:
-    """Reads `rows`, and says what is to be written there. `wanted` picks the lines of a text that
-    are still kept. All of it raises SomaError when the rows are damaged."""
+    """Reads history buckets from `rows`, and computes the writes that update them.
+
+    `wanted` selects the lines to retain from a string. All methods raise SomaError if the rows are
+    corrupt.
+    """
 
     def __init__(self, rows: RowStore, wanted: Callable[[str], list[str]]) -> None:
         self._rows = rows
@@ -60,9 +64,9 @@ class HistoryStore:
         self._swept: str | None = None
 
     def lines(self, name: str) -> str:
-        """All lines of an entity that are stored. They may be more than it is to have."""
+        """Return all stored lines of an entity, possibly including some past retention."""
         digits, found = hash_of(name), []
-        for length in range(TOP, _LOWEST + 1):  # downwards, as lines move while they are read
+        for length in range(TOP, _LOWEST + 1):  # top down, as lines may move down meanwhile
             texts, divided = self._read(digits[:length])
             found += [lines_of(name, text) for text in texts]
             if not divided:
@@ -70,23 +74,23 @@ class HistoryStore:
         return "".join(found)
 
     def _read(self, shelf: str) -> tuple[list[str], bool]:
-        """What is on a shelf, and whether there are others below it."""
+        """Return the contents of a bucket's rows, and whether it has child buckets."""
         while True:
             keys, following = self._keys(f"{shelf}-")
             if (texts := self._read_rows(keys)) is not None:
                 return texts, following.startswith(shelf)
 
     def _read_rows(self, keys: list[str]) -> list[str] | None:
-        """None if a write in another thread has replaced some of these rows since."""
+        """Return the values of `keys`, or None if another thread has replaced any of them."""
         found: list[tuple[str, Any]] = []
         for start in range(0, len(keys), limits.KEYS_AT_ONCE):
             found += self._rows.some(keys[start : start + limits.KEYS_AT_ONCE])
         return [entry.value for _, entry in found] if len(found) == len(keys) else None
 
     def _keys(self, begin: str) -> tuple[list[str], str]:
-        """The keys that begin so, and the one that follows them, if any."""
+        """Return the keys with the prefix `begin`, and the key after them ("" if none)."""
         most = 4
-        while True:  # one statement has all of them, so they are those of one moment
+        while True:  # a single statement, so that the keys are a consistent snapshot
             keys = [key for key, _ in self._rows.keys(begin, most, False, 0)]
             own = [key for key in keys if key.startswith(begin)]
             if len(own) < most:
@@ -94,20 +98,22 @@ class HistoryStore:
             most *= 5
 
     def all_under(self, shelf: str) -> str:
-        """The lines of a shelf and of all below it."""
+        """Return the lines of a bucket and all its descendants."""
         while (texts := self._read_rows(self._keys(shelf)[0])) is None:
             continue
         return "".join(texts)
 
     def used(self) -> Iterator[int]:
-        """The numbers of the first shelves on or under which there is something, or may be."""
+        """Return the numbers of the root buckets that may hold data, directly or in children."""
         most = SHELVES_AT_THE_TOP
         keys = self._rows.keys(None, most, False, 0)
         return iter(range(most)) if len(keys) == most else (int(k[:TOP], 16) for k, _ in keys)
 
     def put(self, shelf: str, text: str, now: int, number: int, stored: Stored) -> int:
-        """Adds to `stored` what puts new lines on a shelf. Gives how many characters had to be gone
-        through. Not to be called while something is being written."""
+        """Add the writes that append `text` to a bucket to `stored`.
+
+        Returns the number of characters processed. Must not be called during a write.
+        """
         keys, _ = self._keys(f"{shelf}-")
         sizes = [*(int(key.rpartition("-")[2]) for key in keys), len(text)]
         most = 3 * min(sizes[0], limits.SHELF_BYTES) if keys else limits.BACKLOG_SHELF_BYTES
@@ -127,14 +133,14 @@ class HistoryStore:
         )
 
     def older(self, time: int) -> list[str]:
-        """Looks at some rows more, and gives the keys of those that were written before a time."""
+        """Scan the next batch of rows and return the keys of those written before `time`."""
         keys = [key for key, _ in self._rows.keys(self._swept, limits.SHELF_SWEPT, False, 0)]
         self._swept = keys[-1] if len(keys) == limits.SHELF_SWEPT else None
         return [key for key in keys if int(key.split("-")[1]) < time]
 
 
 def _split_by_bucket(lines: list[str], digits: int) -> dict[str, list[str]]:
-    """Lines by the shelves with so many digits."""
+    """Group lines by the bucket whose name has `digits` digits."""
     parts: dict[int, list[str]] = {}
     for line in lines:
         number = crc32(line.partition("\t")[0].encode()) >> 32 - 4 * digits + _SPARED

@@ -1,11 +1,11 @@
-"""The census of a lifecycle with more entities than the memory holds.
+"""State counts for a state machine with more entities than fit in memory.
 
-While the table of states lies in memory, a census is told of each row as it is loaded. Once the
-table lies on disk, its rows are counted beside the requests, a page at a time in the order of their
-keys, and changes count from the moment at which their key has been passed.
+While the state table is in memory, each row is counted as it is loaded. Once the table is on disk,
+its rows are counted in the background, a page at a time in key order, and a change is counted only
+if the scan has passed its key.
 
-Of those who wait in a state, only the ones that came first are remembered. When most of these have
-gone on and somebody looks, the rows are gone through again for the next ones.
+Only the oldest entities in each state are tracked. When most of them have left the state and the
+data is queried, the rows are scanned again to find the next oldest.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from .state_counts import StateCounts
 
 
 class DiskStateCounts(StateCounts):
-    """See above. It is kept up as indexes are (`memory.table.Indexed`), and has no file."""
+    """State counts that are maintained like an index (`table.IndexMaintainer`), but have no file."""
 
     def __init__(
         self,
@@ -35,17 +35,19 @@ class DiskStateCounts(StateCounts):
         self._table = table
         self._clock = clock
         self.counted = True
-        """Whether all rows of the table are in the numbers."""
+        """Whether all rows of the table have been counted."""
         self._reading = False
         self._last: Key | None = None
-        """The rows up to this one have been read."""
+        """The last key that the scan has read."""
         self._read_at = 0
         self._cuts: dict[str, int] = {}
-        """Of those who came to a state after that time, some are forgotten."""
+        """For each state, the time after which some of the entities that entered it are not
+        tracked.
+        """
         table.state_counts = table.indexes = self
 
     def clear(self) -> None:
-        """All entries are about to be read anew: by the table, or here if it lies on disk."""
+        """Reset the counts before a reload by the table or, if it is on disk, by a scan here."""
         super().clear()
         table = self._table
         self.counted, self._reading = table.resident, not table.resident
@@ -54,8 +56,10 @@ class DiskStateCounts(StateCounts):
         table.watchers = others if table.resident else (*others, self._watch)
 
     def excludes_initial(self, key: Key) -> bool:
-        """Whether an entity is not to be counted as one that has never moved. On disk nobody is:
-        it would take a read for each."""
+        """Return whether an entity must not be counted as still in its initial state.
+
+        On disk this is always true, since checking would take one read per entity.
+        """
         return not self._table.resident or self._table.has(key)
 
     def _watch(
@@ -65,20 +69,20 @@ class DiskStateCounts(StateCounts):
             self.clear()
         elif self.counted or (self._last is not None and key <= self._last):
             if old is not None:
-                self._restore_waiting(key, old)  # how long it has stayed is to be known
+                self._restore_waiting(key, old)  # needed to measure its time in the state
             self.changed(key, old, new)
             if new is not None:
                 self._trim_waiting(new.value)
 
-    # --- reading the rows ------------------------------------------------------------------------
+    # --- background scan --------------------------------------------------------------------------
 
     def index_some(self) -> bool:
-        """Reads a page. Whether there are others."""
+        """Scan one page, and return whether more remain."""
         if not self._reading:
             return False
         try:
             rows = self._table.items(self._last, limits.ROWS_PER_PAGE)
-        except SomaError:  # the table is damaged, and says so to whoever uses it
+        except SomaError:  # corrupt: the table reports that when it is used
             self._reading = False
             return False
         for key, entry in rows:
@@ -95,18 +99,18 @@ class DiskStateCounts(StateCounts):
         return self._reading
 
     def adopt(self) -> None:
-        """The last process has left nothing."""
+        """Do nothing, since there is no file from the previous process."""
 
     def moved(self) -> None:
-        """The table has told `clear`."""
+        """Do nothing, since the table has already called `clear`."""
 
     def leave(self) -> None:
-        """Nothing is left for the next process."""
+        """Do nothing, since nothing is saved for the next process."""
 
-    # --- those who wait --------------------------------------------------------------------------
+    # --- oldest entities per state ----------------------------------------------------------------
 
     def _restore_waiting(self, key: Key, entry: TableEntry) -> None:
-        """An entity that is counted may have been forgotten among those who wait."""
+        """Track a counted entity again, in case it was trimmed from the oldest entities."""
         state = entry.value
         if entry.written and state not in self._final:
             self._waiting.setdefault(state, {})[key] = entry.written
@@ -120,8 +124,11 @@ class DiskStateCounts(StateCounts):
             self._cuts[state] = min(cut, self._cuts.get(state, cut))
 
     def oldest(self, state: str) -> tuple[Key, int] | None:
-        """See `StateCounts.oldest`. Who asks has the rows read again, if too few of the first are
-        left and that has not just been done."""
+        """See `StateCounts.oldest`.
+
+        Starts a rescan if too few of the oldest entities are still tracked and no scan has just
+        finished.
+        """
         cut = self._cuts.get(state)
         rested = not self._reading and self._clock() >= self._read_at + limits.RECOUNT_MS
         if (

@@ -1,8 +1,8 @@
-"""The history of an entity: when it came into each state, by which handler, for whom, and where.
+"""Entity histories: when an entity entered each state, by which handler and caller, on which node.
 
-Each transition makes one line (`line_codec.py`), and reads none. It is stored in the same commit as
-the state (`write_buffer.py` says how), and goes to other nodes with it. The newest lines of each
-entity are kept, each for a time.
+Each transition writes one line (`line_codec.py`) and reads none. The line is stored in the same
+commit as the state (see `write_buffer.py`) and is replicated with it. The newest lines of each
+entity are retained for a limited time.
 """
 
 from __future__ import annotations
@@ -23,20 +23,23 @@ if TYPE_CHECKING:
     from ...backends.engine import Engine
 
 HISTORY = ".#history"
-"""Ends the names of tables with a row for the history of each entity. They are written where only
-rows reach other nodes, which is under etcd."""
+"""The name suffix of tables with one history row per entity. They are used only where nothing but
+rows is replicated, that is, with etcd.
+"""
 
 KEEP, DAYS = 12, 90
-"""What `[history]` in soma.toml says unless it is there: transitions for each entity, and the days
-for which each is kept."""
+"""The defaults for `[history]` in soma.toml: the transitions retained per entity, and the days for
+which each is retained.
+"""
 
 _DAY_MS = 86_400_000
 _NOBODY = CallContext("", "")
 
 
 class HistoryRecord(NamedTuple):
-    """A transition: when (ms since the epoch), to which state, by which handler, for whom, and on
-    which node of a cluster. What is not known is empty."""
+    """A transition: its Unix time in ms, new state, handler, caller and cluster node. Unknown
+    fields are empty.
+    """
 
     at: int
     state: str
@@ -46,7 +49,7 @@ class HistoryRecord(NamedTuple):
 
 
 class EntityHistory:
-    """The histories of the entities of one machine, whose states lie in `states`."""
+    """The histories of the entities of one state machine, whose states are stored in `states`."""
 
     def __init__(
         self, engine: Engine, states: Table, cell: str, settings: Mapping[str, Any]
@@ -55,15 +58,18 @@ class EntityHistory:
         self._cell = cell
         self._keep = min(int(settings.get("keep", KEEP)), HISTORY_KEEP)
         self._life = int(settings.get("days", DAYS) * _DAY_MS)
-        rules = SlotRules(persistent=states.durable, ttl=DAYS * _DAY_MS)  # each row has its own end
+        # rows set their own expiry
+        rules = SlotRules(persistent=states.durable, ttl=DAYS * _DAY_MS)
         self.table = engine.table(states.name + HISTORY, rules)
         self._backlog = HistoryBuffer(states.name, cell, self._keep, self._life, engine.clock)
         if not states.rows_only:
             states.beside = self._backlog
 
     def entry(self, transaction: Transaction, instance: str, state: str, now: int) -> TableEntry:
-        """The entry of an entity that comes into a state, to be written now. The step of its
-        history goes along with it, or is written here."""
+        """Return the entry to write for an entity that enters `state`.
+
+        The history record is either attached to the entry or written to the transaction here.
+        """
         if self._keep < 1:
             return TableEntry(state, now)
         move = instance, state, now, transaction.cause or _NOBODY, transaction.app.node
@@ -71,7 +77,7 @@ class EntityHistory:
         if states.rows_only:
             return self._append_to_row(transaction, move)
         if self._backlog.unread:
-            self._backlog.ready()  # so that this call is told if they are damaged
+            self._backlog.ready()  # report any corruption to this call
         pending = transaction.writes.get(states)
         if pending is not None and isinstance(own := pending.data.get(instance), TransitionEntry):
             return TransitionEntry(state, now, (*own.news, move)[-self._keep :])
@@ -83,13 +89,15 @@ class EntityHistory:
         past = f"{'' if row is None else row.value}{now}\t{state}\t"
         past += encode_origin(self._cell, cause.cell, cause.handler, cause.by, node)
         kept = join_lines(past.split("\n")[-self._keep - 1 : -1])
-        end = (now // _DAY_MS + 1) * _DAY_MS + self._life  # the same for a day's rows
+        end = (now // _DAY_MS + 1) * _DAY_MS + self._life  # shared by all rows of one day
         transaction.write(self.table, instance, TableEntry(kept, now, end))
         return TableEntry(state, now)
 
     def of(self, instance: str, now: int) -> list[HistoryRecord]:
-        """The steps that are known of an entity, the oldest first. Where nodes have moved it at the
-        same time all their steps are there, and the one that has prevailed is the last."""
+        """Return an entity's known transitions, oldest first.
+
+        Concurrent transitions on different nodes are all included, with the winning one last.
+        """
         self.table.ready()
         self._states.ready()
         row, state = self.table.entry(instance), self._states.entry(instance)
@@ -103,11 +111,14 @@ class EntityHistory:
         return [step for step in kept if step.at > now - self._life]
 
     def is_manual(self, instance: str, at: int) -> bool:
-        """Whether a person has moved an entity at that time."""
+        """Return whether an operator made the entity's transition at time `at`."""
         return any(step.at == at and step.handler == BY_HAND for step in self.of(instance, at))
 
     def stays(self, instances: Iterable[str], now: int) -> dict[str, list[int]]:
-        """How long these entities have stayed in each state, in ms, unless a person helped."""
+        """Return the time (ms) that these entities spent in each state.
+
+        Periods ended by a manual transition are excluded.
+        """
         found: dict[str, list[int]] = {}
         for instance in instances:
             for step, after in pairwise(self.of(instance, now)):
@@ -117,7 +128,7 @@ class EntityHistory:
 
 
 def parse_history_row(row: str) -> list[HistoryRecord]:
-    """The steps of a row that has a line for each: its time, then the other words."""
+    """Parse a history row, in which each line has a time followed by the other fields."""
     found = []
     for line in row.split("\n"):
         at, *words = line.split("\t")
@@ -136,5 +147,5 @@ def _parse_lines(lines: str) -> list[HistoryRecord]:
 
 
 def _parse_record(at: int, words: list[str]) -> HistoryRecord:
-    """A later version may have more to say of it."""
+    """Build a record, ignoring any extra fields written by a later version."""
     return HistoryRecord(at, *words[: len(HistoryRecord._fields) - 1])

@@ -1,9 +1,9 @@
-"""Transitions as lines of text, in any number and of any entities (decision 031).
+"""The encoding of transitions as lines of text, for any number of entities (decision 031).
 
-A line has the entity, a *mark*, by how many ms that is ahead of the step's time, and then what is
-told of the step; tabs stand between them. A mark is the time in ms followed by a counter, and
-larger than every mark that its node has seen. So lines that are sorted are histories, and a line
-that comes twice does no harm: whoever has the same lines has the same histories.
+A line has tab-separated fields: the entity, a *mark*, the offset in ms by which the mark is ahead
+of the transition's time, and the details of the transition. A mark is a hybrid timestamp: the time
+in ms followed by a counter, larger than every mark its node has seen. Sorting lines therefore
+yields histories, and duplicates are harmless: nodes with the same lines have the same histories.
 """
 
 from __future__ import annotations
@@ -16,20 +16,22 @@ from ...base.log_escaping import printable
 from ...txn.call_context import CallContext
 
 _FIRST_MARK = 10**18
-"""That of the time 0. All marks have as many digits, so that they sort as texts."""
+"""The mark of time 0. All marks have this many digits, so they sort correctly as strings."""
 _IN_A_MS = 100_000
 _DIGITS = len(str(_FIRST_MARK))
 _ESCAPED = "\x7f"
 _WORD = 100
-"""Characters of a name in a line: users and addresses come from outside."""
+"""The maximum length of a name in a line, since users and addresses are untrusted input."""
 
 Move = tuple[str, str, int, CallContext, str]
-"""A transition that has no line yet: entity, state, time, why, and on which node."""
+"""A transition that is not yet encoded: entity, state, time, call context and node."""
 
 
 def encode_transitions(moves: Sequence[Move], home: str, mark: int) -> tuple[str, int]:
-    """The lines of some moves of entities of a cell, with marks beyond one; and the last mark. Many
-    at once take much less time than each by itself."""
+    """Encode transitions of cell `home` with marks after `mark`; return the lines and last mark.
+
+    Encoding a batch is much faster than encoding each transition separately.
+    """
     lines, then, end, ahead = [], None, 0, 0
     for entity, state, now, cause, node in moves:
         mark += 1
@@ -49,8 +51,7 @@ def encode_transitions(moves: Sequence[Move], home: str, mark: int) -> tuple[str
 
 @lru_cache(maxsize=1_024)
 def encode_origin(home: str, cell: str, handler: str, by: str, node: str) -> str:
-    """The end of a line: handler, caller and node, as the history of an entity of a cell names
-    them."""
+    """Encode the end of a line: the handler (relative to the cell `home`), caller and node."""
     name = handler if cell in (home, "") else f"{cell}.{handler}"
     return f"{_escape_field(name)}\t{_escape_field(by)}\t{_escape_field(node)}\n"
 
@@ -62,29 +63,29 @@ def _escape_field(text: str) -> str:
 
 
 def encode_entity(entity: str) -> str:
-    """What stands for an entity in its lines: no tab, no end of a line, no half of a character."""
+    """Encode an entity's id so that it contains no tabs, newlines or lone surrogates."""
     return entity if entity.isprintable() else _ESCAPED + ascii(entity)
 
 
 def line_timestamp(line: str) -> int:
-    """The mark of a line; 0 for what is no line."""
+    """Return the mark of a line, or 0 if the line is malformed."""
     digits = line.partition("\t")[2][:_DIGITS]
     valid = len(digits) == _DIGITS and digits[0] == "1" and digits.isascii() and digits.isdigit()
     return int(digits) if valid else 0
 
 
 def timestamp_at(time: int) -> int:
-    """The first mark of a time, in ms since the epoch."""
+    """Return the first mark of a Unix time in ms."""
     return _FIRST_MARK + max(0, time) * _IN_A_MS
 
 
 def time_of(mark: int) -> int:
-    """The time in a mark."""
+    """Return the Unix time of a mark, in ms."""
     return (mark - _FIRST_MARK) // _IN_A_MS
 
 
 def lines_of(name: str, text: str) -> str:
-    """The lines of one entity among those of many."""
+    """Return the lines in `text` that belong to the entity `name`."""
     found, begin = [], f"{name}\t"
     at = text.find(begin)
     while at >= 0:
@@ -96,14 +97,16 @@ def lines_of(name: str, text: str) -> str:
 
 
 def retained_lines(text: str, keep: int, since: int) -> list[str]:
-    """Of each entity the last `keep` lines that are not older than `since` (ms), once each, in
-    order, and without their ends."""
+    """Return each entity's last `keep` lines that are not older than `since` (ms).
+
+    The lines are sorted, deduplicated and have no trailing newlines.
+    """
     lines = list(dict.fromkeys(sorted(text.split("\n"))))
     oldest, start = f"\t{timestamp_at(since)}", 0
     kept: list[str] = []
     while start < len(lines):
         name = lines[start].partition("\t")[0]
-        end = bisect_left(lines, name + "\n", start)  # which is the character after the tab
+        end = bisect_left(lines, name + "\n", start)  # newline sorts right after tab
         start = bisect_left(lines, name + oldest, max(start, end - keep), end)
         kept += lines[start:end]
         start = end
@@ -111,5 +114,5 @@ def retained_lines(text: str, keep: int, since: int) -> list[str]:
 
 
 def join_lines(lines: list[str]) -> str:
-    """Such lines as a text."""
+    """Join lines into a string, ending each with a newline."""
     return "\n".join(lines) + "\n" if lines else ""

@@ -1,7 +1,7 @@
-"""How many entities of a lifecycle are in each state, and which of them have been there too long.
+"""The number of entities in each state of a state machine, and which of them are overdue.
 
-It is told of every entry that comes and goes, whichever node has written it, so nobody has to read
-all entities to know. What is too long, those tell that have left a state before.
+The counts are updated on every change, whichever node wrote it, so no query has to scan all
+entities. The overdue threshold is derived from the entities that have already left a state.
 """
 
 from __future__ import annotations
@@ -18,35 +18,38 @@ if TYPE_CHECKING:
 
 
 _SHORT_MS = limits.LATE_LEAST_MS // limits.LATE_FACTOR
-"""Stays up to this length hide nobody who is late."""
+"""Durations up to this length cannot raise the overdue threshold."""
 
 _SAMPLE = 64
-"""Entities of each state whose histories tell, after a start, how long one stays."""
+"""The number of entities per state whose histories seed the typical durations after a start."""
 
 _Long = tuple[int, "Key", int]
-"""A longer stay, of whom, and when it ended. Who ended it is asked only when somebody looks: that
-costs calls nothing, and by then the history is here, in whatever order rows have come."""
+"""A long duration, with its entity and end time. Whether it was ended manually is checked only when
+queried: this costs calls nothing, and by then the history has arrived, whatever the order of rows.
+"""
 
 
 class TypicalDuration(NamedTuple):
-    """How long entities stay in a state, in ms: half of them no longer than `median`. One that is
-    there for more than `late` is worth a look."""
+    """The median time in a state, and the time after which an entity is overdue (`late`), in ms."""
 
     median: int
     late: int
 
 
 class OverdueEntities(NamedTuple):
-    """Entities that have been in a state for longer than usual: how many (no more are counted than
-    `limits.LATE_COUNTED`), and those that came first, with the time (ms since the epoch)."""
+    """The entities that have been in a state for longer than usual: their number (capped at
+    `limits.LATE_COUNTED`), and the oldest ones with the Unix time (ms) at which they entered it.
+    """
 
     number: int
     oldest: list[tuple[Key, int]]
 
 
 class StateCounts:
-    """Counts the entries of one machine's table. Entities in `final` states stay there for good.
-    The table knows nobody who has never moved: see `InitialStateTracker`."""
+    """Counts the entries of a state machine's table by state. Entities never leave `final` states.
+
+    The table has no rows for entities without a transition; see `InitialStateTracker`.
+    """
 
     def __init__(
         self,
@@ -60,26 +63,26 @@ class StateCounts:
         self._unmoved: dict[Key, bool] = {}
         self._final = final
         self._waiting: dict[str, dict[Key, int]] = {}
-        """Since when entities are in states that they will leave, in the order of their coming."""
+        """For each non-final state, when each entity entered it, in order of arrival."""
         self._mixed: dict[str, bool] = {}
-        """The states where somebody has come who had been there for longer."""
+        """The states whose `_waiting` entries are out of order."""
         self._stays: dict[str, deque[int | _Long]] = {}
         self._by_hand = by_hand
-        """Whether a person moved an entity at a time: how long it had been stuck is not usual."""
+        """Returns whether a transition was manual, in which case its duration is not typical."""
         self._newest: dict[str, deque[Key]] = defaultdict(lambda: deque(maxlen=_SAMPLE))
-        """Those that were loaded last in each state, or have come to it as their first."""
+        """For each state, the entities most recently loaded or first seen in it."""
         self.learnt = False
-        """Whether histories have been asked how long entities stay, and need not be again."""
+        """Whether typical durations have been seeded from histories and need no reseeding."""
 
     def clear(self) -> None:
-        """All entries are about to be read anew."""
+        """Reset the counts before all entries are reloaded."""
         self.counts = dict.fromkeys(self.counts, 0)
         self._waiting.clear()
         self._mixed.clear()
         self._unmoved.clear()
 
     def reset_initial(self) -> None:
-        """Nobody knows any more who has not moved yet."""
+        """Stop counting the entities that have not made a transition yet."""
         unmoved, self._unmoved = self._unmoved, {}
         self.counts[self._initial] -= len(unmoved)
         if waiting := self._waiting.get(self._initial):
@@ -87,12 +90,12 @@ class StateCounts:
             self._waiting[self._initial] = left
 
     def loaded(self, rows: Mapping[Key, TableEntry]) -> None:
-        """These entries have been read."""
+        """Count entries that have been loaded."""
         for key, entry in rows.items():
             self.changed(key, None, entry)
 
     def changed(self, key: Key, old: TableEntry | None, new: TableEntry | None) -> None:
-        """An entry has come, gone, or taken the place of another."""
+        """Update the counts for an inserted, deleted or replaced entry."""
         if old is not None:
             self._left(key, old.value, new)
         elif new is not None:
@@ -113,18 +116,18 @@ class StateCounts:
         waiting[key] = new.written
 
     def came(self, keys: list[Key], now: int) -> None:
-        """These entities are there, and have not moved yet."""
+        """Count entities that exist but have not made a transition yet."""
         self._unmoved.update(dict.fromkeys(keys, True))
         self.counts[self._initial] += len(keys)
         if self._initial not in self._final:
             self._waiting.setdefault(self._initial, {}).update(dict.fromkeys(keys, now))
 
     def is_new(self, key: Key) -> bool:
-        """Whether an entity is there and has not moved yet."""
+        """Return whether an entity exists but has not made a transition yet."""
         return key in self._unmoved
 
     def remove_initial(self, key: Key, new: TableEntry | None = None) -> None:
-        """An entity that had not moved is gone, or moves."""
+        """Uncount an entity in the initial state that was deleted or made its first transition."""
         if self._unmoved.pop(key, False):
             self._left(key, self._initial, new)
 
@@ -139,40 +142,40 @@ class StateCounts:
             stays.append(stay if stay <= _SHORT_MS else (stay, key, new.written))
 
     def sample(self) -> set[Key]:
-        """Some of the youngest entities of each state, however many are stuck in one of them."""
+        """Return some of the newest entities of each state, however many are stuck in any one."""
         return {key for keys in self._newest.values() for key in keys}
 
     def learn(self, state: str, stays: Iterable[int]) -> None:
-        """Takes these for what is usual, unless enough have left the state since the start."""
+        """Seed a state's typical durations, unless enough have been observed since the start."""
         if self.usual(state) is None:
             self._stays[state] = deque(stays, maxlen=limits.STAYS_KNOWN)
 
     def usual(self, state: str) -> TypicalDuration | None:
-        """How long entities stay there; None as long as too few have left."""
+        """Return the typical time in a state, or None while too few entities have left it."""
         stays = _without_outliers(sorted(self._automatic_durations(state)))
         if len(stays) < limits.STAYS_LEAST:
             return None
         return TypicalDuration(stays[len(stays) // 2], _overdue_threshold(stays))
 
     def _automatic_durations(self, state: str) -> list[int]:
-        """The last stays in a state; those that a person has ended are forgotten."""
+        """Return a state's recent durations, discarding those ended by a manual transition."""
         stays = self._stays.get(state, ())
         found = [
             stay if isinstance(stay, int) else stay[0]
             for stay in stays
             if isinstance(stay, int) or not self._by_hand(stay[1], stay[2])
         ]
-        if len(found) < len(stays):  # they may have taken the place of all others
+        if len(found) < len(stays):  # they may have displaced all the others
             self.learnt = False
         self._stays[state] = deque(found, maxlen=limits.STAYS_KNOWN)
         return found
 
     def oldest(self, state: str) -> tuple[Key, int] | None:
-        """Who has been in a state for longest, and since when."""
+        """Return the entity that has been in a state the longest, and when it entered."""
         return next(iter(self._in_order(state).items()), None)
 
     def late(self, state: str, before: int) -> OverdueEntities:
-        """Those that came to a state before a time."""
+        """Return the entities that entered `state` before the time `before`."""
         found: list[tuple[Key, int]] = []
         count = 0
         for key, since in islice(self._in_order(state).items(), limits.LATE_COUNTED):
@@ -186,19 +189,22 @@ class StateCounts:
     def _in_order(self, state: str) -> dict[Key, int]:
         waiting = self._waiting.get(state, {})
         if self._mixed.pop(state, False):
-            keys = sorted(waiting, key=waiting.__getitem__)  # much sooner than pairs are
+            keys = sorted(waiting, key=waiting.__getitem__)  # much faster than sorting pairs
             waiting = self._waiting[state] = {key: waiting[key] for key in keys}
         return waiting
 
 
 def _overdue_threshold(stays: list[int]) -> int:
-    """When an entity is late, by these stays in ascending order."""
+    """Return the duration after which an entity is overdue. `stays` must be sorted."""
     return max(stays[(len(stays) * 19) // 20] * limits.LATE_FACTOR, limits.LATE_LEAST_MS)
 
 
 def _without_outliers(stays: list[int]) -> list[int]:
-    """A few that were late themselves, and have gone on at last, must not hide those that still
-    are. When there are more of them, that is how long it takes."""
+    """Drop the few longest durations if they were overdue themselves.
+
+    They would otherwise hide entities that are still overdue. If there are more than a few, they
+    count as typical.
+    """
     for few in range(limits.STAYS_LEAST - 1, 0, -1):
         others = stays[:-few]
         if len(others) >= limits.STAYS_LEAST and stays[-few] > _overdue_threshold(others):
@@ -207,8 +213,10 @@ def _without_outliers(stays: list[int]) -> list[int]:
 
 
 class InitialStateTracker:
-    """Tells a census of entities that are in memory and have not moved yet: they are in the initial
-    state, and no transition says so."""
+    """Reports in-memory entities without a transition to `StateCounts`.
+
+    They are in the initial state, but no row of the state table says so.
+    """
 
     def __init__(
         self, state_counts: StateCounts, moved: Callable[[Key], bool], clock: Callable[[], int]
@@ -218,16 +226,16 @@ class InitialStateTracker:
         self._clock = clock
 
     def clear(self) -> None:
-        """What is read anew comes again; what has gone to disk is not counted."""
+        """Reset the count. Reloaded entities are counted again; those moved to disk are not."""
         self._state_counts.reset_initial()
 
     def loaded(self, rows: Mapping[Key, TableEntry]) -> None:
-        """These entries of the slot have been read."""
+        """Count slot entries that have been loaded."""
         if keys := [key for key in filterfalse(self._moved, rows) if key[:2] != "__"]:
             self._state_counts.came(keys, self._clock())
 
     def changed(self, key: Key, old: TableEntry | None, new: TableEntry | None) -> None:
-        """An entry of the slot has come, gone, or taken the place of another."""
+        """Update the count for an inserted, deleted or replaced slot entry."""
         if new is None:
             self._state_counts.remove_initial(key)
         elif old is None and key[:2] != "__" and not self._moved(key):

@@ -1,11 +1,12 @@
-"""The lines of histories on their way to their shelves (decision 031).
+"""The write buffer for history lines, in front of the buckets of `archive.py` (decision 031).
 
-A group of commits stores its lines as one row, a *page*, in the same write as the states. In memory
-they are sorted by shelf, and each shelf gets its share when that is large or has waited long.
-A page goes when all of its lines are on shelves; the next process reads those that are left. So a
-transition costs the same whatever its entity has been through, and however many others there are.
+A group commit stores its lines as one row, a *page*, in the same write as the states. In memory the
+lines are also buffered by bucket, and a bucket's buffer (its *share*) is flushed when it is large
+or old. A page is deleted once all its lines are in buckets; the next process replays the remaining
+pages. The cost of a transition is thus independent of the length of its history and of the number
+of entities.
 
-Without a database the lines stay in memory.
+Without a database, the lines stay in memory.
 """
 
 from __future__ import annotations
@@ -34,16 +35,17 @@ from .line_codec import (
 )
 
 PAGES, SHELVES = ".#pages", ".#shelves"
-"""End the names of the two tables."""
+"""The name suffixes of the page table and the bucket table."""
 
 _DURABLE = SlotRules(persistent=True)
 _NEARLY = 15 / 16
-"""Shares that are nearly old go along with those that are."""
+"""Buffers that have reached this fraction of the age limit are flushed along with the old ones."""
 
 
 class _FlushBatch(NamedTuple):
-    """What is being stored: the lines of this node's commits and those that it has heard, under
-    which key; the shelves that get their shares; how many of the oldest pages go."""
+    """A write in progress: local lines, received lines, their page key, the buckets being flushed,
+    and the number of oldest pages being deleted.
+    """
 
     own: str
     heard: dict[str, None]
@@ -53,8 +55,7 @@ class _FlushBatch(NamedTuple):
 
 
 class HistoryBuffer:
-    """See above, and `memory.table.Beside`. Of each entity it keeps `keep` lines, each for `life`
-    ms."""
+    """A `table.HistorySink` that retains `keep` lines per entity, each for `life` ms."""
 
     def __init__(
         self, states: str, cell: str, keep: int, life: int, clock: Callable[[], int]
@@ -62,9 +63,9 @@ class HistoryBuffer:
         self.pages = Table(states + PAGES, _DURABLE, log=True)
         self.shelves = Table(states + SHELVES, _DURABLE)
         self.mark = timestamp_at(0)
-        """The largest that it has seen."""
+        """The largest mark seen."""
         self.unread = False
-        """Whether `ready` has something to do."""
+        """Whether `ready` still has to load the pages."""
         self._cell, self._keep, self._life, self._clock = cell, keep, life, clock
         self._database: BackingDatabase | None = None
         self._shelves: HistoryStore | None = None
@@ -72,9 +73,9 @@ class HistoryBuffer:
 
     def _reset(self) -> None:
         self._own: list[tuple[int, str]] = []
-        """Lines of commits that wait, with the tickets of these."""
+        """The lines of pending commits, with their tickets."""
         self._moves: list[tuple[int, Sequence[Move]]] = []
-        """The same for those that have no lines yet."""
+        """The transitions of pending commits that are not yet encoded, with their tickets."""
         self._heard: dict[str, None] = {}
         self._agreed: list[str] = []
         self._group: _FlushBatch | None = None
@@ -82,41 +83,46 @@ class HistoryBuffer:
 
     def _reset_pages(self) -> None:
         self._shares: list[bytes | bytearray] = [b""] * SHELVES_AT_THE_TOP
-        """By shelf its lines that are on pages only. Those that have any are bytearrays."""
-        self._begun: OrderedDict[int, int] = OrderedDict()  # a dict is slow to find its first
-        """The first page of each such share, the oldest first. Without a database: its size when it
-        was last cut."""
+        """For each bucket, the lines that are stored only in pages. Non-empty buffers are
+        bytearrays.
+        """
+        self._begun: OrderedDict[int, int] = OrderedDict()  # a dict is slow to find its first key
+        """The first page of each non-empty buffer, oldest first. Without a database, the buffer's
+        size when it was last trimmed.
+        """
         self._full: dict[int, None] = {}
         self._loose: list[str] = []
         self._sorted = 0
-        """The newest pages, whose lines are in no share yet; and the key of the first of them."""
+        """`_loose` holds the newest pages, whose lines are not yet in any buffer, and `_sorted` is
+        the key of the first of them.
+        """
         self._kept: deque[int] = deque()
-        """The keys of the pages. Each is larger than the one before by the room that this takes."""
+        """The keys of the stored pages. Each exceeds the previous key by the size of that page."""
         self._next = self._stale = 0
-        """The key of the next page, and one before which pages have been there for too long."""
+        """The key of the next page, and the key below which pages are too old."""
         self._noted = (self._clock(), 0)
-        """A time, and the next page then."""
+        """A point in time, and the key of the next page at that time."""
 
     # --- opening ---------------------------------------------------------------------------------
 
     def open(self, database: BackingDatabase) -> None:
-        """See `Beside.open`."""
+        """See `HistorySink.open`."""
         self._database, self._shelves, self.unread = database, None, True
         self._reset()
 
     def ready(self) -> None:
-        """See `Beside.ready`."""
+        """See `HistorySink.ready`."""
         if not self.unread:
             return
         assert self._database is not None
-        self._reset_pages()  # an earlier try may have read some
+        self._reset_pages()  # a failed attempt may have loaded some
         for page, entry in sorted(self._database.load(self.pages), key=lambda row: row[0]):
             self._on_page_stored(page, entry.value)
             self.mark = max(self.mark, entry.written)
         self._noted, self.unread = (self._clock(), self._next), False
 
     def _disk_store(self) -> HistoryStore | None:
-        """None also while the disk has no room for their table."""
+        """Return the bucket store, or None without a database or disk space for its table."""
         if self._shelves is None and self._database is not None:
             rows = self._database.rows_of(self.shelves)
             self._shelves = None if rows is None else HistoryStore(rows, self._retained)
@@ -128,7 +134,7 @@ class HistoryBuffer:
     # --- reading ---------------------------------------------------------------------------------
 
     def lines(self, entity: Key) -> str:
-        """See `Beside.lines`."""
+        """See `HistorySink.lines`."""
         self.ready()
         name, shelves = encode_entity(entity), self._disk_store()
         share = self._shares[crc32(name.encode()) >> TOP_SHIFT]
@@ -144,7 +150,7 @@ class HistoryBuffer:
         return "".join(chain(self._loose, group, own, self._heard, self._agreed))
 
     def copy(self) -> tuple[int, Iterator[tuple[Key, TableEntry]]]:
-        """See `Beside.copy`."""
+        """See `HistorySink.copy`."""
         self.ready()
         loose: dict[int, bytearray] = {}
         for line in self._unbucketed_lines().encode().splitlines(keepends=True):
@@ -171,12 +177,12 @@ class HistoryBuffer:
     # --- new lines -------------------------------------------------------------------------------
 
     def tell(self, moves: Sequence[Move]) -> str:
-        """See `Beside.tell`."""
+        """See `HistorySink.tell`."""
         lines, self.mark = encode_transitions(moves, self._cell, self.mark)
         return lines
 
     def add(self, news: Sequence[Move] | str, ticket: int) -> None:
-        """See `Beside.add`."""
+        """See `HistorySink.add`."""
         if self._database is None:
             self._keep_in_memory(news if isinstance(news, str) else self.tell(news))
         elif isinstance(news, str):
@@ -185,14 +191,14 @@ class HistoryBuffer:
             self._moves.append((ticket, news))
 
     def _encode_pending(self, ticket: int) -> None:
-        """To the moves that have none; all at once if they are of commits up to that one."""
+        """Encode the pending transitions, as one batch if none has a later ticket than `ticket`."""
         waiting, self._moves = self._moves, []
         if waiting and waiting[-1][0] <= ticket:
             waiting = [(ticket, [move for _, moves in waiting for move in moves])]
         self._own += [(own, self.tell(moves)) for own, moves in waiting]
 
     def hear(self, lines: str) -> None:
-        """See `Beside.hear`."""
+        """See `HistorySink.hear`."""
         valid = []
         for line in lines.split("\n"):
             if line and (mark := line_timestamp(line)):
@@ -205,7 +211,7 @@ class HistoryBuffer:
             self._heard[join_lines(valid)] = None
 
     def agree(self, lines: str, mark: int) -> None:
-        """See `Beside.agree`."""
+        """See `HistorySink.agree`."""
         if mark > self.mark:
             self.mark = mark
         if self._database is None:
@@ -214,7 +220,7 @@ class HistoryBuffer:
             self._agreed.append(lines)
 
     def release(self) -> None:
-        """See `Beside.release`."""
+        """See `HistorySink.release`."""
         if self._agreed:
             self._heard["".join(self._agreed)], self._agreed = None, []
 
@@ -244,7 +250,7 @@ class HistoryBuffer:
             self._begun[number] = len(share)
 
     def _on_page_stored(self, page: int, text: str) -> None:
-        """A page is stored."""
+        """Record that a page is stored."""
         if not self._loose:
             self._sorted = page
         self._kept.append(page)
@@ -260,17 +266,17 @@ class HistoryBuffer:
     # --- writing ---------------------------------------------------------------------------------
 
     def writes(self, ticket: int, changes: StoredRows) -> None:
-        """See `Beside.writes`."""
+        """See `HistorySink.writes`."""
         if not (self._moves or self._own or self.waits):
             return
-        if not self._is_intact():  # the node says so; such rows would take other commits along
+        if not self._is_intact():  # already reported; these rows would fail other commits too
             self._own, self._moves, self._heard = [], [], {}
             return
         own, heard, self._heard = self._local_lines_up_to(ticket), self._heard, {}
         text, page = own + "".join(heard), self._next
         shelved = self._flush_buckets(len(text), changes) if self._is_due() else []
         gone = self._delete_pages(changes)
-        # Also without lines there is a page: the newest one tells the next process the mark.
+        # Write a page even without lines: the newest page carries the mark to the next process.
         changes[self.pages.name, page] = (page, text, "string", self.mark, 0)
         self._group = _FlushBatch(own, heard, page, shelved, gone)
 
@@ -290,7 +296,7 @@ class HistoryBuffer:
         return "".join([lines for at, lines in own if at <= ticket])
 
     def _first_needed_page(self) -> int:
-        """The first page with lines that are on no shelf."""
+        """Return the first page with lines that are not yet in a bucket."""
         return next(iter(self._begun.values()), self._sorted)
 
     def _is_due(self) -> bool:
@@ -300,8 +306,11 @@ class HistoryBuffer:
         return page < self._stale or self._next - page > limits.BACKLOG_BYTES * share
 
     def _flush_buckets(self, coming: int, changes: StoredRows) -> list[int]:
-        """Gives some shelves their shares: at least twice as much as is `coming`, and more while
-        that is quick, since rows that are written together share pages of the file."""
+        """Flush some buffers to their buckets, and return the bucket numbers.
+
+        Of those that are due, at least twice the `coming` size is flushed, and more while that is
+        cheap, since rows written together share pages of the database file.
+        """
         if (shelves := self._disk_store()) is None:
             return []
         if self._is_old(self._sorted):
@@ -322,13 +331,13 @@ class HistoryBuffer:
                     work += shelves.put(root_bucket(number), text, now, self._next, stored)
                     owed -= len(text)
         except SomaError:
-            return []  # the lines stay on their pages
+            return []  # the lines stay in their pages
         for key, row in stored.items():
             changes[self.shelves.name, key] = None if row is None else (key, row, "string", 0, 0)
         return list(shelved)
 
     def _delete_pages(self, changes: StoredRows) -> int:
-        """Deletes some of the pages whose lines are all on shelves, and gives their number."""
+        """Delete some of the pages whose lines are all in buckets, and return how many."""
         kept, needed = self._kept, self._first_needed_page()
         many = len(kept) > limits.BACKLOG_PAGES and kept[limits.BACKLOG_PAGES] <= needed
         if not (many or (kept and kept[0] < min(needed, self._stale))):
@@ -338,7 +347,7 @@ class HistoryBuffer:
         return len(gone)
 
     def settled(self, stored: bool) -> None:
-        """See `Beside.settled`."""
+        """See `HistorySink.settled`."""
         group, self._group = self._group, None
         if not stored:
             self._own, self._moves = [], []
@@ -353,24 +362,24 @@ class HistoryBuffer:
                 self._kept.popleft()
             self._on_page_stored(group.page, group.own + "".join(group.heard))
 
-    # --- time ------------------------------------------------------------------------------------
+    # --- expiry -----------------------------------------------------------------------------------
 
     def sweep(self, changes: StoredRows) -> None:
-        """See `Beside.sweep`."""
+        """See `HistorySink.sweep`."""
         now = self._clock()
         if self._database is None:
             for number in list(islice(self._begun, limits.BACKLOG_FEW)):
-                self._trim_bucket(number)  # which puts it last
+                self._trim_bucket(number)  # this moves it to the end
             return
         if not 0 <= now - self._noted[0] < limits.BACKLOG_MS and not self.unread:
             self._stale, self._noted = self._noted[1], (now, self._next)
-        with suppress(SomaError):  # they are damaged
+        with suppress(SomaError):  # the buckets are corrupt
             if (shelves := self._disk_store()) is not None:
                 over = shelves.older(now - self._life)
                 changes.update({(self.shelves.name, key): None for key in over})
 
     @property
     def waits(self) -> bool:
-        """See `Beside.waits`."""
+        """See `HistorySink.waits`."""
         stale = len(self._kept) > 1 and self._kept[0] < self._stale
         return bool(self._heard) or stale or self._is_due()
