@@ -1,9 +1,9 @@
-"""Where a value stands in an index: what SQL compares in its place, and what that can tell.
+"""Index keys: the SQL values that represent Soma values in an index.
 
-Values that are equal in Soma have equal places, and one that is greater has no lower place. So an
-index may give a row too much, and never leaves one out; the program's own condition decides. What
-an index cannot know is which rows would have been an error: comparing unlike kinds is one. So it
-keeps the sorts of values that a column has.
+Equal values have equal index keys (*places* in the code), and a greater value never has a lower
+key. An index may therefore return extra rows but never omits one, and the program's own condition
+is rechecked. An index cannot tell which rows would have raised an error, for example by comparing
+different types, so it also records the type flags (*sorts*) of each column.
 """
 
 from __future__ import annotations
@@ -17,27 +17,27 @@ from ..values.numbers import I64_MAX, I64_MIN, int_to_float, parse_float
 
 UNIT, NUMBER, TEXT, BOOL = 1, 2, 4, 8
 NUMERAL = 16
-"""A text that reads as a number: it may be sorted as one."""
+"""A string that parses as a number, and may be sorted as one."""
 ROUGH = 32
-"""The order of places is not that of the values: long texts, large Ints, NaN."""
+"""A value whose index key does not preserve order exactly: long strings, large Ints, NaN."""
 OTHER = 64
-"""What has no place: Lists, Maps, rows without fields."""
+"""A value with no index key: Lists, Maps, rows without fields."""
 
 SORTS = (UNIT, NUMBER, TEXT, BOOL, NUMERAL, ROUGH, OTHER)
 
 Place = int | float | str
 
 ABSENT = float("-inf")
-"""The place of unit, and of what has none: before all numbers and texts."""
+"""The index key of unit and of unindexable values. It sorts before all numbers and strings."""
 
 _LONGEST = 100
-"""Characters of a text that stand in an index: names, states and times are shorter."""
+"""The length of the indexed prefix of a string. Names, states and times are shorter."""
 _FIRST_OF_NUMERALS = frozenset("+-.0123456789iInN")
 _HALF = re.compile("[\ud800-\udfff]")
 
 
 def index_key(value: Value) -> tuple[Place, int]:
-    """What stands for a value, and its sorts."""
+    """Return a value's index key and type flags."""
     kind = type(value)
     if kind is str:
         return _string_index_key(value)
@@ -50,7 +50,7 @@ def index_key(value: Value) -> tuple[Place, int]:
             return value, NUMBER
         return int_to_float(value), NUMBER | ROUGH
     if kind is float:
-        return (value, NUMBER) if value > ABSENT else (ABSENT, NUMBER | ROUGH)  # it, or NaN
+        return (value, NUMBER) if value > ABSENT else (ABSENT, NUMBER | ROUGH)  # -inf or NaN
     return ABSENT, OTHER
 
 
@@ -69,8 +69,11 @@ def _string_index_key(value: str) -> tuple[Place, int]:
 
 
 def _encodable(value: str) -> tuple[str, bool]:
-    """A text that SQL can hold, and whether it is all of it. JSON may bring halves of characters:
-    they are below U+E000 and above what comes before them, so they end the text with that."""
+    """Return a string that SQLite can store, and whether it equals `value`.
+
+    JSON input may contain lone surrogates. The string is cut at the first one and ended with
+    U+E000, which sorts directly above all surrogates.
+    """
     half = _HALF.search(value)
     return (value, True) if half is None else (value[: half.start()] + "\ue000", False)
 
@@ -79,8 +82,11 @@ _COMPARABLE = {UNIT: 127 - OTHER, NUMBER: UNIT | NUMBER | ROUGH, BOOL: UNIT | BO
 
 
 def comparable(sorts: int, op: str, value: Value) -> bool:
-    """Whether comparing a value with a column that has these sorts is an error for no row, and the
-    place of the value says which rows are left out."""
+    """Return whether an index can evaluate `op` with `value` on a column with flags `sorts`.
+
+    The comparison must raise an error for no row, and the value's index key must determine which
+    rows to omit.
+    """
     sort = index_key(value)[1]
     if sort & OTHER or value != value:
         return False
@@ -94,12 +100,12 @@ def comparable(sorts: int, op: str, value: Value) -> bool:
 
 
 def sortable(sorts: int) -> bool:
-    """Whether `sort_by` orders any rows of a column with these sorts as their places are."""
+    """Return whether index order matches `sort_by` order for a column with these type flags."""
     return not sorts & ~NUMBER or not sorts & ~(TEXT | UNIT)
 
 
 def column_index_key(column: str, key: str | int, row: Value, state: str) -> tuple[Place, int]:
-    """The place of a row in a column, and its sorts."""
+    """Return a row's index key and type flags for a column."""
     if column == STATE:
         return state, TEXT
     if type(row) is not dict:

@@ -1,8 +1,8 @@
-"""What the file of some indexes may lack, for the next process if this one is killed.
+"""The redo log that lets the next process repair an index file after a crash.
 
-Records are appended before the commits that they belong to are stored, and never synced: like the
-indexes, they are trusted only as long as the computer runs. A record says which rows may have moved
-in the indexes, not that they have. So it needs no transaction in common with the data.
+Records are appended before their commits are stored, and are never synced: like the indexes, they
+are trusted only until the machine reboots. A record lists rows whose index entries may have
+changed, without claiming that they did, so it need not share a transaction with the data.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from typing import Any
 from ..base.atomic_files import private_opener
 
 _LENGTH = 8
-"""Bytes before each record, which say how long it is."""
+"""The size of each record's length prefix, in bytes."""
 
 
 class IndexLog:
-    """The log at a path, which is made if it is missing. All of it may raise OSError."""
+    """An append-only log file, created if it is missing. All methods may raise OSError."""
 
     def __init__(self, path: Path) -> None:
-        # Only here: see `cached_row.py`. JSON has no infinities, which are places, too.
+        # Imported lazily: see `cached_row.py`. JSON cannot encode the infinities in index keys.
         import msgspec
 
         self._encode = msgspec.msgpack.Encoder().encode
@@ -30,28 +30,30 @@ class IndexLog:
 
     @property
     def size(self) -> int:
-        """In bytes."""
+        """The size of the log in bytes."""
         return os.fstat(self._file.fileno()).st_size
 
     def append(self, record: Any) -> None:
-        """When it returns, a process that comes after this one finds the record."""
+        """Append a record. Once this returns, the record survives a process crash."""
         data = self._encode(record)
         data = len(data).to_bytes(_LENGTH) + data
         while (written := self._file.write(data)) < len(data):
             data = data[written:]
 
     def clear(self) -> None:
-        """Forgets all records."""
+        """Discard all records."""
         os.ftruncate(self._file.fileno(), 0)
 
     def close(self) -> None:
-        """Leaves the file as it is."""
+        """Close the file without deleting it."""
         self._file.close()
 
 
 def records(path: Path) -> Iterator[Any]:
-    """Those of a log. Of one that was cut off, the commits were not stored: it is left out. Raises
-    OSError, and ValueError for what is no log."""
+    """Yield the records of a log, skipping a truncated last one, whose commits were not stored.
+
+    Raises OSError, or ValueError if the file is not a log.
+    """
     import msgspec
 
     with path.open("rb") as file:

@@ -1,4 +1,4 @@
-"""One index as a table of SQL, and a part of it as a statement."""
+"""The SQL representation of indexes and index ranges."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from ..values import Value
 from .index_keys import ABSENT, Place
 
 _PLAIN = (str, int, bool, type(None))
-"""Equal values of one of these kinds have the same place, the same sorts and the same text."""
+"""The types whose equal values have the same index key, type flags and string form."""
 
 
 class SqlIndex:
-    """One index: places of its columns, then the key, in this order."""
+    """One index, as an SQL table ordered by the index keys of its columns, then the row key."""
 
     def __init__(self, number: int, columns: Columns) -> None:
         self.columns = columns
@@ -30,8 +30,10 @@ class SqlIndex:
         self._fields = tuple(c.removeprefix(STATE_OF) for c in columns if c != STATE)
 
     def in_state(self, places: tuple[Place, ...], state: str) -> tuple[Place, ...]:
-        """The places of a row when only its state changes. One that names another entity has none
-        by any state."""
+        """Return a row's index keys after a change of only its state.
+
+        A state column stays ABSENT if the row refers to another entity.
+        """
         found = list(places)
         for position in self._states:
             if found[position] != ABSENT:
@@ -39,7 +41,7 @@ class SqlIndex:
         return tuple(found)
 
     def is_unaffected(self, old: Value, new: Value) -> bool:
-        """Whether it is plain that a row keeps its place, when only its value changes."""
+        """Return whether changing a row's value evidently leaves its index keys unchanged."""
         if old.__class__ is not dict or new.__class__ is not dict:
             return False
         for field in self._fields:
@@ -50,7 +52,7 @@ class SqlIndex:
 
 
 class IndexRange:
-    """A part of an index, as SQL with its values: the rows that may answer a question."""
+    """An index range as SQL with parameters. It selects the candidate rows for a query."""
 
     __slots__ = ("by_key", "order", "sql", "values")
 
@@ -58,8 +60,9 @@ class IndexRange:
         self, sql: str, values: tuple[Place, ...], by_key: bool, order: tuple[str, bool]
     ) -> None:
         self.order = order
-        """The column by which they come, and whether descending; without one by their keys."""
+        """The sort column, and whether it is descending. Without a column, rows are sorted by key.
+        """
         self.sql = sql
         self.values = values
         self.by_key = by_key
-        """Whether they lie in the order of their keys: then the first ones cost nothing more."""
+        """Whether the index holds the rows in key order, so that the first ones need no sorting."""

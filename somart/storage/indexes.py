@@ -1,16 +1,15 @@
-"""The indexes of a table: for each kind of question the places of its rows, ordered by SQL.
+"""The secondary indexes of a table, one per query shape, stored in SQLite.
 
-They are kept up to date with every change of the table, and of the machine whose states its rows
-are asked for. A table has none before it has so many rows that reading all of them takes longer.
-What they know is what is committed; a transaction lays its own writes over it
-(`txn/index_scan.py`).
+They are updated on every change to the table, and to the state machine whose states are queried
+with it. A table has no indexes until it is large enough for a full scan to be slower. Indexes
+reflect committed data; a transaction overlays its own writes (`txn/index_scan.py`).
 
-Those of a table on disk lie in a file of their own (`index_file.py`): whatever happens to it, the
-data are whole, and all rows are read. They are made some rows at a time, in the order of their
-keys. Until they have all of them, nobody asks them.
+The indexes of a disk-backed table have their own file (`index_file.py`). If it fails, the data is
+unaffected and queries fall back to a full scan. Indexes are built incrementally in key order, and
+are not used until they are complete.
 
-On disk an entry whose time is over stays for a while, unseen. Indexes may have it or not, so a row
-that takes its place is put into them wherever it is missing.
+On disk, an expired entry remains for a while, invisible. It may or may not be indexed, so a row
+that replaces it is inserted wherever it is missing.
 """
 
 from __future__ import annotations
@@ -43,25 +42,26 @@ if TYPE_CHECKING:
     import apsw
 
 _ERRORS: tuple[type[Exception], ...] = (MemoryError, OSError, SomaError, ValueError)
-"""What may go wrong besides SQL; a key in memory may be no text that SQL takes."""
+"""The possible errors besides SQLite's. An in-memory key may be a string that SQLite rejects."""
 
 _SHARE = 16
-"""To take a row in memory into indexes takes so many times as long as to read it."""
+"""How many times longer it takes to index an in-memory row than to read it."""
 
 Form = tuple[str, Sequence[int | None], bool]
-"""The SQL of a question, which of its values it takes (None for `ABSENT`), and
-`IndexRange.by_key`."""
+"""A query plan: its SQL, the positions of its parameters among the query's values (None for
+`ABSENT`), and `IndexRange.by_key`.
+"""
 
 _FIELDS = 200
-"""Of so many fields the sorts are known one by one: rows may have any keys."""
+"""The maximum number of fields with their own type flags, since rows may have arbitrary keys."""
 _FURTHER = "*"
-"""Stands for all other fields."""
+"""The name under which all further fields share their type flags."""
 
 _INCLUSIVE = {"==": "==", "<": "<=", "<=": "<=", ">": ">=", ">=": ">="}
 
 
 class TableIndexes:
-    """The indexes of one table. `initial` is the state of entities that `machine` has not seen."""
+    """The indexes of one table. `initial` is the state of entities that have no row in `machine`."""
 
     def __init__(
         self,
@@ -78,35 +78,35 @@ class TableIndexes:
         self._columns = tuple(dict.fromkeys(c for columns in self._trees for c in columns))
         self._by_state = tuple(tree for tree in self._numbered if tree.by_state)
         self._forms: dict[Any, Form | None] = {}
-        """What answers each kind of question, as long as the columns have these sorts."""
+        """The cached plan for each query shape, valid until the type flags change."""
         self._sorts: dict[str, int] = {}
         self._shapes: set[tuple[Any, ...]] = set()
-        """Fields with the kinds of their values, of rows that would add nothing to the sorts."""
+        """The field names and types of rows already seen, which add no new type flags."""
         self._memory: apsw.Connection | None = None
         self._file: IndexFile | None = None
-        """Where they lie, if that is on disk."""
+        """The index file, if the indexes are on disk."""
         self._left: IndexFile | None = None
-        """What the last process has left: in order until the first change."""
+        """The file adopted from the previous process, valid until the first change."""
         self._may_lack = False
-        """Whether they may lack entries that the table holds, since their time was over."""
+        """Whether expired entries that the table still holds may be missing from the indexes."""
         self._last: Key | None = None
-        """The rows up to this one are in the indexes."""
+        """The last key that has been indexed."""
         self._whole = False
-        """Whether all of them are."""
+        """Whether all rows are indexed."""
         self.broken = False
-        """Whether SQL has failed, for want of room: then all is read as if there was no index."""
+        """Whether SQLite has failed, for example for lack of space. Queries then use full scans."""
         self._errors = _ERRORS
         table.indexes = self
         table.watchers += (self.changed,)
         if machine is not None:
             machine.watchers += (self.changed,)
 
-    # --- kept up to date -------------------------------------------------------------------------
+    # --- maintenance ------------------------------------------------------------------------------
 
     def changed(
         self, table: Table, key: Key, before: TableEntry | None, after: TableEntry | None
     ) -> None:
-        """A table got or lost an entry. Without entries: all is read again."""
+        """Update the indexes for a changed entry. If both entries are None, the table was reset."""
         if before is None and after is None:
             if not (table.going_back and self._roll_back()):
                 self.forget()
@@ -131,18 +131,18 @@ class TableIndexes:
             self._apply(self._memory, key, steps)
             if self._whole and self._file is not None:
                 self._file.log(key, steps)
-        except self._errors:  # what is committed is so all the same
+        except self._errors:  # the commit stands regardless
             self._mark_broken()
 
     def _roll_back(self) -> bool:
-        """Takes out what was not stored, if the file knows what that is. Whether it has."""
+        """Undo the changes that were not stored, if the file can. Returns whether it did."""
         try:
             return self._whole and self._file is not None and self._file.roll_back()
         except self._errors:
             return False
 
     def forget(self) -> None:
-        """Begins anew, with the next rows."""
+        """Drop the indexes, to be rebuilt from scratch."""
         if self._file is not None:
             self._file.remove()
         elif self._memory is not None:
@@ -162,7 +162,7 @@ class TableIndexes:
         self.broken = True
 
     def index_some(self) -> bool:
-        """Takes some rows more into the indexes: some milliseconds. Whether there are others."""
+        """Index one more page of rows, which takes milliseconds. Returns whether more remain."""
         if self._whole or self.broken or self.table.loading:
             return False
         if self._left is not None:
@@ -188,18 +188,18 @@ class TableIndexes:
         return not self._whole
 
     def _on_disk(self) -> bool:
-        """Whether reading all of it would take too long."""
+        """Return whether the table is on disk, where a full scan would take too long."""
         return not self.table.resident
 
     def _may_persist(self) -> bool:
-        """Nothing that is encrypted may be readable on disk."""
+        """Return whether the indexes may be written to disk. Encrypted data never may."""
         return self.table.journal is not None and not self.table.rules.encrypted
 
     def _begin(self) -> bool:
-        """Whether there are so many rows that indexes are of use."""
+        """Create empty indexes if the table is large enough, and return whether it was."""
         if self.table.visible() < limits.INDEXED_ROWS:
             return False
-        import apsw  # only here: a program without large tables needs no SQL
+        import apsw  # imported lazily: a program without large tables needs no SQL
 
         self._errors = (*_ERRORS, apsw.Error)
         if self._on_disk():
@@ -272,8 +272,10 @@ class TableIndexes:
             self._memory.executemany(tree.insert, placed)
 
     def _record_field_types(self, row: Value) -> None:
-        """Notes the sorts of fields that are in no index: a question may compare them, too, and
-        must not leave out a row for which that is an error."""
+        """Record the type flags of unindexed fields.
+
+        A query may compare these too, and must not skip a row for which that raises an error.
+        """
         if row.__class__ is not dict:
             return
         shape = (*row, *map(type, row.values()))
@@ -284,7 +286,7 @@ class TableIndexes:
         sorts = self._sorts
         for field, value in row.items():
             name = field if field in sorts or len(sorts) < _FIELDS else _FURTHER
-            sort = index_key(value)[1] & ~(ROUGH | NUMERAL)  # these matter only to places
+            sort = index_key(value)[1] & ~(ROUGH | NUMERAL)  # relevant only to index keys
             if sort & ~sorts.get(name, 0) and field not in self._columns:
                 sorts[name] = sorts.get(name, 0) | sort
                 self._forms = {}
@@ -312,8 +314,10 @@ class TableIndexes:
         return IndexFile(journal, self.table.name, (list(self._trees), states, *ends), self._apply)
 
     def moved(self) -> None:
-        """The table has gone to disk, and its indexes follow as they are: while they were made
-        anew, each question would read all rows."""
+        """Copy the indexes to a file after the table has moved to disk.
+
+        Rebuilding them instead would make every query a full scan in the meantime.
+        """
         memory = self._memory
         if memory is None or not self._may_persist():
             self.forget()
@@ -339,7 +343,7 @@ class TableIndexes:
         self.table.journal.users += (self,)
 
     def adopt(self) -> Path | None:
-        """The data have just been opened: what the last process left may fit. Gives its file."""
+        """Adopt the previous process's index file if it is valid, and return its path."""
         lasts = self.machine is None or self.machine.durable
         if not (lasts and self._may_persist()):
             return None
@@ -353,7 +357,7 @@ class TableIndexes:
         return None if self._left is None else file.path
 
     def _repair_row(self, memory: apsw.Connection, key: Key, steps: Iterable[Step]) -> None:
-        """Gives a row the places that it has as it is stored, whichever steps it had taken."""
+        """Reindex a row from its stored value, regardless of which `steps` had been applied."""
         row, state = _stored_row(self.table, key), self._state_in(_stored_row(self.machine, key))
         for number, before, after in steps:
             tree = self._numbered[number]
@@ -362,7 +366,7 @@ class TableIndexes:
             self._apply(memory, key, [(number, None, now)])
 
     def _activate_file(self) -> None:
-        """The file that was left is in use from now on, or of no use any more."""
+        """Start using the adopted file, or delete it if it is no longer useful."""
         file, self._left = self._left, None
         assert file is not None
         try:
@@ -375,11 +379,11 @@ class TableIndexes:
                 self._whole = True
                 return
         except self._errors:
-            pass  # it is damaged
+            pass  # the table is corrupt
         file.remove()
 
     def announce(self) -> None:
-        """Tells the log of the file what is about to be stored."""
+        """Write the changes that are about to be stored to the redo log."""
         try:
             if self._whole and self._file is not None:
                 self._file.announce()
@@ -387,7 +391,7 @@ class TableIndexes:
             self._mark_broken()
 
     def keep(self) -> None:
-        """Writes into the file what it lacks, if that is much."""
+        """Checkpoint the index file if a checkpoint is due."""
         try:
             if self._file is not None and self._file.due:
                 self._file.keep()
@@ -395,22 +399,25 @@ class TableIndexes:
             self._mark_broken()
 
     def leave(self) -> None:
-        """The data are closed, with all that was written: the next process may have the file."""
+        """Save the index file for the next process, after the data is flushed and closed."""
         file = self._left or (self._file if self._whole else None)
         try:
             if file is not None:
                 file.leave()
                 self._release()
         except self._errors:
-            pass  # they are made anew
+            pass  # the indexes will be rebuilt
         self.forget()
 
-    # --- questions -------------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     def ready(self) -> bool:
-        """Whether there are indexes, with all rows in them. Who asks helps to make them, for some
-        percent of what it takes to read all rows, or in memory about as long."""
-        if self._whole:  # so the tables are loaded: to load them anew ends the indexes
+        """Return whether complete indexes exist.
+
+        If not, the call advances the build, spending a few percent of the time of a full scan or,
+        for a table in memory, about as long as one.
+        """
+        if self._whole:  # then the tables are loaded, since a reload drops the indexes
             return True
         self.table.ready()
         if self.machine is not None:
@@ -422,31 +429,31 @@ class TableIndexes:
         return self._whole
 
     def versions(self) -> tuple[int, int]:
-        """Other ones after a change of what the indexes hold."""
+        """Return version numbers that change whenever the indexed data does."""
         return self.table.version, 0 if self.machine is None else self.machine.version
 
     def is_well_typed(self, conditions: Sequence[QueryCondition]) -> bool:
-        """Whether no row is an error for one of these, nor any that it leaves out."""
+        """Return whether the conditions raise an error for no row, including skipped ones."""
         sorts, further = self._sorts, self._sorts.get(_FURTHER, 0)
         return all(comparable(sorts.get(c.column, further), c.op, c.value) for c in conditions)
 
     def sorts(self, column: str) -> int:
-        """The sorts of values that a column has, or has had."""
+        """Return the type flags of all values that a column has or has had."""
         return self._sorts.get(column, 0)
 
     def sortable(self, column: str) -> bool:
-        """Whether an index has the order of `sort_by`."""
+        """Return whether an index on `column` is in `sort_by` order."""
         return column in self._columns and sortable(self.sorts(column))
 
     def range(
         self, conditions: Sequence[QueryCondition], order: str = "", descending: bool = False
     ) -> IndexRange | None:
-        """What may answer a question; None if it is not regular, or has no index."""
+        """Return the index range for a query, or None if it has no index or is not well typed."""
         kind: list[Any] = [order, descending]
         values = []
         for column, op, value in conditions:
             stored, sort = index_key(value)
-            if sort & ROUGH and value != value:  # NaN has the sorts of numbers that are regular
+            if sort & ROUGH and value != value:  # NaN shares its flags with indexable numbers
                 return None
             kind += (column, op, sort)
             values.append(stored)
@@ -491,7 +498,7 @@ class TableIndexes:
                 _, op, exact = asked[number]
                 terms.append(f"c{position} {op if exact else _INCLUSIVE[op]} ?")
                 taken.append(number)
-                if exact and op[0] == "<":  # a row without the field is not below anything
+                if exact and op[0] == "<":  # exclude rows that lack the field
                     terms.append(f"c{position} > ?")
                     taken.append(None)
         ranged = not all((column, "==") in {one[:2] for one in asked} for column in columns)
@@ -501,9 +508,11 @@ class TableIndexes:
         return sql, taken, not order and not ranged
 
     def tally(self, column: str) -> list[tuple[str, int]] | None:
-        """How many rows there are of each value, in the order of their first keys; None if no index
-        of this column alone knows, if other texts than its own would stand for a value, or if
-        entries would be counted whose time is over."""
+        """Return the row count for each value of `column`, ordered by each value's first key.
+
+        Returns None if there is no index on this column alone, if the index keys are not the exact
+        string values, or if expired entries would be counted.
+        """
         tree = self._trees.get((column,))
         if tree is None or self._memory is None or self.sorts(column) & ~(TEXT | NUMERAL):
             return None
@@ -517,8 +526,10 @@ class TableIndexes:
             return None
 
     def keys(self, found: IndexRange, most: int) -> list[Key] | None:
-        """The first keys of a range; None if there are no indexes any more. Reading may fail for
-        want of room, too: something else has to leave the memory for it."""
+        """Return the first `most` keys of a range, or None if the indexes are gone.
+
+        Even a read can fail for lack of space, because it may have to spill cached pages.
+        """
         if self._memory is None:
             return None
         try:
@@ -530,14 +541,14 @@ class TableIndexes:
 
 
 def _stored_row(table: Table | None, key: Key) -> TableEntry | None:
-    """A row as the database has it, before its table is in use. Raises SomaError."""
+    """Read a row from the database before its table is in use. Raises SomaError."""
     database = None if table is None or table.journal is None else table.journal.database
     rows = None if table is None or database is None else database.rows_of(table)
     return None if rows is None else rows.read(key)
 
 
 def _in_memory() -> apsw.Connection:
-    """All that happens there is one transaction: one for each change would double its cost."""
+    """Open an in-memory database in one long transaction. One per change would double the cost."""
     from .sqlite_connection import connect
 
     found = connect(":memory:")

@@ -1,11 +1,12 @@
-"""A part of a table that a transaction has read, as a value that other nodes can judge.
+"""Range reads: the parts of a table that a transaction has read, in a form replicas can check.
 
-The replicas of strong memory decide alike only on what the log says, and none of them may rely on
-an index, which each builds in its own time. So a span names the rows that were seen, and says which
-others would have been seen, too. It errs to one side only: it may cover a row too much.
+Replicas of strong memory must decide from the log alone. They cannot rely on indexes, which each
+builds at its own pace. A range read therefore lists the rows that were seen, along with a predicate
+for the rows that would have been seen. It is conservative: it may cover extra rows, but never too
+few.
 
-All replicas must answer `conflicts_with` alike, whatever their version. Another answer needs
-another kind of proposal (decision 041).
+`conflicts_with` must give the same result in every version of Soma. Changing it requires a new
+proposal type (decision 041).
 """
 
 from __future__ import annotations
@@ -19,8 +20,10 @@ Key = str | int
 
 
 class RangeBound(NamedTuple):
-    """A row's place in `column` is to be `op` (==, <, <=, >, >=) this one. With other `sorts` of
-    values than these there is no telling."""
+    """A predicate: a row's index key in `column` must compare to `place` by `op`.
+
+    `op` is ==, <, <=, > or >=. The result is unknown for values with type flags outside `sorts`.
+    """
 
     column: str
     op: str
@@ -29,13 +32,14 @@ class RangeBound(NamedTuple):
 
 
 class RangeRead(NamedTuple):
-    """The rows of `table` within all `bounds`, from the key that follows `after` to `last`; None is
-    the beginning, or the end.
+    """The rows of `table` within all `bounds`, with keys after `after` and up to `last`. None means
+    unbounded.
 
-    `seen` are those that there were; without `values` only their keys were read. They come by their
-    keys (`backwards`: descending), or by the column of `order` and then by keys: its place is that
-    of the row `last`, its op is `<` for ascending and `>` for descending. Columns of states ask the
-    table `machine`, in which an entity without a row is `initial`.
+    `seen` lists the rows that were found; if `values` is false, only their keys were read. Rows are
+    ordered by key (descending if `backwards`), or by the column of `order` and then by key. In that
+    case `order.place` is the index key of the row `last`, and `order.op` is `<` for ascending or
+    `>` for descending. State columns refer to the table `machine`, where an entity without a row is
+    in state `initial`.
     """
 
     table: str
@@ -50,7 +54,7 @@ class RangeRead(NamedTuple):
     initial: str = ""
 
     def conflicts_with(self, key: Key, row: TableEntry | None, state: TableEntry | None) -> bool:
-        """Whether reading may give something else, now that a key has this row and this state."""
+        """Return whether the read's result may differ now that `key` has this row and state."""
         if is_reserved_key(key):
             return False
         if key in self.seen:
@@ -82,7 +86,7 @@ class RangeRead(NamedTuple):
 
 
 def _may_satisfy(one: Place, op: str, other: Place) -> bool:
-    """Equal places may stand for unequal values, so they fit every comparison."""
+    """Compare index keys. Equal keys may represent unequal values, so they satisfy any `op`."""
     if one == other or op == "==":
         return one == other
     below = (isinstance(one, str), one) < (isinstance(other, str), other)

@@ -1,7 +1,7 @@
-"""How much memory the stored tables of a node take: small ones lie in it whole, of the others the
-rows that were used last.
+"""The memory budget for a node's stored tables.
 
-Sizes are estimates, made of what is stored, since Python does not say what a value takes.
+Small tables are fully resident; for the others, recently used rows are cached. Sizes are estimated
+from the stored form, since Python does not report the size of a value.
 """
 
 from __future__ import annotations
@@ -18,53 +18,59 @@ if TYPE_CHECKING:
     from .table import Key
 
 _LOOK_BYTES = 64 * 1024
-"""Sizes are looked at after as many written rows as the bound has of these, up to a thousand."""
+"""Sizes are checked every `bound // _LOOK_BYTES` written rows, and at least every 1,000."""
 
 _ROW_BYTES = 320
-"""What a row takes besides its value: an entry, a key, and its places in tables."""
+"""The overhead per row: its entry, its key and its slots in hash tables."""
 
 
 def size_of(tag: str, stored: str | bytes) -> int:
-    """About how many bytes an entry takes whose value is stored like this."""
+    """Estimate the size in memory, in bytes, of an entry with this stored value."""
     length = len(stored)
     return _ROW_BYTES + (length if tag == "string" else 3 * length)
 
 
 class RowCache:
-    """The bound, in bytes, and the tables that share it. At least a quarter of it is for rows of
-    tables on disk."""
+    """A memory limit in bytes, shared by several tables. At least a quarter is reserved for the
+    rows of disk-backed tables.
+    """
 
     def __init__(self, bound: int = limits.CACHE_BYTES) -> None:
         self.bound = bound
         self.largest = bound // 16
-        """A row of more bytes is not worth the rows that would have to go for it."""
+        """The size of the largest row worth caching, given the rows that it would evict."""
         self.large: dict[str, DiskTable] = {}
-        """What lies on disk, by the names of the tables."""
+        """The disk-backed tables, by name."""
         self._tables: list[StoredTable] = []
         self._whole = 0
         self._used = 0
         self.every = max(1, min(1_000, bound // _LOOK_BYTES))
         self.written = 0
-        """Who writes rows counts them here, and calls `look` after `every` so many."""
+        """The rows written since the last check. Writers increment it and call `look` when it
+        reaches `every`.
+        """
         self._uncollected = 0
         self._spared = max(1, min(_LOOK_BYTES, bound // 256))
-        """So many bytes of rows go together."""
+        """The number of bytes evicted in one batch."""
 
     def add(self, table: StoredTable) -> None:
-        """One table more shares the bound."""
+        """Register a table that shares the limit."""
         self._tables.append(table)
 
     def spare(self, table: StoredTable) -> int:
-        """How large a table may be that is to lie in memory whole."""
+        """Return the maximum size at which `table` may be fully resident."""
         others = sum(one.size for one in self._tables if one is not table)
         return max(0, self.bound * 3 // 4 - others)
 
     def look(self, move: Callable[[StoredTable], None]) -> None:
-        """Enough rows were `written`. That may have made the tables in memory too large: `move` is
-        told which ones have to go to disk."""
+        """Check the table sizes after enough rows were `written`.
+
+        If the resident tables have grown too large, `move` is called for those that must go to
+        disk.
+        """
         self._uncollected += self.written
         self.written = 0
-        if self.large and self._uncollected >= limits.COLLECT_ROWS:  # rows go for those that come
+        if self.large and self._uncollected >= limits.COLLECT_ROWS:  # new rows evict old ones
             self._uncollected = 0
             collect_young()
         for table in self._tables:
@@ -79,24 +85,24 @@ class RowCache:
         self.evict_rows()
 
     def update_resident_size(self) -> None:
-        """The tables that lie in memory whole have other sizes now."""
+        """Recompute the total size of the resident tables."""
         self._whole = sum(one.size for one in self._tables)
 
-    # --- rows of tables on disk ------------------------------------------------------------------
+    # --- rows of disk-backed tables ---------------------------------------------------------------
 
     def add_size(self, size: int) -> None:
-        """A row has come, or several."""
+        """Account for newly cached rows, evicting others if necessary."""
         self._used += size
         if self._used > self.bound - self._whole:
             self.evict_rows()
 
     def subtract_size(self, size: int) -> None:
-        """Rows have gone."""
+        """Account for rows removed from the cache."""
         self._used -= size
 
     @property
     def full(self) -> bool:
-        """Whether rows have to go for those that come, or will have to soon."""
+        """Whether caching more rows requires eviction, or soon will."""
         return self._used + 2 * self._spared > self._row_budget
 
     @property
@@ -104,12 +110,16 @@ class RowCache:
         return max(self.bound - self._whole, self.bound // 4)
 
     def evict_rows(self) -> None:
-        """Lets rows go that were not used for long, of the table that has most of them: some more
-        than have to, since many at once cost less."""
+        """Evict least recently used rows from the table with the largest cache, until within
+        budget.
+
+        Slightly more than necessary are evicted, since batches are cheaper.
+        """
         while self._used > self._row_budget:
             max(self.large.values(), key=lambda one: one.cached).evict_cached(self._spared)
 
 
 Unstored = Mapping["Key", int]
-"""Keys that are not on disk yet as they are in memory, with the tickets of the commits that will
-write them; 0: none of those that there are."""
+"""The unflushed keys, each with the ticket of the commit that will write it, or 0 if none is
+queued.
+"""

@@ -1,6 +1,6 @@
-"""How SQLite is opened, for the data and for indexes.
+"""SQLite connections for the data and for indexes.
 
-The module is imported with the first connection: a program that stores nothing needs no SQL.
+This module is imported with the first connection, since a program that stores nothing needs no SQL.
 """
 
 from __future__ import annotations
@@ -11,9 +11,11 @@ from ..base import limits
 
 
 def connect(name: str) -> apsw.Connection:
-    """A connection whose statements are planned once. SQLite would else look at the values that
-    come with them, such as that of a LIMIT, and plan them anew each time, which takes several times
-    as long as to find a row. Raises apsw.Error."""
+    """Open a connection whose statements are planned only once. Raises apsw.Error.
+
+    By default SQLite inspects bound values, such as that of a LIMIT, and replans on each execution,
+    which takes several times as long as finding a row.
+    """
     connection = apsw.Connection(name, statementcachesize=limits.PREPARED_STATEMENTS)
     connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
     return connection

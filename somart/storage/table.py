@@ -1,8 +1,8 @@
-"""A table: the committed entries of one slot part, machine or counter, resident in memory.
+"""In-memory tables, which hold the committed entries of a slot part, state machine or counter.
 
-Durable tables are loaded from the database when they are first touched and written behind by the
-engine. Entries are never changed once they are in a table, only replaced. Keys are Strings, or
-Ints for the records of a log. All methods expect to be called from one thread at a time.
+Durable tables are loaded from the database on first use, and the backend writes changes behind.
+Entries are never mutated once they are in a table, only replaced. Keys are Strings, or Ints for log
+records. Tables are not thread-safe.
 """
 
 from __future__ import annotations
@@ -34,9 +34,9 @@ _RNG = random.Random()
 
 
 class TableEntry:
-    """A stored value. `expires` and `written` are milliseconds, 0 when the slot has no times.
+    """A stored value. `expires` and `written` are in milliseconds, or 0 if the slot has no times.
 
-    `revision` is the commit that wrote it, 1 for what was loaded; 0 stands for an absent key.
+    `revision` is the commit that wrote it, or 1 if it was loaded. Revision 0 denotes an absent key.
     """
 
     __slots__ = ("expires", "revision", "value", "written")
@@ -49,10 +49,10 @@ class TableEntry:
 
 
 class IncrementEntry(TableEntry):
-    """An Int after an addition that other nodes may make, too: they are summed, not overwritten.
+    """An Int after an increment. Concurrent increments on other nodes are summed, not overwritten.
 
-    `amount` is what the transaction has added, `default` what an absent key counts from, `base`
-    the state of the key that other nodes gave (`replica.versions.State`), None if it was not asked.
+    `amount` is what the transaction added, and `default` the starting value of an absent key.
+    `base` is the `KeyState` reported by other nodes, or None if they were not queried.
     """
 
     __slots__ = ("amount", "base", "default")
@@ -65,8 +65,10 @@ class IncrementEntry(TableEntry):
 
 
 class TransitionEntry(TableEntry):
-    """The state of an entity, with the moves that its commit adds to the history. Who is `beside`
-    its table takes them when the commit is made."""
+    """An entity's state, with the transitions that its commit adds to the history.
+
+    The table's `HistorySink` (`beside`) receives them at commit.
+    """
 
     __slots__ = ("news",)
 
@@ -79,81 +81,87 @@ class TransitionEntry(TableEntry):
 
 
 StoredRows = dict[tuple[str, Key], tuple[Any, ...] | None]
-"""By table name and key: the row to store, or None to delete it."""
+"""Maps (table name, key) to the row to store, or to None to delete it."""
 
 
 class DamageReport(Protocol):
-    """What is wrong with a database."""
+    """The corrupt tables of a database."""
 
     damaged: dict[str, str]
 
 
 class BackingDatabase(Protocol):
-    """The database, for whoever keeps tables of its own in it."""
+    """The database interface for components that store their own tables."""
 
     @property
     def condition(self) -> DamageReport:
-        """Which tables cannot be used."""
+        """The report of which tables are unusable."""
 
     def load(self, table: Table) -> Iterable[tuple[Key, TableEntry]]:
-        """All that is in a table."""
+        """Return all entries of a table."""
 
     def rows_of(self, table: Table) -> RowStore | None:
-        """The same, to be read one by one; None while the disk has no room for the table."""
+        """Return row-level access to a table, or None while the disk has no space to create it."""
 
 
 class HistorySink(Protocol):
-    """Keeps the histories of a table's entities, as lines (`storage/history/line_codec.py`), in two
-    tables of its own."""
+    """Stores the histories of a table's entities as lines (`storage/history/line_codec.py`), in two
+    tables of its own.
+    """
 
     pages: Table
     shelves: Table
     mark: int
-    """The largest of all lines that it has seen."""
+    """The largest mark in any line seen."""
 
     def open(self, database: BackingDatabase) -> None:
-        """The tables are in this database. Without one all stays in memory."""
+        """Store the tables in `database`. Without one, everything stays in memory."""
 
     def ready(self) -> None:
-        """Reads what the last process has left. Raises SomaError when that is damaged."""
+        """Load the lines left by the previous process. Raises SomaError if they are corrupt."""
 
     def lines(self, entity: Key) -> str:
-        """The history of an entity, with the commits that are not stored yet. Raises SomaError."""
+        """Return an entity's history, including commits not yet stored. Raises SomaError."""
 
     def copy(self) -> tuple[int, Iterator[tuple[Key, TableEntry]]]:
-        """All histories as they are now, as rows for `shelves`: how many there are, and these, each
-        made when it is asked for. Raises SomaError."""
+        """Return a snapshot of all histories as rows for `shelves`: their count and an iterator.
+
+        The rows are built lazily. Raises SomaError.
+        """
 
     def tell(self, moves: Sequence[Move]) -> str:
-        """The lines of some moves, for other nodes."""
+        """Encode transitions as lines, for replication to other nodes."""
 
     def add(self, news: Sequence[Move] | str, ticket: int) -> None:
-        """Takes the moves of a commit of this node, or their lines: they are stored with it, or
-        lost with it."""
+        """Add a local commit's transitions or lines, which are stored or lost with that commit."""
 
     def hear(self, lines: str) -> None:
-        """Takes lines that count whatever this node's disk does: they are stored with the next
-        write that succeeds. They may have come before."""
+        """Add lines that remain valid even if a local write fails.
+
+        They are stored with the next successful write, and may be duplicates.
+        """
 
     def agree(self, lines: str, mark: int) -> None:
-        """Takes lines of an entry of the log, none with a larger mark than this. The log has them,
-        so they are not stored before `release`."""
+        """Add the lines of a Raft entry, whose marks are at most `mark`.
+
+        The Raft log already holds them, so they are not stored until `release`.
+        """
 
     def release(self) -> None:
-        """They are to be stored with the next write that succeeds."""
+        """Queue the lines from `agree` for the next successful write."""
 
     @property
     def waits(self) -> bool:
-        """Whether there is something to write, even if no entity moves."""
+        """Whether there is something to write even without a new transition."""
 
     def writes(self, ticket: int, changes: StoredRows) -> None:
-        """Adds what has to be stored in one write with the commits up to that one."""
+        """Add the rows that must be stored atomically with the commits up to `ticket`."""
 
     def settled(self, stored: bool) -> None:
-        """That write has succeeded; or it has failed, with all commits that wait."""
+        """Record whether that write succeeded. If it failed, all pending commits failed too."""
 
     def sweep(self, changes: StoredRows) -> None:
-        """Time has passed: adds the deletions of some rows that are too old."""
+        """Add deletions of some expired rows to `changes`. Called periodically."""
 
 
 def _noop_counter(_count: int) -> None:
@@ -161,48 +169,50 @@ def _noop_counter(_count: int) -> None:
 
 
 def is_reserved_key(key: Key) -> bool:
-    """Whether a key is reserved: not part of keys, values and len (§1.5)."""
+    """Return whether a key is reserved, and so hidden from `keys`, `values` and `len`."""
     return key.__class__ is str and key[:2] == "__"
 
 
 class EntryCounter(Protocol):
-    """Keeps numbers about the entries of a table, so that nobody has to read them all."""
+    """Maintains statistics about a table's entries, so that queries need no full scan."""
 
     def clear(self) -> None:
-        """All entries are about to be read anew."""
+        """Reset the statistics before all entries are reloaded."""
 
     def loaded(self, rows: Mapping[Key, TableEntry]) -> None:
-        """These entries have been read."""
+        """Count entries that have been loaded."""
 
     def changed(self, key: Key, old: TableEntry | None, new: TableEntry | None) -> None:
-        """An entry has come, gone, or taken the place of another."""
+        """Update the statistics for an inserted, deleted or replaced entry."""
 
 
 class IndexMaintainer(Protocol):
-    """The indexes of a table. None of it raises anything."""
+    """The maintenance interface of a table's indexes. These methods never raise."""
 
     def index_some(self) -> bool:
-        """Goes on with them for some milliseconds. Whether there is more to do."""
+        """Continue building for a few milliseconds, and return whether work remains."""
 
     def moved(self) -> None:
-        """The table lies on disk from now on, with the same rows."""
+        """Handle the table's move to disk, which leaves its rows unchanged."""
 
     def adopt(self) -> Path | None:
-        """The data have just been opened: takes what the last process has left, if that fits, and
-        gives its file."""
+        """Adopt the previous process's index file if it is valid, and return its path.
+
+        Called right after the database is opened.
+        """
 
     def leave(self) -> None:
-        """The data are closed: leaves them to the next process."""
+        """Save the indexes for the next process, after the database is closed."""
 
 
 class Table:
-    """Committed entries with the versions that optimistic validation compares.
+    """Committed entries, with the version counters used by optimistic validation.
 
-    `version` counts every change, `shape` those of the set of keys; `ticket` is the last commit
-    that wrote here and may not be durable yet.
+    `version` counts all changes, and `shape` the changes to the key set. `ticket` is the last
+    commit that wrote to the table, which may not be durable yet.
     """
 
-    # Python finds attributes slowly in instances that have more than thirty without this.
+    # Without slots, attribute lookup is slow on instances with more than thirty attributes.
     __slots__ = (
         "_entries",
         "_expiry",
@@ -241,24 +251,24 @@ class Table:
     )
 
     entry: Callable[[Key], TableEntry | None]
-    """The entry of a key, None when it is absent."""
+    """Returns the entry for a key, or None if it is absent."""
     has: Callable[[Key], bool]
-    """Whether there is an entry."""
+    """Returns whether a key has an entry."""
 
     def __init__(self, name: str, rules: SlotRules = PLAIN, log: bool = False) -> None:
         self.name = name
         self.rules = rules
         self.log = log
-        self.textual = False  # a log whose records have stamps as keys (of a cluster)
+        self.textual = False  # a cluster's log, keyed by HLC timestamps
         self._entries: dict[Key, TableEntry] = {}
         self.version = 0
         self.shape = 0
         self.ticket = 0
-        self.next_key: Key = 1  # of a log; when it is textual, the last key
+        self.next_key: Key = 1  # for logs; the last key if `textual`
         self.rng = _RNG
         self.dead: list[Key] = []  # expired in memory, not yet deleted from the database
         self.loading = False
-        """Whether `ready` has something to do, and what the table is told is not new, but read."""
+        """Whether loading is incomplete, so that incoming entries are loaded rather than new."""
         self._loader: Loader | None = None
         self._rest: Iterator[tuple[Key, TableEntry]] | None = None
         self._hidden = 0
@@ -266,48 +276,54 @@ class Table:
         self._expiry: list[tuple[int, Key]] = []
         self._overdue: dict[Key, bool] = {}
         self.many = sys.maxsize
-        """From so many keys on that one transaction writes, `on_many` is told of each."""
+        """Once a transaction has written this many keys, `on_many` is called for each one."""
         self.on_many: Callable[[int], None] = _noop_counter
         self.looked_through = False
-        """Whether somebody often looks at all entries: they stay in memory."""
+        """Whether the table is scanned often, which keeps it in memory."""
         self.by_key = False
-        """Whether handlers only ever ask for single keys: on disk that costs them little."""
+        """Whether handlers only look up single keys, which is cheap on disk."""
         self.agreed = False
-        """Whether all replicas have to change it alike: what is over goes by transactions."""
+        """Whether all replicas must change it identically, so transactions delete expired entries.
+        """
         self.rows_only = False
-        """Whether other nodes get nothing of it but its rows: no lines of histories."""
+        """Whether only its rows are replicated, without history lines."""
         self.going_back = False
-        """Whether its watchers are being told that all is as it is stored, since a write failed."""
+        """Whether watchers are being notified of a rollback to the stored state after a failed
+        write.
+        """
         self.beside: HistorySink | None = None
-        """Who stores the histories of its entries, which are `TransitionEntry`."""
+        """The history store for its entries, which are then `TransitionEntry` instances."""
         self._bind()
         self.order = self._new_order()
-        """Who makes room for others; None when nothing is evicted."""
+        """The eviction order, or None if the table does not evict."""
         self.state_counts: EntryCounter | None = None
-        """Counts the entries by their values, if somebody wants to know."""
+        """An optional counter of the entries by value."""
         self.observer: Callable[[Table, Key | None], None] | None = None
-        """Is told of each key that is written or deleted, and without one of a table whose entries
-        have to be loaded anew."""
+        """Called with each key that is written or deleted, or with None when the table must be
+        reloaded.
+        """
         self.watchers: tuple[Watcher, ...] = ()
-        """Are told the same with the entries before and after: indexes."""
+        """Called like `observer`, but also with the old and new entries. Used by indexes."""
         self.indexes: IndexMaintainer | None = None
-        """What the program's questions need."""
+        """The indexes that the program's queries need."""
         self.journal: IndexJournal | None = None
-        """Where these may lie on disk."""
+        """The journal through which the indexes may be stored on disk."""
 
     def _new_order(self) -> EvictionOrder | None:
         evict = self.rules.evict
         return None if evict is None else EvictionOrder(evict, self.rules.retain)
 
     def _bind(self) -> None:
-        """The quickest way to an entry: methods of the dict itself."""
+        """Bind `entry` and `has` directly to the dict's methods, for speed."""
         self.entry = self._entries.get
         self.has = self._entries.__contains__
 
     @property
     def resident(self) -> bool:
-        """Whether all entries are in memory. If not, they are read when they are asked for, and it
-        is better to ask for pages."""
+        """Whether all entries are in memory.
+
+        If not, they are read on demand, and callers should prefer paginated reads.
+        """
         return True
 
     @property
@@ -317,7 +333,7 @@ class Table:
     # --- loading ---------------------------------------------------------------------------------
 
     def load_lazily(self, loader: Loader) -> None:
-        """Forgets everything in memory; the next `ready` reads it again."""
+        """Discard the in-memory contents. The next call of `ready` reloads them from `loader`."""
         self._loader, self.loading = loader, True
         self._rest = None
         self._entries = {}
@@ -338,19 +354,18 @@ class Table:
             watcher(self, None, None, None)
 
     def ready(self) -> None:
-        """Loads the entries if that has not happened yet. Every use of a table begins with it."""
+        """Load the entries if necessary. Call this before each use of the table."""
         if self._loader is not None:
             self._load(None)
 
     def load_some(self, most: int) -> bool:
-        """Loads so many entries more, for whoever has time before the table is used. Whether there
-        may be others."""
+        """Preload up to `most` more entries in idle time, and return whether more may remain."""
         if self._loader is not None:
             self._load(most)
         return self._loader is not None
 
     def _load(self, most: int | None) -> None:
-        """Nothing of what is loaded is garbage: to collect it again and again takes longer."""
+        """Load entries with the garbage collector off, since it would only rescan live objects."""
         loader = self._loader
         assert loader is not None
         collects = gc.isenabled()
@@ -360,11 +375,11 @@ class Table:
                 self._rest = iter(loader())
             rows = dict(islice(self._rest, most))
             if most is not None and len(rows) < most:
-                rows.update(self._rest)  # damage may have made two keys alike, and the page short
+                rows.update(self._rest)  # corruption may duplicate a key and shorten the page
                 most = None
             self._load_rows(rows)
         except BaseException:
-            self.load_lazily(loader)  # it is tried again
+            self.load_lazily(loader)  # retry on the next use
             raise
         finally:
             if collects:
@@ -376,7 +391,10 @@ class Table:
                 self._continue_log(max(self._entries))
 
     def _load_rows(self, rows: dict[Key, TableEntry]) -> None:
-        """Puts rows that are being loaded, all at once if nobody minds: watchers begin later."""
+        """Insert loaded rows, in bulk unless there is an eviction order or an observer.
+
+        Watchers ignore rows until loading is complete.
+        """
         if self.order is not None or self.observer is not None:
             for key, entry in rows.items():
                 self.put(key, entry)
@@ -399,38 +417,39 @@ class Table:
     # --- reading ---------------------------------------------------------------------------------
 
     def visible(self) -> int:
-        """The number of entries without reserved ones."""
+        """Return the number of entries, excluding reserved keys."""
         return len(self._entries) - self._hidden
 
     def total(self) -> int:
-        """The number of all entries, expired ones too if the table is `agreed`."""
+        """Return the total number of entries, including expired ones if the table is `agreed`."""
         return len(self._entries)
 
     @property
     def behind(self) -> bool:
-        """Whether `expire` has left entries whose time is over: they are not seen, and go later."""
+        """Whether `expire` has left expired entries, which are hidden and will be deleted later."""
         return False
 
     def held(self, key: Key) -> TableEntry | None:
-        """The entry of a key, also if it is such a one."""
+        """Return the entry for a key, even if it has expired and is hidden."""
         return self.entry(key)
 
     def revision(self, key: Key) -> int:
-        """The commit that wrote a key, 0 when it is absent."""
+        """Return the revision of the commit that wrote a key, or 0 if the key is absent."""
         entry = self.entry(key)
         return 0 if entry is None else entry.revision
 
     def entries(self, keys: Sequence[Key]) -> list[tuple[Key, TableEntry]]:
-        """Those of some different keys that are there, with their entries, in the same order."""
+        """Return those of the distinct `keys` that exist, with their entries, in the given order."""
         find = self.entry
         return [(key, entry) for key in keys if (entry := find(key)) is not None]
 
     def keys(
         self, after: Key | None = None, most: int | None = None, backwards: bool = False
     ) -> list[Key]:
-        """Keys without reserved ones, ascending, or with `backwards` descending: those that follow
-        `after`, and no more than `most`. The list may belong to the table: it is not to be
-        changed."""
+        """Return up to `most` unreserved keys after `after`, ascending unless `backwards`.
+
+        The list may be the table's own and must not be modified.
+        """
         if self._sorted is None:
             self._sorted = sorted(key for key in self._entries if not is_reserved_key(key))
         found = self._sorted
@@ -445,28 +464,29 @@ class Table:
     def items(
         self, after: Key | None = None, most: int | None = None, backwards: bool = False
     ) -> list[tuple[Key, TableEntry]]:
-        """The same keys with their entries; a new list."""
+        """Return a new list of the keys that `keys` would return, with their entries."""
         entries = self._entries
         return [(key, entries[key]) for key in self.keys(after, most, backwards)]
 
     def scan(self) -> Iterator[tuple[Key, TableEntry]]:
-        """All entries, reserved ones too, in no order to rely on. What is written meanwhile may be
-        among them or not."""
+        """Yield all entries, including reserved keys, in unspecified order.
+
+        Concurrent writes may or may not be included.
+        """
         yield from list(self._entries.items())
 
     def moment(self) -> Iterator[tuple[Key, TableEntry]]:
-        """All entries as they are now, however much later and slowly they are looked at."""
+        """Return an iterator over a point-in-time snapshot of all entries."""
         return iter(list(self._entries.items()))
 
     def invalidate_key_order(self) -> None:
-        """Many keys are about to come: to sort all of them once more costs less than to find the
-        place of each."""
+        """Drop the sorted key list before a bulk insert, as one sort is cheaper than many inserts."""
         self._sorted = None
 
-    # --- writing (by the engine, with a transaction's writes) ------------------------------------
+    # --- writing (called by the backend with a transaction's writes) ------------------------------
 
     def put(self, key: Key, entry: TableEntry) -> TableEntry | None:
-        """Inserts or replaces; gives the entry that was there."""
+        """Insert or replace an entry, and return the previous one."""
         old = self._entries.get(key)
         self._entries[key] = entry
         self.version += 1
@@ -485,7 +505,7 @@ class Table:
         return old
 
     def drop(self, key: Key) -> TableEntry | None:
-        """Removes; gives the entry that was there."""
+        """Remove a key and return its entry."""
         old = self._entries.pop(key, None)
         if old is None:
             return None
@@ -512,18 +532,20 @@ class Table:
         elif self._sorted is not None:
             insort(self._sorted, key)
 
-    # --- time ------------------------------------------------------------------------------------
+    # --- expiry -----------------------------------------------------------------------------------
 
     def _schedule_expiry(self, time: int, key: Key) -> None:
-        """Replaced entries leave old times behind; when these prevail, the heap is rebuilt."""
+        """Add an expiry time to the heap, rebuilding it when stale items are the majority."""
         heappush(self._expiry, (time, key))
         if len(self._expiry) > 2 * len(self._entries) + 64:
             self._expiry = [(e.expires, k) for k, e in self._entries.items() if e.expires]
             heapify(self._expiry)
 
     def overdue(self, now: int) -> list[Key]:
-        """In an `agreed` table: keys of entries whose time is over, which a transaction has yet to
-        delete, so that all replicas do."""
+        """Return the expired keys of an `agreed` table.
+
+        A transaction must delete them, so that all replicas do.
+        """
         expiry = self._expiry
         while expiry and expiry[0][0] <= now:
             self._overdue[heappop(expiry)[1]] = True
@@ -532,13 +554,15 @@ class Table:
             entry = self._entries.get(key)
             if entry is not None and entry.expires and entry.expires <= now:
                 late.append(key)
-            else:  # written anew, or gone
+            else:  # rewritten or deleted
                 del self._overdue[key]
         return late
 
     def expire(self, now: int) -> None:
-        """Removes entries whose time is over; their rows are deleted with the next commit here. In
-        an `agreed` table nothing: clocks differ."""
+        """Remove expired entries. Their rows are deleted with the table's next commit.
+
+        This does nothing in an `agreed` table, because the replicas' clocks differ.
+        """
         if self.agreed:
             return
         expiry = self._expiry

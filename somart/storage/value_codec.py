@@ -1,8 +1,8 @@
-"""How values are stored: a type tag and a text, so that what is stored comes back equal.
+"""The storage encoding of values, as a type tag and a string that round-trip exactly.
 
-The tags are those of spec 3 §1.6. Differences, all towards keeping more: big integers keep the
-tag `int`, Maps keep their order, NaN and infinities keep their value inside Lists and Maps, and
-a Map with a key that the encoding itself uses is wrapped in `{"__map__": [[key, value], …]}`.
+The tags are `string`, `int`, `float`, `bool`, `null`, `json` and `variant`. Big integers keep the
+tag `int`, Maps keep their order, and NaN and infinities keep their value inside Lists and Maps. A
+Map with a key that the encoding itself uses is wrapped as `{"__map__": [[key, value], …]}`.
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ _EXACT = _SCALARS - {float}
 _VARIANT = "__variant__"
 _MAP = "__map__"
 _MARK = '"__'
-"""How both of them begin in a text."""
+"""The common prefix of both markers in encoded JSON."""
 _USUAL_DEPTH = 8
-"""Deeper values are written the slow way, which needs less of the stack."""
+"""Values nested more deeply take the slow path, which uses less stack."""
 
 
 def storable(value: Value) -> Value:
-    """The value as a slot keeps it: Lambdas become the text `<lambda>`, at any depth."""
+    """Return a value as a slot stores it: Lambdas at any depth become the string `<lambda>`."""
     kind = value.__class__
     if kind in _SCALARS:
         return value
@@ -75,7 +75,7 @@ def _storable_variant(value: Variant) -> Variant:
 
 
 def encode(value: Value) -> tuple[str, str]:
-    """The type tag and the text of a storable value. Raises SomaError for what cannot be kept."""
+    """Return a storable value's type tag and string. Raises SomaError if it cannot be stored."""
     kind = value.__class__
     if kind is str:
         return _encode_string(value)
@@ -91,7 +91,7 @@ def encode(value: Value) -> tuple[str, str]:
         try:
             return "json", fast_encoder()(value).decode()
         except ValueError:
-            pass  # half a character, or more digits than Python writes
+            pass  # a lone surrogate, or more digits than Python will print
     tag = "variant" if kind is Variant or kind is bytes else "json"
     if _deeper_than(value, limits.STORED_DEPTH):
         raise type_error(f"a value nested deeper than {limits.STORED_DEPTH} cannot be stored")
@@ -102,14 +102,17 @@ def encode(value: Value) -> tuple[str, str]:
 
 
 def _is_plain_json(value: Value, depth: int) -> bool:
-    """Whether it is a List or a Map within that depth, of which the quick writer makes the very
-    text that Python's does. Limits and checksums are taken of that text."""
+    """Return whether the fast encoder gives the same output as `json.dumps` for a List or Map.
+
+    Values deeper than `depth` do not qualify. The output must match because limits and checksums
+    are computed from it.
+    """
     kind = value.__class__
     if kind is dict:
         if _VARIANT in value or _MAP in value:
             return False
         value = value.values()
-    elif kind is not list:  # the two write exponents in different ways
+    elif kind is not list:  # the two encoders format exponents differently
         return kind is float and (value == 0 or 1e-4 <= abs(value) < 1e16)
     if depth <= 0:
         return False
@@ -120,14 +123,14 @@ def _is_plain_json(value: Value, depth: int) -> bool:
 
 @cache
 def fast_encoder() -> Callable[[Value], bytes]:
-    """Writes JSON. Imported with the first row that needs it, as the parser is."""
+    """Return the fast JSON encoder. Like the decoder, it is imported on first use."""
     import msgspec
 
     return msgspec.json.Encoder().encode
 
 
 def _deeper_than(value: Value, limit: int) -> bool:
-    """Level by level, without recursion."""
+    """Return whether a value is nested deeper than `limit`, without recursing."""
     level = [value]
     for _ in range(limit + 1):
         level = [inner for outer in level for inner in _children(outer)]
@@ -164,7 +167,7 @@ def _is_unicode(value: str) -> bool:
 
 
 def check_key(key: str) -> None:
-    """Raises SomaError when a key has no UTF-8 form and so cannot be stored."""
+    """Raise SomaError if a key cannot be stored because it has no UTF-8 form."""
     if not _is_unicode(key):
         raise type_error("a key of a persistent slot must be valid Unicode text")
 
@@ -202,16 +205,16 @@ def _plain_variant(value: Variant) -> dict[str, Any]:
 
 
 def decode(tag: str, stored: str) -> Value:
-    """The value behind a tag and a text. Raises SomaError when the record is damaged."""
+    """Decode a value from its tag and string. Raises SomaError if the record is corrupt."""
     try:
         if tag != "json" and tag != "variant":
             return _scalar(tag, stored)
         parse, unreadable = _fast_decoder()
         try:
             plain = parse(stored)
-        except unreadable:  # only Python takes it for JSON: NaN, infinities, lone surrogates
+        except unreadable:  # only `json` accepts NaN, infinities and lone surrogates
             plain = json.loads(stored)
-        if "_" in stored and (_VARIANT in stored or _MAP in stored):  # one letter is found sooner
+        if "_" in stored and (_VARIANT in stored or _MAP in stored):  # "_" is a fast prefilter
             return _restore_values(plain)
         return plain
     except (ValueError, KeyError, TypeError) as error:
@@ -219,8 +222,10 @@ def decode(tag: str, stored: str) -> Value:
 
 
 def decode_batch(tags: Sequence[str], stored: Sequence[str]) -> Sequence[Value] | None:
-    """The values of many records at once, if all are Strings, or all plain JSON, as in most tables.
-    Else None: `decode` reads them one by one, and says which is damaged."""
+    """Decode many records at once if all are Strings or all are plain JSON, as in most tables.
+
+    Otherwise return None; the caller then uses `decode`, which also identifies a corrupt record.
+    """
     kinds = set(tags)
     if kinds == {"string"}:
         return stored
@@ -250,15 +255,18 @@ def _scalar(tag: str, stored: str) -> Value:
 
 @cache
 def _fast_decoder() -> tuple[Callable[[str], Any], type[Exception]]:
-    """What `json.loads` does, several times as fast, and with one text for a field's name in all
-    rows. Imported with the first row that needs it: many programs have none."""
+    """Return a JSON decoder several times faster than `json.loads`, and its error type.
+
+    It shares field name strings between rows. It is imported on first use, since many programs
+    never need it.
+    """
     import msgspec
 
     return msgspec.json.Decoder().decode, msgspec.DecodeError
 
 
 def _restore_values(found: Any) -> Value:
-    """Plain data with the Maps and variants that are written in it."""
+    """Rebuild the Maps and variants that are encoded in plain JSON data."""
     if found.__class__ is list:
         return [_restore_values(item) for item in found]
     if found.__class__ is not dict:
