@@ -254,7 +254,7 @@ class DiskTable:
         return self._visible(self._page, after, most, backwards)
 
     def _page(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
-        """Return a page of rows with revisions, so that a transaction can detect changes to them."""
+        """Return a page of rows with revisions, so that a transaction can detect changes."""
         page = self._rows.page(after, most, backwards, now)
         for key, kept in page:
             kept.revision = self._stamps[_bucket(key)]

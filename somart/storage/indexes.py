@@ -61,7 +61,7 @@ _INCLUSIVE = {"==": "==", "<": "<=", "<=": "<=", ">": ">=", ">=": ">="}
 
 
 class TableIndexes:
-    """The indexes of one table. `initial` is the state of entities that have no row in `machine`."""
+    """The indexes of one table. `initial` is the state of entities with no row in `machine`."""
 
     def __init__(
         self,
@@ -448,7 +448,7 @@ class TableIndexes:
     def range(
         self, conditions: Sequence[QueryCondition], order: str = "", descending: bool = False
     ) -> IndexRange | None:
-        """Return the index range for a query, or None if it has no index or is not well typed."""
+        """Return the index range for a query, or None if it has no index or is ill-typed."""
         kind: list[Any] = [order, descending]
         values = []
         for column, op, value in conditions:

@@ -393,7 +393,7 @@ class Table:
     def _load_rows(self, rows: dict[Key, TableEntry]) -> None:
         """Insert loaded rows, in bulk unless there is an eviction order or an observer.
 
-        Watchers ignore rows until loading is complete.
+        The bulk path does not notify watchers, which start after loading.
         """
         if self.order is not None or self.observer is not None:
             for key, entry in rows.items():
@@ -439,7 +439,7 @@ class Table:
         return 0 if entry is None else entry.revision
 
     def entries(self, keys: Sequence[Key]) -> list[tuple[Key, TableEntry]]:
-        """Return those of the distinct `keys` that exist, with their entries, in the given order."""
+        """Return those of the distinct `keys` that exist, with their entries, in the same order."""
         find = self.entry
         return [(key, entry) for key in keys if (entry := find(key)) is not None]
 
@@ -480,7 +480,7 @@ class Table:
         return iter(list(self._entries.items()))
 
     def invalidate_key_order(self) -> None:
-        """Drop the sorted key list before a bulk insert, as one sort is cheaper than many inserts."""
+        """Drop the sorted key list before a bulk insert, since re-sorting once is cheaper."""
         self._sorted = None
 
     # --- writing (called by the backend with a transaction's writes) ------------------------------

@@ -546,7 +546,7 @@ class Raft:
         return None
 
     def _contradicts(self, index: int, term: int, checksum: int = 0) -> bool:
-        """Return whether Raft rules out a leader having this entry. `checksum` 0 matches any data."""
+        """Return whether no leader can have this entry. `checksum` 0 matches any data."""
         if index < self.log.snapshot_index:
             return term > self.log.snapshot_term  # terms never decrease along a log
         if self.log.term(index) != term:

@@ -131,7 +131,7 @@ class Progress:
         self.inflight.clear()
 
     def agreed(self, match: int) -> bool:
-        """Record that the follower's log matches up to `match`, and return whether that advanced."""
+        """Record that the logs match up to `match`, and return whether that is an advance."""
         news = match > self.match
         self.match = max(self.match, match)
         self.next = max(self.next, self.match + 1)

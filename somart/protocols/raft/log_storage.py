@@ -144,7 +144,7 @@ def write_output(changes: Changes, output: RaftOutput, last: int) -> None:
 
 
 def write_applied(changes: Changes, state: ReplicatedState, index: int) -> None:
-    """Add the applied index and the replicated state to `changes`. The caller adds the table rows."""
+    """Add the applied index and the replicated state to `changes`, without the table rows."""
     saved = msgspec.msgpack.encode((index, state.save()))
     changes[META, "applied"] = _row("applied", saved)
 

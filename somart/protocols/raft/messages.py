@@ -45,7 +45,7 @@ class Configuration(Struct, frozen=True, array_like=True):
         )
 
     def agreed(self, match: dict[str, int]) -> int:
-        """Return the highest index stored on a quorum (§3.5; both majorities in joint consensus)."""
+        """Return the highest index stored on a quorum (§3.5; on both in joint consensus)."""
         found = []
         for group in (self.voters, self.outgoing):
             if group:

@@ -95,7 +95,7 @@ class _PendingReads:
 
 @dataclass(slots=True)
 class ServiceOutput:
-    """The work for the driver: messages to send and, unless it is None, a `write` to store durably."""
+    """The work for the driver: messages to send, and an optional `write` to store durably."""
 
     sends: list[tuple[str, ServiceMessage]] = field(default_factory=list)
     write: Changes | None = None

@@ -146,7 +146,7 @@ class ReplicatedState:
         return CommandOutcome(command.id, self.revision)
 
     def known(self, given: TransactionId) -> int | None:
-        """Return the revision at which a proposal was applied, 0 if rejected, or None if unknown."""
+        """Return the revision of an applied proposal, 0 if it was rejected, or None if unknown."""
         session = self.sessions.get(_session_key(given))
         return None if session is None else session.done.get(given.number)
 

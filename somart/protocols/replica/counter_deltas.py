@@ -17,7 +17,7 @@ TABLE = "own"
 
 
 class LocalIncrements:
-    """For each table and key, the version and value that result from this node's increments alone."""
+    """For each table and key, the version and value from this node's increments alone."""
 
     def __init__(self, rows: Mapping[str, str] | None = None) -> None:
         self._known: dict[tuple[str, str], KeyState] = {}

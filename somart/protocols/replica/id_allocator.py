@@ -617,7 +617,7 @@ class IdAllocator:
         return counter.known() if self._is_allocator(counter) else None
 
     def known(self, name: str) -> int:
-        """Return the highest frontier id that may have been allocated, as far as this node knows."""
+        """Return the highest frontier id that this node knows may have been allocated."""
         return self._counters[name].known()
 
     def blocks_end(self, name: str) -> int:

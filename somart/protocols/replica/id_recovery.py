@@ -29,7 +29,7 @@ class IdTransport(Protocol):
 
 
 class IdWitnesses(Protocol):
-    """The members that the allocator polls after a start (`cluster/replication/stale_restore.py`)."""
+    """The members that the allocator polls at startup (`cluster/replication/stale_restore.py`)."""
 
     retryable: bool
     """Whether members that have not responded may still do so soon."""

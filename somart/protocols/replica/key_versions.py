@@ -28,7 +28,7 @@ ABSENT: Final = object()
 
 
 class Version(NamedTuple):
-    """The timestamp of a key's last write, and the increments since then (None if there are none)."""
+    """The timestamp of a key's last write, and the increments since then, if any."""
 
     stamp: HlcTimestamp
     added: Additions | None = None

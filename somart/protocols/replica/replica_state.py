@@ -65,7 +65,7 @@ class ReplicaStore(Protocol):
     """The interface that the replica needs to the backend."""
 
     def replicated(self, name: str) -> tuple[Table, VersionTable] | None:
-        """Return the loaded table of this name and its versions, or None if it is not replicated."""
+        """Return the named table, loaded, and its versions; None if it is not replicated."""
 
     def apply(self, changes: Sequence[KeyChange], rows: SystemRows) -> int:
         """Apply `changes` in memory immediately, and store them in one commit with `rows`.
@@ -170,7 +170,7 @@ class Replica:
         return self._versions(table).get(key)
 
     def knows(self, table: str, key: str, version: VersionWire) -> bool:
-        """Return whether the local version already covers `version`, so a merge would be a no-op."""
+        """Return whether the local version covers `version`, making a merge a no-op."""
         held = self._versions(table).get(key)
         return held is not None and covers(held, from_wire(version))
 

@@ -157,7 +157,7 @@ class FrameWriter:
         return self.seal(self.body(message), message)
 
     def body(self, message: Message) -> bytes:
-        """Return the body of the next frame, for `seal`. Raises ValueError if it cannot be encoded."""
+        """Encode the next frame's body, for `seal`. Raises ValueError if that is impossible."""
         return encode(self._number + 1, message)
 
     def seal(self, body: bytes, message: Message) -> bytes:

@@ -68,7 +68,7 @@ class LargeMessageQueue:
         return message.__class__ in _OVERTAKE
 
     def add(self, body: bytes) -> int:
-        """Queue a message body and return its size. Raises ValueError if no peer would accept it."""
+        """Queue a message body and return its size. Raises ValueError if it is too large."""
         if len(body) > MESSAGE_BYTES:
             raise ValueError(f"a message of {len(body)} bytes cannot be sent")
         if self.bodies:

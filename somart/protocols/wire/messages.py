@@ -177,7 +177,7 @@ class Stream(_Message, frozen=True, tag="EVENT _cluster_stream"):
 
 
 class Everywhere(_Message, frozen=True, tag="EVENT _cluster_everywhere"):
-    """A notice that all members of `ring` (a fingerprint) have `origin`'s batches up to `number`."""
+    """A notice that all members of `ring` (a fingerprint) have `origin`'s batches to `number`."""
 
     origin: Name
     number: Count
@@ -466,7 +466,7 @@ class Chunk(_Message, frozen=True, tag="CLUSTER BACKUP"):
 
 
 class Done(_Message, frozen=True, tag="CLUSTER COMMAND DONE"):
-    """The result of a command. If `refused` is set, it had no effect and `text` gives the reason."""
+    """The result of a command. If `refused` is set, it had no effect and `text` says why."""
 
     text: Text
     refused: bool = False

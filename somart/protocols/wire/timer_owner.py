@@ -30,7 +30,7 @@ class TimerOwnership:
         return self._leader() == self.me
 
     def after_due(self, timer: str) -> bool:
-        """Record that an `after` block is due. If this returns True, run it and call `after_ran`."""
+        """Record that an `after` block is due. On True, run it and then call `after_ran`."""
         if timer in self._ran or timer in self._running:
             return False
         if not self.leads:

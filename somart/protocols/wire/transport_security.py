@@ -19,7 +19,7 @@ LEAST_BYTES = 16
 
 
 class BusSecurityError(Exception):
-    """The bus cannot be secured as requested, or would be open. The message is shown to the user."""
+    """The bus cannot be secured as requested, or would be open. The message is for the user."""
 
 
 SEPARATOR = b"---"

@@ -20,7 +20,7 @@ from .state_counts import StateCounts
 
 
 class DiskStateCounts(StateCounts):
-    """State counts that are maintained like an index (`table.IndexMaintainer`), but have no file."""
+    """State counts maintained like an index (`table.IndexMaintainer`), but without a file."""
 
     def __init__(
         self,
