@@ -57,7 +57,8 @@ class VoterManager:
 
         See `Here` for `last` and `known`.
         """
-        self._tell(Send(peer, Here(self._service.node, self._stays, last, known, spans=True)))
+        here = Here(self._service.node, self._stays, last, known, spans=True, scoped_keys=True)
+        self._tell(Send(peer, here))
 
     def heard(self, peer: str, message: Here) -> None:
         """Record a peer's Raft identity and intent to vote. Claims about others are ignored."""
@@ -65,6 +66,7 @@ class VoterManager:
             return
         self.identities[peer] = message.sender
         self._set_flag(self._service.spanning, message.sender, message.spans)
+        self._set_flag(self._service.unscoped, message.sender, not message.scoped_keys)
         self._set_flag(self.elders, peer, message.stays is None)
         self._set_flag(self._leavers, peer, message.stays is False)
 

@@ -113,7 +113,11 @@ def _is_credential(header: bytes, handler_reads_headers: bool) -> bool:
 class IdempotencyStore:
     """The stored responses of a program. Create it before the engine opens its data."""
 
-    def __init__(self, spec: ProgramSpec, engine: Engine) -> None:
+    def __init__(
+        self, spec: ProgramSpec, engine: Engine, upgrading: Callable[[], bool] | None = None
+    ) -> None:
+        """`upgrading` returns whether the cluster still has members of version 0.1.0."""
+        self._upgrading = upgrading
         slots = (slot for cell in spec.all_cells for slot in cell.soma_slots.values())
         persistent = any(rules_of(slot.props).persistent for slot in slots)
         rules = SlotRules(persistent=persistent, ttl=KEPT_MS)
@@ -168,8 +172,13 @@ class IdempotencyStore:
             *_session_change(transaction),
         ]
         now = self._engine.clock()
-        entry = TableEntry(record, now, now + KEPT_MS)
-        transaction.write(self._table_for(transaction), identity.row, entry)
+        table = self._table_for(transaction)
+        transaction.write(table, identity.row, TableEntry(record, now, now + KEPT_MS))
+        upgrading = table is self._strong and self._upgrading is not None and self._upgrading()
+        if upgrading and transaction.session is None:
+            # Otherwise a retry that reaches an old node would run the handler again.
+            legacy = [identity.legacy_fingerprint, *record[1:]]
+            transaction.write(table, identity.legacy_row, TableEntry(legacy, now, now + KEPT_MS))
 
     def _table_for(self, transaction: Transaction) -> Table:
         """Return the table that commits together with the handler's other writes."""

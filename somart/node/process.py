@@ -274,7 +274,8 @@ class ServerNode:
         else:
             engine, self._engine = self._member.engine, self._member.engine.local
         self._engine.tell = self._log.line
-        self._answers = IdempotencyStore(self._spec, engine)
+        upgrading = None if self._member is None else self._member.engine.log.has_unscoped_members
+        self._answers = IdempotencyStore(self._spec, engine, upgrading)
         app = self._app = await self._open_app(engine, stopper)
         app.calls.ports.add(self.http_port)
         try:

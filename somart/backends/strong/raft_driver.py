@@ -116,6 +116,12 @@ class RaftSequencer:
         why = self.stalled() or self._standing.refusal
         return f"no quorum: {why}" if why else ""
 
+    def has_unscoped_members(self) -> bool:
+        """Return whether a member of version 0.1.0 may look up idempotency records."""
+        if (service := self.service) is None:
+            return False
+        return any(member in service.unscoped for member in service.raft.configuration.members())
+
     def supports_range_reads(self) -> bool:
         """Only if all members can apply them: during an upgrade some cannot."""
         if (service := self.service) is None:

@@ -224,6 +224,8 @@ class Here(Struct, frozen=True, array_like=True, tag="RAFT HERE"):
     last: int = -1
     known: int = 0
     spans: bool = False
+    scoped_keys: bool = False
+    """Whether it scopes idempotency keys to their callers, as all versions after 0.1.0 do."""
 
 
 ServiceMessage = RaftMessage | Forward | NotLeader

@@ -131,6 +131,8 @@ class ConsensusService:
         called, in which case the waiting caller delivers the events.
         """
         self._heard_before = (raft.log.last_term, raft.log.last)
+        self.unscoped: dict[str, None] = {}
+        """The members that have said that they do not scope idempotency keys."""
         self.spanning = {self.node: None}
         """The members that have announced support for proposals with range reads."""
         self.session = session
