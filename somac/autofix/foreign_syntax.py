@@ -22,7 +22,7 @@ from ..manifest import Manifest
 from .fixes import Fix
 
 if TYPE_CHECKING:
-    from ..frontend.suggestions import RepairStep, TrackedText
+    from ..frontend.foreign_syntax import RepairStep, TrackedText
 
 _LARGE = 60_000  # Characters. Larger sources report one repair at a time, to stay fast.
 _NO_MANIFEST = Manifest()
@@ -108,7 +108,7 @@ def _offset(finding: Diagnostic) -> int:
 
 def _repair_diagnostics(repaired: _RepairResult, source: Source) -> list[Diagnostic]:
     # Imported lazily; valid programs do not need it.
-    from ..frontend.suggestions import report_repairs
+    from ..frontend.foreign_syntax import report_repairs
 
     return [
         Diagnostic(
@@ -136,7 +136,7 @@ def _map_to_original(finding: Diagnostic, source: Source, repaired: _RepairResul
 
 def _repair(text: str, path: str, program: Program | None) -> _RepairResult:
     """Repair the syntax errors first, then the undefined names."""
-    from ..frontend.suggestions import RepairStep, TrackedText
+    from ..frontend.foreign_syntax import RepairStep, TrackedText
 
     steps, state = list[RepairStep](), TrackedText.original(text)
     if program is None:

@@ -16,11 +16,11 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import walk
 from ..frontend.builtins import BUILTINS, NATIVE
 from ..frontend.diagnostics import Diagnostic, Severity
+from ..frontend.foreign_syntax_loader import foreign_function_names, foreign_syntax_at
 from ..frontend.lexer import SyntaxProblem
 from ..frontend.program import handlers_of
 from ..frontend.slot_operations import OPERATIONS
 from ..frontend.spelling import misspelt, nearest
-from ..frontend.suggestion_loader import foreign_function_names, foreign_syntax_at
 from ..frontend.text_edits import Edit
 from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string

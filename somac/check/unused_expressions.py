@@ -7,7 +7,7 @@ from itertools import pairwise
 
 from ..frontend import nodes as n
 from ..frontend.diagnostics import Diagnostic, Severity
-from ..frontend.suggestion_loader import foreign_syntax_at
+from ..frontend.foreign_syntax_loader import foreign_syntax_at
 from .context import CheckContext
 
 

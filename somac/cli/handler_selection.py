@@ -11,8 +11,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from somart.errors import no_handler, wrong_arity
+from somart.executor.command_line_arguments import EntryCall, choose_entry, parse_argument
 from somart.executor.interior_runner import first_child_handler
-from somart.executor.run_entry_point import EntryCall, choose_entry, parse_argument
 from somart.validation.handler_signature import ContractRegistry, ValidationError
 from somart.validation.request_type import COMMAND_LINE, request_value, with_request
 from somart.values.json_codec import InvalidJSON

@@ -26,7 +26,7 @@ from .terminal import print_error, print_stderr, print_stdout
 
 if TYPE_CHECKING:
     from somart.executor.app import App
-    from somart.executor.run_entry_point import EntryCall
+    from somart.executor.command_line_arguments import EntryCall
     from somart.txn.replay_recording import Recording, Taken
     from somart.values import Value
 

@@ -19,7 +19,7 @@ from .terminal import print_error, print_hint, print_stderr
 
 if TYPE_CHECKING:
     from somart.executor.app import App
-    from somart.executor.run_entry_point import EntryCall
+    from somart.executor.command_line_arguments import EntryCall
     from somart.model.error_location import Location
     from somart.model.program_spec import ProgramSpec
     from somart.node.cell_test_runner import TestResult

@@ -24,11 +24,11 @@ from .driver import NodeDriver
 from .founder_rejoin import FounderRejoin
 from .job_ownership import ClusterJobOwnership
 from .join_checks import BootError, prepare
+from .log_messages import ClockSkewLogger, ClusterEventLogger, ReadinessLogger
 from .membership.cluster_id import ClusterIdentity
 from .membership.duplicate_ids import is_duplicate_id
 from .membership.member_table import JOINING, REMOVED, Change, Superseded
 from .membership.program_fingerprint import digests_of, is_cluster_mismatch
-from .membership_log import ClockSkewLogger, ClusterEventLogger, ReadinessLogger
 from .node_assembly import NodeComponents, NodeSettings, voter_count
 from .replication.core import ClusterCore
 from .replication.status import raft_status

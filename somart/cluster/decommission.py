@@ -85,9 +85,9 @@ class Decommission:
             return bool(problem) or not voting.counts
 
         if not await _wait_until(SILENT_SECONDS, decided):
-            self._log(f"cluster: leaves as soon as it may: {voting.retained_writes()}")
+            self._log(f"cluster: leaves as soon as it may: {voting.why_still_voting()}")
             if not await _wait_until(VOTE_SECONDS - SILENT_SECONDS, decided):
-                problem = voting.retained_writes()
+                problem = voting.why_still_voting()
         if problem:
             voting.resign(stays=True)
             self._pump()
@@ -154,7 +154,7 @@ class Decommission:
             DROPPED_SECONDS, lambda: not voting.counts or voting.dropped(since)
         ):
             self._problem = (
-                f"it has stopped, and {voting.retained_writes()}: start it again with its data"
+                f"it has stopped, and {voting.why_still_voting()}: start it again with its data"
             )
             self._log(f"cluster: {self._problem}")
 

@@ -115,7 +115,7 @@ class VoterManager:
         silent = raft.now - max(raft.contact, since) > 2 * raft.config.election_ms
         return silent and not self._service.leads and bool(self._core.context.linked)
 
-    def retained_writes(self) -> str:
+    def why_still_voting(self) -> str:
         """Explain to an operator why this node's vote still counts."""
         raft = self._service.raft
         voters = {*raft.configuration.voters, *raft.configuration.outgoing} - {raft.node}

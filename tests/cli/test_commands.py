@@ -238,7 +238,7 @@ def test_every_command_tells_what_it_cannot_read(soma, tmp_path: Path, command: 
     (tmp_path / "bytes.cell").write_bytes(b"\x00\xff\xfe")
     expected = {
         "folder.cell": "Is a directory (os error 21)",
-        "bytes.cell": "stream did not contain valid UTF-8",
+        "bytes.cell": "stream did not contain valid UTF-8 (line 1: byte 0xFF is not valid UTF-8)",
         "gone.cell": "No such file or directory (os error 2)",
         "no/folder.cell": "No such file or directory (os error 2)",
     }

@@ -210,8 +210,8 @@ def test_a_copy_of_a_members_data_serves_no_requests(tmp_path: Path) -> None:
         on put(key: String, n: Int) { notes.set(key, n) }
         on look(key: String) { notes.get(key) ?? "nothing" }
     }"""
-    retryable = '[package]\nname = "nodes"\n'  # the first process may be slow to answer probes
-    with Cluster(build(source, tmp_path / "build", retryable), tmp_path) as nodes:
+    long_timeouts = '[package]\nname = "nodes"\n'  # the first process may be slow to answer probes
+    with Cluster(build(source, tmp_path / "build", long_timeouts), tmp_path) as nodes:
         one, two = nodes.of(2)
         assert two.request("POST", "/put/a/1").status == 200
         until(lambda: look(one, "a") == 1, "n1 hears of it")

@@ -85,7 +85,7 @@ class Around:
         self.me = me
         self.rng = Lowest()
         self.bell = WakeupFlag()
-        self.retryable = False
+        self.recently_started = False
 
     def others(self) -> list[str]:
         return []

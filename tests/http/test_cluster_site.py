@@ -11,18 +11,18 @@ import trio.testing
 from serve_cells import PROGRAM, run, serving
 
 from somart import App, SomaError
+from somart.cluster.log_messages import (
+    HOUR_MS,
+    ClockSkewLogger,
+    ClusterEventLogger,
+    ReadinessLogger,
+)
 from somart.cluster.membership.member_table import (
     MemberJoined,
     MemberReturned,
     MemberSuspected,
     SuspicionRefuted,
     first_record,
-)
-from somart.cluster.membership_log import (
-    HOUR_MS,
-    ClockSkewLogger,
-    ClusterEventLogger,
-    ReadinessLogger,
 )
 from somart.errors import CONFLICT, NO_QUORUM, REQUIRE_FAILED, TYPE, UNAVAILABLE, UNKNOWN
 from somart.http.access_log import ServerLog

@@ -32,8 +32,8 @@ def propose(world: World, name: str, size: int) -> list[Any]:
 
 @pytest.mark.parametrize("where", ["leader", "follower"])
 def test_a_slow_proposal_is_appended_once(where: str) -> None:
-    retryable = RaftConfig(election_ms=20_000, heartbeat_ms=1_000)
-    world = World(("a", "b", "c"), 1, CONFIG, retryable)
+    long_timeouts = RaftConfig(election_ms=20_000, heartbeat_ms=1_000)
+    world = World(("a", "b", "c"), 1, CONFIG, long_timeouts)
     world.until(lambda: world.leader() is not None, 100_000)
     leader = world.leader()
     assert leader is not None

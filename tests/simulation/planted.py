@@ -26,7 +26,7 @@ from somart.cluster.replication.context import ReplicationContext
 from somart.cluster.replication.core import ClusterCore
 from somart.cluster.replication.decommission_drain import DepartureDrain
 from somart.cluster.replication.remote_reads import ReadCoordinator
-from somart.cluster.replication.segment_fetch import SegmentFetcher
+from somart.cluster.replication.ring_segment_fetch import SegmentFetcher
 from somart.cluster.replication.segment_handoff import SegmentHandoff
 from somart.protocols.conflict_resolution import BEGINNING, HlcTimestamp
 from somart.protocols.raft.proposal import TransactionId

@@ -27,7 +27,7 @@ from .fast_matcher import match, token_stream
 from .parse_tree import RuleMismatch
 
 if TYPE_CHECKING:
-    from ..suggestions import RepairedSource
+    from ..foreign_syntax import RepairedSource
 
 
 class ParseResult(Frozen):
@@ -72,7 +72,7 @@ def repair_syntax(text: str) -> RepairedSource:
         parser.run(thorough=False)
         return parser.problems
 
-    from ..suggestions import repair_source  # needed only for invalid programs
+    from ..foreign_syntax import repair_source  # needed only for invalid programs
 
     with _raised_recursion_limit():
         return repair_source(text, first_problems)

@@ -469,7 +469,7 @@ class _Link:
         signal = cause.signal
         try:
             cell = self._links.find(signal, self._channel.dialled)
-            await self._app.invoke(cell.soma_name, signal.name, cause.args)
+            await self._app.invoke(cell.soma_name, signal.name, cause.args, BUS)
         except SomaError as error:
             self._links.failed(signal, str(error))
             self._failed += 1

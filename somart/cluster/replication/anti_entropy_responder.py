@@ -18,8 +18,8 @@ from .causal_delivery import Causality
 from .causal_retention import RetainedWrites
 from .context import ReplicationContext
 from .quarantine import Quarantine
+from .ring_segment_fetch import SegmentFetcher
 from .segment_digests import SegmentDigests, differing
-from .segment_fetch import SegmentFetcher
 from .tombstone_gc import TombstoneCollector
 
 

@@ -62,7 +62,7 @@ from .member_records import MEMBERS, membership_rows, stored_record
 from .orphan_entries import OrphanSegments
 from .quarantine import Quarantine
 from .remote_reads import ReadCoordinator
-from .segment_fetch import SegmentFetcher
+from .ring_segment_fetch import SegmentFetcher
 from .segment_handoff import SegmentHandoff
 from .stale_restore import StaleRestoreGuard
 from .startup_barrier import StartupGate

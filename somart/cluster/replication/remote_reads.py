@@ -18,7 +18,7 @@ from .causal_delivery import Causality
 from .context import ReplicationContext
 from .read_repair import KeyRead
 from .remote_scans import DIGESTS, KEYS, LEN, VALUES, ScanPlan, SegmentScan, TableScan
-from .segment_fetch import SegmentFetcher
+from .ring_segment_fetch import SegmentFetcher
 from .segment_handoff import SegmentHandoff
 
 

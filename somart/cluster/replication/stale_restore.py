@@ -46,7 +46,7 @@ class StaleRestoreGuard:
         self._certain = True
         self.asking = False
         """Whether this node is still waiting for the members' reports."""
-        self.retryable = False
+        self.recently_started = False
         """Whether the node started so recently that a reachable member may not have responded."""
 
     def others(self) -> list[str]:
@@ -57,11 +57,11 @@ class StaleRestoreGuard:
         """Wait up to `patience_ms` for the other members to report what they know of this node."""
         self._certain = False
         self._context.replica.doubt(self)
-        self._resumed = self.asking = self.retryable = True
+        self._resumed = self.asking = self.recently_started = True
         self._context.later(patience_ms, self._stop_waiting)
 
     def _stop_waiting(self) -> None:
-        self.asking = self.retryable = False
+        self.asking = self.recently_started = False
         self._context.wake()
 
     # --- reports from peers -----------------------------------------------------------------------

@@ -93,7 +93,7 @@ class StartupGate:
         if self.founding:
             return "founding a cluster, unless members of an earlier one dial this node"
         restore_guard = self._restore_guard
-        if restore_guard.asking or (restore_guard.retryable and self._ids.is_awaiting_block):
+        if restore_guard.asking or (restore_guard.recently_started and self._ids.is_awaiting_block):
             return "asking the other members what they know of this node"
         return ""
 

@@ -21,7 +21,7 @@ from ...protocols.wire.ring_hash import segment_of
 from .batch_log import BatchJournal
 from .causal_retention import RetainedWrites
 from .context import ReplicationContext
-from .segment_fetch import SegmentFetcher
+from .ring_segment_fetch import SegmentFetcher
 from .segment_handoff import SegmentHandoff
 from .system_rows import SystemRowCache
 

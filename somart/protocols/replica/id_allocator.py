@@ -412,10 +412,13 @@ class IdAllocator:
             self._finish_poll(self._id_recovery)
 
     def _finish_poll(self, id_recovery: IdRecoveryPoll) -> None:
-        others, retryable = frozenset(self._witnesses.others()), self._witnesses.retryable
+        others, recently_started = (
+            frozenset(self._witnesses.others()),
+            self._witnesses.recently_started,
+        )
         rows: dict[tuple[str, str], str | None] = {}
         for name in id_recovery.open:
-            passed = id_recovery.highest_known_id(name, others, retryable)
+            passed = id_recovery.highest_known_id(name, others, recently_started)
             if passed is not None and not (id_recovery.lost and passed == UNKNOWING):
                 counter = self._counters[name]
                 counter.told = max(counter.known(), passed)

@@ -31,7 +31,7 @@ class IdTransport(Protocol):
 class IdWitnesses(Protocol):
     """The members that the allocator polls at startup (`cluster/replication/stale_restore.py`)."""
 
-    retryable: bool
+    recently_started: bool
     """Whether members that have not responded may still do so soon."""
 
     def others(self) -> Iterable[str]:
@@ -80,15 +80,15 @@ class IdRecoveryPoll:
         told = self._told.get(name, {})
         return [member for member in members if member not in told]
 
-    def highest_known_id(self, name: str, others: Set[str], retryable: bool) -> int | None:
+    def highest_known_id(self, name: str, others: Set[str], recently_started: bool) -> int | None:
         """Return the highest id that any member reported, or None until all `others` have
         responded.
 
-        Once `retryable` is false, an allocator that still has its own data settles for the
+        Once `recently_started` is false, an allocator that still has its own data settles for the
         responses it has.
         """
         told = self._told[name]
-        enough = bool(told) and not retryable and not self.lost
+        enough = bool(told) and not recently_started and not self.lost
         if not enough and not others <= told.keys():
             return None
         del self._told[name]

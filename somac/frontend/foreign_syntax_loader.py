@@ -1,4 +1,4 @@
-"""Lazy access to the `suggestions` package.
+"""Lazy access to the `foreign_syntax` package.
 
 Its tables take longer to load than many programs take to check, so it is imported only when a
 program has an error.
@@ -15,13 +15,13 @@ if TYPE_CHECKING:
 
 def foreign_syntax_at(text: str, start: int) -> SyntaxProblem | None:
     """Return the error for foreign syntax at offset `start`, or None."""
-    from .suggestions import foreign_syntax_at as found
+    from .foreign_syntax import foreign_syntax_at as found
 
     return found(text, start)
 
 
 def foreign_function_names() -> Mapping[str, str]:
     """Return a map from other languages' function and method names to equivalent builtins."""
-    from .suggestions.keywords import CALLS
+    from .foreign_syntax.keywords import CALLS
 
     return CALLS
