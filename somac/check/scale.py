@@ -1,4 +1,4 @@
-"""Coherence of `scale` with memory, and what an agent should have (§4.2, §4.3)."""
+"""Checks of `scale` sections against the cell's slots, and of agent cells."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .context import CheckContext, advice, error, warning
 
 
 def check_scale(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """The shard must be a slot that can be distributed as declared."""
+    """Check that `shard` names a slot that can be distributed as declared."""
     entries = scale_entries(cell)
     if "shard" in entries:
         findings = list(_shard(cell, entries))
@@ -91,7 +91,7 @@ def _shard(cell: n.Cell, entries: dict[str, n.ScaleEntry]) -> Iterator[Diagnosti
 
 
 def check_agent(cell: n.Cell, context: CheckContext) -> Iterator[Diagnostic]:
-    """An agent cell should have a lifecycle that `verify` can judge."""
+    """Warn about an agent cell that has no state machine for `verify` to check."""
     if cell.kind == "agent" and not sections(cell, n.Machine):
         yield warning(
             "W170",

@@ -1,4 +1,4 @@
-"""`backup` and `restore`: the memory of a running node as a file, and a data directory of it."""
+"""The `soma backup` and `soma restore` commands."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ if TYPE_CHECKING:
     from somart.protocols.wire.messages import Message
 
 AHEAD = 8
-"""Pieces that are asked for before the first of them has come."""
+"""The number of chunk requests kept in flight."""
 
 
 def back_up(door: NodeEndpoint, output: str) -> int:
-    """Writes what the node at that bus or HTTP address holds to a file, all of it or nothing."""
+    """Atomically write a backup of the node at `door` to `output`. Return the exit code."""
     from somart.base.atomic_files import private_opener, sync_folder
     from somart.cluster.backup import BackupError, verify
 
@@ -57,7 +57,7 @@ def back_up(door: NodeEndpoint, output: str) -> int:
 
 
 class _BackupWriter:
-    """Takes the pieces as they come. `refused`: why there are none."""
+    """Writes backup chunks to a file as they arrive. `refused` holds the reason for a failure."""
 
     def __init__(self, file: int, address: str) -> None:
         self._file = file
@@ -92,7 +92,7 @@ def _write_all(file: int, data: bytes) -> None:
 
 
 def restore_data(file: str, data: str) -> int:
-    """Makes a fresh data directory of a backup."""
+    """Restore a backup into a new data directory. Return the exit code."""
     from somart.cluster.backup import BackupError, restore
     from somart.errors import SomaError
 

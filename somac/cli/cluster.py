@@ -1,4 +1,4 @@
-"""`cluster status`, `cluster remove` and `cluster leave`: over the bus of a running node."""
+"""The `soma cluster` commands, which talk to a running node over the bus."""
 
 from __future__ import annotations
 
@@ -16,8 +16,9 @@ if TYPE_CHECKING:
 
 ANSWER_SECONDS = 10.0
 LEAVE_SECONDS = 200.0
-"""A node that leaves gives its vote back, lets its clients finish, and hands its data over: each of
-these has a bound of its own (`somart/cluster/decommission.py`)."""
+"""The timeout for `leave` and `recover`. A leaving node resigns as voter, drains its clients and
+hands off its data, each with its own timeout (`somart/cluster/decommission.py`).
+"""
 STRONG_NOT_SHARDED = (
     "every node stores all strong memory; `shard` and the shares below apply only to eventual and "
     "causal slots"
@@ -26,7 +27,7 @@ _HEAD = ("node", "status", "bus", "ring", "share", "unsent", "lag", "last sync")
 
 
 def show_status(door: NodeEndpoint, as_json: bool) -> int:
-    """Prints the cluster as the node at that bus or HTTP address sees it."""
+    """Print the cluster's status as seen by the node at `door`. Return the exit code."""
     from somart.protocols.wire.messages import Status
 
     answers: list[Status] = []
@@ -45,7 +46,7 @@ def show_status(door: NodeEndpoint, as_json: bool) -> int:
 
 
 def run_admin_command(door: NodeEndpoint, name: str, member: str = "") -> int:
-    """Has a node carry out a command of an operator; prints what has become of it."""
+    """Run an operator command on a node and print its result. Return the exit code."""
     from somart.protocols.wire.messages import Command, Done
 
     answers: list[Done] = []
@@ -72,7 +73,10 @@ async def send_request(
     answers: list[Any],
     seconds: float = ANSWER_SECONDS,
 ) -> None:
-    """Waits for the first message of a kind, the end of the link, or long enough."""
+    """Send `question`, if any, and append the responses of type `kind` to `answers`.
+
+    Return after the first response, when the link closes, or after `seconds`.
+    """
     import trio
 
     async def receive(batch: Sequence[tuple[Message, int]]) -> None:
@@ -87,17 +91,17 @@ async def send_request(
 
 
 def report_no_response(door: NodeEndpoint, code: int) -> int:
-    """Says that nobody has answered, unless that has been said; gives the exit code."""
+    """Report a missing response, unless an error was already printed. Return the exit code."""
     if not code:
         print_error(f"no answer from {door.address}")
     return code or 1
 
 
-# --- printing ------------------------------------------------------------------------------------
+# --- Output ---------------------------------------------------------------------------------------
 
 
 def health_summary(status: Mapping[str, Any]) -> str:
-    """What matters first: whether writes are taken, and how many more nodes may fail."""
+    """Return a line saying whether writes are accepted and how many more nodes may fail."""
     if halted := status.get("halted"):
         return str(halted)
     members = status["members"]

@@ -1,4 +1,7 @@
-"""`run` and `test`: programs compiled in memory, in a thread with a deep stack."""
+"""The `soma run` and `soma test` commands.
+
+Programs are compiled in memory and run in a thread with a deep stack.
+"""
 
 from __future__ import annotations
 
@@ -33,14 +36,17 @@ DATA_DIR = ".soma_data"
 def run_program(
     path: str, args: Sequence[str], signal: str | None = None, record: bool = False
 ) -> int:
-    """`soma run FILE [ARGS…] [--signal H]` (core §4.1): calls a handler and prints its result."""
+    """Call a handler and print its result (`soma run FILE [ARGS…] [--signal H]`)."""
     return with_deep_stack(partial(_run, path, list(args), signal, record))
 
 
 @dataclass(frozen=True)
 class CellTestOptions:
-    """What `soma test` runs, and how: `seed` repeats the samples of property tests, `only` stands
-    in the names of the cells that count, `junit` gets the results, too."""
+    """The options of `soma test`.
+
+    `seed` reproduces the samples of property tests, `only` selects the cells whose names contain
+    it, and `junit` is the path for a JUnit report.
+    """
 
     path: str
     seed: int | None = None
@@ -49,16 +55,16 @@ class CellTestOptions:
 
 
 def test_program(tests: CellTestOptions) -> int:
-    """`soma test FILE` (core §4.3): runs the test cells, on slots in memory."""
+    """Run the test cells with in-memory slots (`soma test FILE`)."""
     return with_deep_stack(partial(_test, tests))
 
 
 def watch_tests(tests: CellTestOptions) -> int:
-    """The same again after each change of the program, until Ctrl-C."""
+    """Run the tests, and rerun them whenever the program changes, until Ctrl-C."""
     from .file_watcher import FileWatcher
 
     while True:
-        with redirect_stderr(io.StringIO()):  # `_test` tells what is wrong
+        with redirect_stderr(io.StringIO()):  # `_test` reports the errors
             files = FileWatcher(tests.path, read_runnable(tests.path))
         code = test_program(tests)
         try:
@@ -91,7 +97,7 @@ def _run(path: str, args: list[str], signal: str | None, record: bool) -> int:
 
 
 def _run_interior(spec: ProgramSpec, tour: InteriorRun) -> int:
-    """`run` of a program with `interior` or `runtime` sections (core §5.2)."""
+    """Run a program that has `interior` or `runtime` sections."""
     from somart.errors import SomaError
     from somart.executor.interior_runner import run_interior
 
@@ -157,8 +163,10 @@ def _call(program: Program, spec: ProgramSpec, entry: EntryCall, log: Path | Non
 
 
 def _report_foreign_syntax(program: Program, place: Location | None) -> None:
-    """`None` and `and` are names that mean nothing: who runs them first is told what `check` would
-    have said of that line."""
+    """Print the hints that `check` has for the failing line.
+
+    Foreign words such as `None` and `and` parse as undefined names, so they fail only at run time.
+    """
     if place is None or Path(place.file).name != Path(program.source.path).name:
         return
     for found in foreign_syntax_warnings(program):
@@ -174,7 +182,7 @@ def _open_app(spec: ProgramSpec) -> App:
 
 
 def fail(error: BaseException, spec: ProgramSpec) -> int:
-    """Tells of a run-time error with its place; the exit code."""
+    """Print a runtime error with its location and return the exit code."""
     from somart.model.error_location import render_error
 
     if isinstance(error.__cause__, BrokenPipeError):

@@ -1,4 +1,4 @@
-"""What is due when, by places: plain decisions for who runs stored calls (`dispatcher.py`)."""
+"""The queue that decides which jobs the dispatcher starts next. It performs no I/O."""
 
 from __future__ import annotations
 
@@ -11,13 +11,16 @@ from typing import Generic, NamedTuple, TypeVar
 Place = TypeVar("Place", bound=Hashable)
 
 _VOID = 1_000
-"""So many entries of the heap may be void, and as many as there are others, before they go."""
+"""The heap is rebuilt when its stale entries outnumber the live ones by more than this."""
 
 
 class JobSchedule(NamedTuple):
-    """When something is due (ms), and what it is counted with. Of one `lane`, no more than
-    `at_once` run at a time, and no more than `rate` begin within `per` ms (0: any number). A higher
-    `priority` goes first, then what was due earlier."""
+    """A job's due time in ms, its limits and its priority.
+
+    Of the jobs that share a concurrency key (`lane`), at most `at_once` run at a time and at most
+    `rate` start within `per` ms; 0 means no limit. Jobs start in order of descending `priority`,
+    then of due time.
+    """
 
     due: int
     lane: Hashable = None
@@ -28,14 +31,14 @@ class JobSchedule(NamedTuple):
 
 
 Rank = tuple[int, int, int]
-"""The smallest comes first: minus the priority, when it was due, in which order it was noted."""
+"""A sort key, smallest first: the negated priority, the due time and the insertion order."""
 
 
 @dataclass(slots=True)
 class _ConcurrencyGroup(Generic[Place]):
-    """What is due and counted together, and what of it runs or has begun within `per` ms.
+    """The due jobs of one concurrency key, its running count and its starts in the last `per` ms.
 
-    `offered` is the rank under which the agenda knows it to have something, None if it does not.
+    `offered` is the group's current rank in `JobQueue._open`, or None if it is not listed there.
     """
 
     ready: list[tuple[Rank, Place]] = field(default_factory=list)
@@ -45,39 +48,44 @@ class _ConcurrencyGroup(Generic[Place]):
     offered: Rank | None = None
 
     def free_at(self, wanted: JobSchedule, now: int) -> int | None:
-        """When one more may begin, as far as the time decides; None: when one has ended."""
+        """Return when another job may start, or None if a running one must finish first."""
         if wanted.at_once and self.running >= wanted.at_once:
             return None
-        self.per = max(self.per, wanted.per)  # calls of several handlers may be counted together
+        self.per = max(self.per, wanted.per)  # several handlers may share a concurrency key
         self.forget(now)
         if not wanted.rate or len(self.begun) < wanted.rate:
             return now
         return max(now, self.begun[-wanted.rate] + wanted.per)
 
     def forget(self, now: int) -> None:
-        """What began long ago counts no more, nor what the clock, put back, has yet to come to."""
+        """Drop starts that are older than `per`, or in the future after a clock rewind."""
         while self.begun and not now - self.per < self.begun[0] <= now:
             self.begun.popleft()
 
 
 class JobQueue(Generic[Place]):
-    """Each place is wanted once at most, and is not taken again before it is `finished`."""
+    """A priority queue of jobs that enforces concurrency and rate limits.
+
+    A job is queued at most once, and is not taken again until `finished` is called for it.
+    """
 
     def __init__(self) -> None:
         self._wanted: dict[Place, tuple[JobSchedule, int]] = {}
         self._future: list[tuple[int, int, Place]] = []
         self._lanes: dict[Hashable, _ConcurrencyGroup[Place]] = {}
         self._open: list[tuple[Rank, int, Hashable]] = []
-        """Lanes that may have something to begin, by the rank of the first."""
+        """A heap of the groups that may have a job to start, by the rank of their first job."""
         self._later: list[tuple[int, int, Hashable]] = []
-        """Lanes that are to be looked at then: what they have begun counts no more."""
+        """A heap of the times at which to recheck a group because a start leaves its window."""
         self._count = 0
         self.running: dict[Place, Hashable] = {}
-        """What has been taken, with its lane."""
+        """The concurrency key of each job that has been taken."""
 
     def note(self, place: Place, wanted: JobSchedule | None) -> None:
-        """It is wanted like that, whatever was said before; None: no more. Nothing is noted of what
-        runs: say it when it has `finished`."""
+        """Set or replace a job's schedule, or remove the job if `wanted` is None.
+
+        This has no effect on a running job: call it again after `finished`.
+        """
         if place in self.running:
             return
         if wanted is None:
@@ -86,19 +94,19 @@ class JobQueue(Generic[Place]):
             self._count += 1
             self._wanted[place] = (wanted, self._count)
             heappush(self._future, (wanted.due, self._count, place))
-            if len(self._future) > 2 * len(self._wanted) + _VOID:  # of calls that were cancelled
+            if len(self._future) > 2 * len(self._wanted) + _VOID:  # left by cancelled jobs
                 self._future = [one for one in self._future if self._is_current(one[2], one[1])]
                 heapify(self._future)
 
     def take(self, now: int, most: int) -> list[Place]:
-        """What is to begin now, and no more than `most` at once."""
+        """Take the jobs that may start now, so that at most `most` are running in total."""
         self._make_ready(now)
         found: list[Place] = []
         while self._open and len(self.running) < most:
             rank, _, lane = heappop(self._open)
             row = self._lanes.get(lane)
             if row is None or row.offered != rank:
-                continue  # it has been offered anew since
+                continue  # stale: the group was offered again
             row.offered = None
             first = self._first(lane)
             if first is None:
@@ -129,12 +137,12 @@ class JobQueue(Generic[Place]):
         heappush(self._later, (then, self._count, lane))
 
     def on_clock_rewind(self) -> None:
-        """What was to be looked at later by that clock is looked at now."""
+        """Recheck all groups now, since their recheck times came from the old clock."""
         for lane in self._lanes:
             self._recheck_at(lane, 0)
 
     def finished(self, place: Place) -> None:
-        """It has run, and may be taken when it is wanted again."""
+        """Mark a job as no longer running, so that it can be queued again."""
         lane = self.running.pop(place, None)
         row = self._lanes.get(lane)
         if row is not None:
@@ -142,7 +150,7 @@ class JobQueue(Generic[Place]):
             self._offer(lane)
 
     def next_due(self) -> int | None:
-        """The time at which `take` may have something to give, if there is room."""
+        """Return the earliest time at which `take` may return a job, given free capacity."""
         future, later = self._future, self._later
         while future and not self._is_current(future[0][2], future[0][1]):
             heappop(future)
@@ -152,7 +160,7 @@ class JobQueue(Generic[Place]):
         return min(times, default=None)
 
     def _make_ready(self, now: int) -> None:
-        """Moves what has become due into its lane, and opens lanes whose time has come."""
+        """Move due jobs into their groups, and offer the groups that are due for a recheck."""
         while self._future and self._future[0][0] <= now:
             due, count, place = heappop(self._future)
             if self._is_current(place, count):
@@ -169,7 +177,7 @@ class JobQueue(Generic[Place]):
                 self._offer(lane)
 
     def _first(self, lane: Hashable) -> tuple[Rank, Place] | None:
-        """What comes first in a lane; the lane is forgotten when nothing speaks of it any more."""
+        """Return a group's first due job. Delete the group if it has no jobs or recent starts."""
         row = self._lanes.get(lane)
         if row is None:
             return None
@@ -189,5 +197,5 @@ class JobQueue(Generic[Place]):
             heappush(self._open, (first[0], self._count, lane))
 
     def _is_current(self, place: Place, count: int) -> bool:
-        """Whether it has not been noted anew since."""
+        """Return whether a heap entry is still the job's latest schedule."""
         return place in self._wanted and self._wanted[place][1] == count

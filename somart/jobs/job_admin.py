@@ -1,4 +1,4 @@
-"""What a person sees of the stored calls of a node, and does about those that wait for one."""
+"""Operator commands that list a node's jobs, and retry or drop those in the dead-letter queue."""
 
 from __future__ import annotations
 
@@ -21,12 +21,14 @@ if TYPE_CHECKING:
     from ..model.cell import Cell
 
 LIST, RETRY, DROP = "calls", "retry calls", "drop calls"
-"""The commands of an operator."""
+"""The names of the admin commands."""
 
 
 def list_jobs(app: App) -> dict[str, Any]:
-    """The calls that are stored, those first that wait for a person; no more than an answer holds.
-    `stopped` and `waiting` count all."""
+    """Return up to `limits.CALLS_SHOWN` jobs, dead-lettered ones first.
+
+    The `stopped` and `waiting` counts cover all jobs.
+    """
     found = sorted(_all_jobs(app), key=lambda item: (not item[1].stopped, item[1].due))
     stopped = sum(call.stopped for _, call in found)
     return {
@@ -37,8 +39,10 @@ def list_jobs(app: App) -> dict[str, Any]:
 
 
 async def retry_jobs(app: App, mark: str, by: str = OPERATOR) -> int:
-    """Has the call with that key tried again as if it were new, or all that wait for a person if
-    there is none. Gives how many there were. What `by` has done is noted."""
+    """Requeue the dead-lettered job with id `mark`, or all of them if `mark` is empty.
+
+    The attempt count is reset, and the action is recorded under `by`. Return the number of jobs.
+    """
 
     def anew(call: Job) -> Job | None:
         now = app.engine.clock()
@@ -48,7 +52,7 @@ async def retry_jobs(app: App, mark: str, by: str = OPERATOR) -> int:
 
 
 async def drop(app: App, mark: str, by: str = OPERATOR) -> int:
-    """Takes a call that waits for a person away for good; gives how many there were."""
+    """Delete the dead-lettered job `mark`, or all if it is empty. Return the number of jobs."""
     return await _update_jobs(app, mark, lambda call: None if call.stopped else call, DROPPED, by)
 
 
@@ -102,7 +106,7 @@ def _describe_job(app: App, place: JobRef, call: Job) -> dict[str, Any]:
 
 
 def _arguments(app: App, call: Job) -> Iterator[str]:
-    """What is named like a secret is not shown."""
+    """Yield a job's arguments for display, masking those that are named like secrets."""
     cell = app.cells.get(call.cell)
     found = None if cell is None else cell.soma_find(call.handler)
     names = found[0].params if found is not None else ()

@@ -1,8 +1,8 @@
-"""`after 3d in awaiting_payment { … }`: what is done about an entity that stays in a state.
+"""State timeouts, such as `after 3d in awaiting_payment { … }`.
 
-When an entity came is written with the transition itself, in a table beside that of the machine,
-and is gone when it leaves. Whoever may run the block looks there for those that are due. A run that
-fails is tried again, ever later: the entity still waits for it.
+A transition records the entity's arrival time in a companion table of the state machine, and the
+row is removed when the entity leaves the state. The node that may run the block scans this table
+for due entities. A failed run is retried with exponential backoff.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ Tell = Callable[[SomaError], None]
 
 
 class TimeoutDue(NamedTuple):
-    """When a block is to run for an entity, in ms since the epoch."""
+    """The time at which a timeout is due for an entity, in ms since the Unix epoch."""
 
     at: int
     instance: str
 
 
 class StateTimeout:
-    """One block, and the entities that it is to run for. `key` names it in what is stored."""
+    """One timeout block and the entities that wait for it. `key` is its stored name."""
 
     def __init__(self, app: App, cell: Cell, info: TimerInfo, key: str) -> None:
         self._app = app
@@ -45,16 +45,15 @@ class StateTimeout:
         self._key = key
         self._machine: Machine = next(m for m in cell.soma_bound if info.state in m.decl.states)
         self._next: list[TimeoutDue] = []
-        """The first ones of the last look through the table, the very first at the end."""
+        """The earliest entries found by the last scan, in reverse order."""
         self._more = False
-        """Whether there may be others behind them."""
+        """Whether the last scan may have left out later entries."""
         self._look_at = 0
-        """When the table is to be looked through again."""
+        """The time of the next scan."""
         self._adopt_at = 0
 
     async def run(self, tell: Tell) -> int:
-        """Runs the block for all that are due, one after the other. Gives the ms until others may
-        be."""
+        """Run the block for each due entity in turn. Return the ms until more may be due."""
         clock = self._app.engine.clock
         try:
             if clock() >= self._adopt_at:
@@ -63,17 +62,20 @@ class StateTimeout:
             while (due := self._first(clock())) is not None and due.at <= clock():
                 self._next.pop()
                 await self._run_for(due.instance, tell)
-        except SomaError as error:  # nothing can be stored now
+        except SomaError as error:  # storage is unavailable
             tell(error)
             self._look_at = 0
             return limits.TIMER_RETRY_MS
         found = [self._look_at, *(due.at for due in self._next[-1:])]
         return max(1, min(found) - clock())
 
-    # --- who is due ------------------------------------------------------------------------------
+    # --- Finding due entities ---------------------------------------------------------------------
 
     def _first(self, now: int) -> TimeoutDue | None:
-        """Whoever comes after a look through the table is due one delay later at the earliest."""
+        """Return the earliest pending timeout, scanning the table if necessary.
+
+        An entity that arrives after a scan cannot be due until one full delay later.
+        """
         if now >= self._look_at or (self._more and not self._next):
             self._next = nsmallest(limits.STAYS_AT_ONCE, self.waiting())[::-1]
             self._more = len(self._next) == limits.STAYS_AT_ONCE
@@ -81,7 +83,7 @@ class StateTimeout:
         return self._next[-1] if self._next else None
 
     def waiting(self) -> Iterator[TimeoutDue]:
-        """All that the block is still to run for."""
+        """Yield all pending timeouts of this block."""
         since = self._machine.since
         assert since is not None
         since.ready()
@@ -92,14 +94,14 @@ class StateTimeout:
                     yield TimeoutDue(at, instance)
 
     def _attempt_state(self, entry: TableEntry) -> tuple[int, int]:
-        """How often the block has failed for an entity, and when it is due; 0: it has run."""
+        """Return an entity's number of failed attempts and its due time (0 if the block ran)."""
         tried, at = entry.value["runs"].get(
             self._key, (0, entry.value["since"] + self._info.milliseconds)
         )
         return tried, at
 
     async def _backfill(self) -> None:
-        """Entities that came when the program had no such block count from now."""
+        """Start the timeout now for entities that arrived before the program had this block."""
         import trio
 
         machine = self._machine
@@ -122,7 +124,7 @@ class StateTimeout:
             if self._machine.status(instance) == self._info.state:
                 self._machine.arrived(instance, self._info.state)
 
-    # --- running ---------------------------------------------------------------------------------
+    # --- Running ----------------------------------------------------------------------------------
 
     async def _run_for(self, instance: str, tell: Tell) -> None:
         body = getattr(self._cell, self._info.method)
@@ -140,8 +142,11 @@ class StateTimeout:
             await self._app.run(self._cell, True, self._postpone, [instance])
 
     def begin(self, instance: str) -> bool:
-        """Whether the entity is still there and the block has not run, elsewhere perhaps. Notes
-        that it runs now: should the entity leave, that is gone with the rest."""
+        """Mark the block as run for an entity, and return whether it should run.
+
+        Return False if the entity has left the state or the block has already run, possibly on
+        another node. The mark is removed when the entity leaves the state.
+        """
         entry = self._entry(instance)
         if entry is None or not self._attempt_state(entry)[1]:
             return False
@@ -156,7 +161,7 @@ class StateTimeout:
             self._record_attempt(instance, entry, tried, self._app.engine.clock() + pause)
 
     def _entry(self, instance: str) -> TableEntry | None:
-        """What is stored of an entity that is in the state."""
+        """Return an entity's arrival record, or None if it is not in the state."""
         since, state = self._machine.since, self._info.state
         assert since is not None
         entry = CURRENT.get().read(since, instance)

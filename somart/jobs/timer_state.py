@@ -1,9 +1,9 @@
-"""When the `every` blocks of a program are due next, kept with the data of their cells.
+"""The next due times of `every` blocks, stored with the data of their cells.
 
-A restart neither forgets a due time nor repeats one: what was missed while the node was down runs
-once when it is up again. The next due time is stored in the commit of the block itself. Cells that
-store nothing count from the start of the node, as every `after` does. Where consensus counts the
-due times (`cluster.leadership`), nothing is kept here.
+A restart neither loses nor repeats a due time: a block that was missed while the node was down runs
+once after it starts. The next due time is stored in the block's own commit. Timers of cells without
+persistent data count from the start of the node, as do all `after` blocks. Due times that consensus
+manages (`cluster.timer_leadership`) are not stored here.
 """
 
 from __future__ import annotations
@@ -26,14 +26,15 @@ if TYPE_CHECKING:
 
 
 class TimerDueTimes:
-    """The due times of one app. To be made before its engine opens. All waits are in ms."""
+    """The due times of one app. Create it before the engine opens. All delays are in ms."""
 
     def __init__(self, app: App) -> None:
         self._app = app
         self._tables: dict[Cell, Table] = {}
         self._known: dict[str, int] = {}
-        """The due time of each timer that this process goes by. Where another one is stored,
-        another node of the cluster has run the block."""
+        """Each timer's due time as this process knows it. A different stored value means that
+        another node has run the block.
+        """
         for cell in app.top_level:
             repeats = any(info.kind == "every" for info in cell.soma_timers)
             if repeats and app.is_persistent(cell) and not self.agreed(cell):
@@ -41,19 +42,19 @@ class TimerDueTimes:
                 self._tables[cell] = app.engine.table(due_table(cell.soma_path), rules)
 
     def agreed(self, cell: Cell) -> bool:
-        """Whether consensus counts the due times of a cell."""
+        """Return whether consensus manages a cell's due times."""
         scale = type(cell).soma_scale
         return scale is not None and scale.consistency == "strong" and self._app.engine.fences
 
     def keeps(self, timer: Timer) -> bool:
-        """Whether the due times of a timer outlive the process."""
+        """Return whether a timer's due time survives a restart."""
         table = self._tables.get(timer.cell)
         return timer.info.kind == "every" and table is not None and table.durable
 
-    # --- waiting ---------------------------------------------------------------------------------
+    # --- Delays -----------------------------------------------------------------------------------
 
     def first(self, timer: Timer) -> int:
-        """How long to wait for the first run since the start of the process."""
+        """Return the delay until a timer's first run in this process."""
         info = timer.info
         if info.kind == "stay":
             return 0
@@ -64,7 +65,7 @@ class TimerDueTimes:
         return self._until(timer)
 
     def wait(self, timer: Timer) -> int:
-        """How long to wait yet for a timer whose time seems to have come; 0: it has."""
+        """Return the remaining delay of a timer that appears to be due, or 0 if it is due."""
         stored = self._stored(timer)
         if stored and stored != self._known.get(timer.key):
             self._known[timer.key] = stored
@@ -72,23 +73,28 @@ class TimerDueTimes:
         return 0 if timer.info.calendar is None else self._until(timer)
 
     def again(self, timer: Timer) -> int | None:
-        """How long to wait after a run; None: as the timer says."""
+        """Return the delay after a run, or None to use the timer's interval."""
         if timer.info.calendar is None or self.agreed(timer.cell):
             return None
-        if self._known.get(timer.key, 0) <= self._app.engine.clock():  # nothing is stored
+        if self._known.get(timer.key, 0) <= self._app.engine.clock():  # the run stored no due time
             self._known[timer.key] = self._next(timer)
         return self._until(timer)
 
     def elsewhere(self, timer: Timer) -> int | None:
-        """How long to wait for a timer that another node has to run: that one may be down, and this
-        node be the next to run it."""
+        """Return the delay until rechecking a timer that another node should run.
+
+        That node may be down, in which case this one may have to take over.
+        """
         if not self.keeps(timer):
             return self.again(timer)
         return self.wait(timer) or limits.TIMER_RETRY_MS
 
     def _until(self, timer: Timer) -> int:
-        """Due times come from the clock on the wall, which may be put back: an interval is waited
-        for once, and a time of the calendar no longer than until the one after the next."""
+        """Return the delay until the known due time, allowing for a wall clock that was set back.
+
+        The delay is at most one interval. A calendar time beyond the second occurrence from now is
+        reset to the next occurrence.
+        """
         now, due, calendar = self._app.engine.clock(), self._known[timer.key], timer.info.calendar
         if calendar is None:
             return min(max(due - now, 0), timer.info.milliseconds)
@@ -100,10 +106,10 @@ class TimerDueTimes:
         now, calendar = self._app.engine.clock(), timer.info.calendar
         return now + timer.info.milliseconds if calendar is None else calendar.after(now)
 
-    # --- storing ---------------------------------------------------------------------------------
+    # --- Storage ----------------------------------------------------------------------------------
 
     async def begin(self, timers: Sequence[Timer]) -> None:
-        """Stores the first due times of timers that are new. Raises SomaError."""
+        """Store the first due times of new timers. Raises SomaError."""
         new = [timer for timer in timers if self.keeps(timer) and not self._stored(timer)]
         for cell in dict.fromkeys(timer.cell for timer in new):
             await self._app.run(
@@ -111,12 +117,12 @@ class TimerDueTimes:
             )
 
     async def failed(self, timer: Timer) -> None:
-        """Stores that the due time of a block has passed which has failed. Raises SomaError."""
+        """Advance the stored due time after a failed run. Raises SomaError."""
         if self.keeps(timer):
             await self._app.run(timer.cell, False, self._record_run, [timer])
 
     def with_due_update(self, timer: Timer, body: Callable[[], Any]) -> Callable[[], Any]:
-        """The body of a timer, with its next due time among what it writes."""
+        """Wrap a timer's body so that its transaction also stores the next due time."""
         if not self.keeps(timer):
             return body
         if not iscoroutinefunction(body):
@@ -140,7 +146,10 @@ class TimerDueTimes:
             self._store_due(timer, self._known[timer.key])
 
     def _record_run(self, timer: Timer) -> None:
-        """A block that polls, and has found nothing to do, costs no write to the disk."""
+        """Store the next due time, unless the block runs often and wrote nothing durable.
+
+        This saves a disk write each time that a polling block finds nothing to do.
+        """
         writes = CURRENT.get().writes.items()
         often = 0 < timer.info.milliseconds < limits.KEPT_INTERVAL_MS
         if not often or any(table.durable and pending.data for table, pending in writes):
@@ -151,7 +160,7 @@ class TimerDueTimes:
         self._known[timer.key] = due
 
     def _stored(self, timer: Timer) -> int:
-        """The due time that is stored, 0 for none."""
+        """Return the stored due time, or 0 if there is none."""
         if not self.keeps(timer):
             return 0
         table = self._tables[timer.cell]

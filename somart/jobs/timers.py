@@ -1,4 +1,4 @@
-"""`every` and `after`: when they are due (plain decisions), and the trio loop that runs them."""
+"""Timers (`every` and `after`): I/O-free scheduling decisions and the trio loop that runs them."""
 
 from __future__ import annotations
 
@@ -30,9 +30,11 @@ Log = Callable[[str], None]
 
 
 class TimerDecision(NamedTuple):
-    """What to do about a timer that is due: run it or not, and in how many milliseconds to look
-    again (None: as the timer says; -1: never). A `tick` without a run is agreed on all the same:
-    the due times of a new schedule count from it."""
+    """Whether to run a due timer, and when to check it again.
+
+    `then` is a delay in ms; None means the timer's own interval, and -1 means never. A `tick` is
+    committed even without a run, because the due times of a new schedule count from it.
+    """
 
     run: bool
     tick: Tick | None = None
@@ -45,19 +47,22 @@ LATER = TimerDecision(run=False, then=limits.TIMER_RETRY_MS)
 
 
 class TimerGate(Protocol):
-    """Who may run timers: in a cluster not every node."""
+    """Decides whether this node may run a timer. In a cluster, not every node may."""
 
     def judge(self, timer: Timer) -> TimerDecision:
-        """What to do about a timer whose time has come."""
+        """Decide what to do about a due timer."""
 
     def finished(self, timer: Timer) -> None:
-        """A block has run here."""
+        """Record that a block has run on this node."""
 
 
 @dataclass(slots=True, eq=False)
 class Timer:
-    """One block of one cell; `due` is None while it runs and once an `after` has run. `key` is the
-    same in later versions of the program, as long as the block keeps its rhythm."""
+    """One timer block of one cell.
+
+    `due` is None while the block runs, and after an `after` block has run. `key` is stable across
+    program versions as long as the block's schedule does not change.
+    """
 
     cell: Cell
     info: TimerInfo
@@ -69,33 +74,32 @@ class Timer:
 
 @dataclass(slots=True)
 class TimerSchedule:
-    """Which timers are due at a time in seconds. Fixed delay: no overlap, no catching up."""
+    """The due times of timers, in seconds. Delays are fixed: runs never overlap or catch up."""
 
     timers: list[Timer] = field(default_factory=list)
 
     def start(self, now: float, first: Callable[[Timer], int] | None = None) -> None:
-        """Counts all intervals and delays from now; `first` knows better when a timer is due for
-        the first time, in ms."""
+        """Start all timers at `now`. `first`, if given, returns a timer's first delay in ms."""
         for timer in self.timers:
             wait = timer.info.milliseconds if first is None else first(timer)
             timer.due = now + wait / 1000
 
     def take_due(self, now: float) -> list[Timer]:
-        """The timers to run now, in the order in which they were declared; each only once."""
+        """Return the due timers in declaration order, and clear their due times."""
         due = [timer for timer in self.timers if timer.due is not None and timer.due <= now]
         for timer in due:
             timer.due = None
         return due
 
     def finished(self, timer: Timer, now: float, then: int | None = None) -> None:
-        """A block has ended: an `every` is due again one interval later, or after `then` ms."""
+        """Reschedule a timer after `then` ms or, by default, an `every` after its interval."""
         if then is not None:
             timer.due = now + then / 1000
         elif timer.info.kind == "every":
             timer.due = now + timer.info.milliseconds / 1000
 
     def next_due(self) -> float | None:
-        """The time to wake at, if any timer waits."""
+        """Return the earliest due time, or None if no timer is waiting."""
         return min((timer.due for timer in self.timers if timer.due is not None), default=None)
 
 
@@ -105,7 +109,7 @@ def timer_name(cell_path: str, info: TimerInfo) -> str:
 
 
 def schedule_of(app: App) -> TimerSchedule:
-    """All blocks of top-level live cells, in source order."""
+    """Return a schedule with the timers of all live top-level cells, in source order."""
     live = set(app.spec.live)
     alike: Counter[str] = Counter()
     timers = []
@@ -120,7 +124,7 @@ def schedule_of(app: App) -> TimerSchedule:
 
 
 def decide_timer(app: App, gate: TimerGate | None, timer: Timer) -> TimerDecision:
-    """What to do about a timer whose time seems to have come on this node."""
+    """Decide what to do about a timer that appears to be due on this node."""
     verdict = RUN if gate is None else gate.judge(timer)
     if verdict.run and app.operator_actions.is_paused(timer.cell, PAUSABLE, timer.info.title):
         return LATER if verdict.tick is None else verdict._replace(run=False)
@@ -135,9 +139,9 @@ def decide_timer(app: App, gate: TimerGate | None, timer: Timer) -> TimerDecisio
 async def run_timers(
     app: App, log: Log, gate: TimerGate | None = None, plan: Log | None = None
 ) -> None:
-    """Runs the program's timers, and sweeps expired entries, until it is cancelled.
+    """Run the program's timers and sweep expired entries until cancelled.
 
-    `plan` gets the lines about what is going to run, `log` all others.
+    The startup lines that list the timers go to `plan`, if given, and all others to `log`.
     """
     import trio
 
@@ -168,16 +172,16 @@ async def run_timers(
 
 
 async def begin(app: App, schedule: TimerSchedule, now: Callable[[], float], log: Log) -> None:
-    """Starts a schedule where the last process left it; `now` in seconds."""
+    """Start a schedule from the stored due times. `now` returns seconds."""
     schedule.start(now(), app.due_times.first)
     try:
         await app.due_times.begin(schedule.timers)
-    except SomaError as error:  # they run all the same, for as long as this process does
+    except SomaError as error:  # the timers still run for the lifetime of this process
         log(f"[scheduler] error: due times are not stored: {error}")
 
 
 async def apply_decision(app: App, timer: Timer, verdict: TimerDecision, log: Log) -> int | None:
-    """Does what was decided about a timer; gives the ms until it is to be looked at again."""
+    """Carry out a decision. Return the ms until the next check, or None for the default."""
     if verdict.run:
         if timer.stay is not None:
             return await timer.stay.run(partial(_log_error, app, timer, log))
@@ -189,7 +193,7 @@ async def apply_decision(app: App, timer: Timer, verdict: TimerDecision, log: Lo
 
 
 async def run_tick(app: App, timer: Timer, log: Log, tick: Tick | None = None) -> None:
-    """Runs one block as a transaction of its cell; an error is logged, nothing more."""
+    """Run one block as a transaction of its cell. Errors are logged, not raised."""
     body = getattr(timer.cell, timer.info.method)
     if tick is not None:
         await _run_body(app, timer, log, tick, body)
@@ -207,10 +211,10 @@ def _noop() -> None:
 async def _run_body(
     app: App, timer: Timer, log: Log, tick: Tick | None, body: Callable[[], Any]
 ) -> bool:
-    """Whether it has succeeded."""
+    """Run `body` in a transaction and return whether it succeeded."""
 
     def tell(error: SomaError) -> None:
-        if error.kind != DEPOSED:  # else another node has served this due time
+        if error.kind != DEPOSED:  # DEPOSED: another node has served this due time
             _log_error(app, timer, log, error)
 
     token, runs = TICK.set(tick), body is not _noop
@@ -239,7 +243,7 @@ def _log_error(app: App, timer: Timer, log: Log, error: SomaError) -> None:
 
 
 async def sweep(app: App) -> None:
-    """Forgets expired entries now and then, and makes indexes, until it is cancelled."""
+    """Periodically delete expired entries and build indexes, until cancelled."""
     import trio
 
     async with trio.open_nursery() as nursery:
@@ -251,7 +255,7 @@ async def sweep(app: App) -> None:
 
 
 async def _build_indexes(app: App) -> None:
-    """Requests have at least half of the time meanwhile."""
+    """Build indexes and sweep in batches, leaving at least half of the time to requests."""
     import trio
 
     while True:
@@ -262,12 +266,12 @@ async def _build_indexes(app: App) -> None:
 
 
 async def _sweep_batch(app: App) -> bool:
-    """Whether some expired entries have been deleted, so that there may be more."""
+    """Delete a batch of expired entries. Return whether there may be more."""
     ticket = app.engine.sweep_on()
     if ticket == DURABLE:
         return False
     try:
         await app.engine.wait_durable(ticket)
-    except SomaError:  # the engine says what is wrong with its disk
+    except SomaError:  # the engine reports disk errors itself
         return False
     return True

@@ -1,1 +1,1 @@
-"""The production node code, N times in one process, under virtual time and faults from one seed."""
+"""Deterministic simulation: production nodes in one process, with virtual time and faults."""

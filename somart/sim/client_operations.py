@@ -1,4 +1,4 @@
-"""What clients asked for and were told, and which writes that was."""
+"""Records of simulated client calls: their requests, responses and writes."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from ..values import Value, text
 OK = "ok"
 ERROR = "error"
 UNKNOWN = "unknown"
-"""The node died, or never answered: the call may have taken effect."""
+"""The node crashed or never responded, so the call may have taken effect."""
 
 
 class RecordedWrite(NamedTuple):
-    """A key as a commit left it on its node: its version, the one before, and the value."""
+    """A committed write on one node: the key's new version, previous version and value."""
 
     table: str
     key: Any
@@ -27,9 +27,9 @@ class RecordedWrite(NamedTuple):
 
 @dataclass(slots=True)
 class ClientOperation:
-    """One call of a client. Times are virtual ms; `ended` is -1 while there is no answer.
+    """One client call. Times are in virtual ms, and `ended` is -1 until the response arrives.
 
-    `writes` are those of the commit, acknowledged when `status` is `ok`.
+    `writes` lists the writes of its commit, which are acknowledged if `status` is `ok`.
     """
 
     number: int
@@ -44,16 +44,16 @@ class ClientOperation:
     client: int = 0
     writes: list[RecordedWrite] = field(default_factory=list)
     ids: list[tuple[str, int, Transaction]] = field(default_factory=list)
-    """By cell, the results of `next_id`, and who got them."""
+    """The results of `next_id`, as (cell, id, transaction)."""
     commits: dict[int, Transaction] = field(default_factory=dict)
-    """By their tickets."""
+    """The call's transactions, by commit ticket."""
 
     def discard_attempt(self, run: Transaction | None) -> None:
-        """Others were first: the handler runs again, and nobody has seen the ids of this run."""
+        """Forget the ids of an attempt that conflicted, since the client never sees them."""
         self.ids = [one for one in self.ids if one[2] is not run]
 
     def end(self, at: int, status: str, result: Value) -> None:
-        """The answer has come."""
+        """Record the response."""
         self.ended, self.status, self.result = at, status, result
 
     def __str__(self) -> str:
@@ -64,4 +64,4 @@ class ClientOperation:
 
 
 RUNNING: ContextVar[ClientOperation | None] = ContextVar("somart_simulated_operation", default=None)
-"""The operation that the running task carries out."""
+"""The operation that the current task is executing."""

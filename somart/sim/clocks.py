@@ -1,4 +1,4 @@
-"""The clocks of a simulated machine: its rate may be off, its wall clock wrong or set anew."""
+"""The clocks of a simulated machine, which can drift, be skewed and jump."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ _PER_MILLION = 1_000_000
 
 
 class NodeClock:
-    """A `wire.clocks.Clock` under virtual time.
+    """An implementation of `wire.clocks.Clock` in virtual time.
 
-    `skew` is by how many ms the wall clock is wrong at first; `drift` by how many millionths both
-    clocks run too fast (quartz: up to about ±100; tests take more).
+    `skew` is the wall clock's initial error in ms. `drift` is how fast both clocks gain, in parts
+    per million (up to about ±100 for quartz; tests use more).
     """
 
     def __init__(self, world: SimulatedWorld, skew: int = 0, drift: int = 0) -> None:
         self._world = world
         self._skew = skew
         self._drift = drift
-        self._since = 0  # when the rate last changed
-        self._elapsed = 0  # by this machine's count, at that time
+        self._since = 0  # the virtual time of the last rate change
+        self._elapsed = 0  # the monotonic clock's reading at that time
 
     def monotonic(self) -> int:
         passed = self._world.now - self._since
@@ -31,10 +31,10 @@ class NodeClock:
         return EPOCH_MS + self.monotonic() + self._skew
 
     def jump(self, by: int) -> None:
-        """The wall clock is set forwards, or backwards."""
+        """Step the wall clock by `by` ms, which may be negative."""
         self._skew += by
 
     def set_drift(self, drift: int) -> None:
-        """The rate changes; neither clock jumps."""
+        """Change the rate of both clocks without making them jump."""
         self._elapsed, self._since = self.monotonic(), self._world.now
         self._drift = drift

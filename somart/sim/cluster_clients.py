@@ -1,4 +1,4 @@
-"""Clients of a cluster, who expect that nothing acknowledged is lost and that all nodes agree."""
+"""The cluster workload, which checks that nodes converge and lose no acknowledged write."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from .state_machine_checks import all_cells
 
 
 class ClusterWorkload(ClientWorkload):
-    """Adds what a cluster promises to what each node does."""
+    """A client workload that also checks the guarantees of a cluster."""
 
     def _born(self, machine: Machine) -> None:
         super()._born(machine)
@@ -26,7 +26,7 @@ class ClusterWorkload(ClientWorkload):
             _record_ids(cell)
 
     def verdict(self) -> Sequence[str]:
-        """What healed nodes still owe: the same members, the same data, all that was promised."""
+        """Return the remaining violations: differing members or data, lost writes, reused ids."""
         super().verdict()
         members: list[SimulatedMember] = self.processes()
         present = self.simulation.present()
@@ -48,15 +48,18 @@ class ClusterWorkload(ClientWorkload):
         return wrong or cluster_invariants.duplicate_ids(self.operations)
 
     def _remove_departed(self) -> None:
-        """As an operator does when a node's farewell was not heard."""
+        """Remove nodes whose departure was missed, as an operator would."""
         first, *_ = self.processes()
         for machine in self.simulation.machines:
             if not machine.enlisted and machine.life:
                 first.machine.do(lambda process, id=machine.name: process.membership.remove(id))
 
     def may_wipe(self, machine: Machine) -> bool:
-        """A disk may go when all that it has is stored on other nodes that are up and stay, and the
-        log of strong memory keeps a majority."""
+        """Return whether a machine's disk can be wiped without losing data.
+
+        All its data must be stored on other nodes that are up and not stopping, and Raft must keep
+        a quorum.
+        """
         process = machine.process
         staying = [other for other in self.processes() if not other.machine.stopping]
         others = [other for other in staying if other is not process]
@@ -70,7 +73,7 @@ class ClusterWorkload(ClientWorkload):
 
 
 def _knows_id_frontier(victim: SimulatedMember, other: SimulatedMember) -> bool:
-    """Whether another node knows up to where ids have been given out, if this one keeps them."""
+    """Return whether `other` knows the highest ids that `victim` has allocated."""
     ids = victim.engine.shared.ids
     return all(
         other.engine.shared.ids.known(name) >= (ids.highest(name) or 0) for name in ids.counters
@@ -78,7 +81,7 @@ def _knows_id_frontier(victim: SimulatedMember, other: SimulatedMember) -> bool:
 
 
 def has_majority(member: SimulatedMember, up: Sequence[SimulatedMember]) -> bool:
-    """Whether the voters that a member knows have a majority of nodes that are up."""
+    """Return whether a majority of the voters known to `member` are in `up`."""
     service = member.engine.log.service
     if service is None:
         return True
@@ -90,7 +93,7 @@ def has_majority(member: SimulatedMember, up: Sequence[SimulatedMember]) -> bool
 
 
 def unconverged_nodes(members: Sequence[SimulatedMember]) -> list[str]:
-    """Nodes that do not see all others, and nobody else, alive, ready and in the ring."""
+    """Describe each node that does not see exactly `members` as alive, ready and in the ring."""
     ids = {member.id for member in members}
     wrong = []
     for member in members:
@@ -107,7 +110,7 @@ def unconverged_nodes(members: Sequence[SimulatedMember]) -> list[str]:
 
 
 def _record_ids(cell: Cell) -> None:
-    """Has the results of this cell's `next_id` noted in the operation that asked for them."""
+    """Patch a cell's `next_id` to record its results in the running operation."""
     plain, plain_async = cell.next_id, cell.next_id_async
     name = cell.soma_path
 
@@ -128,5 +131,5 @@ def _record_ids(cell: Cell) -> None:
 
 
 def _knows_of_expelled(member: SimulatedMember) -> bool:
-    """Whether somebody has been taken out of the ring, be it this node or another one."""
+    """Return whether `member` knows of any node, itself included, expelled from the ring."""
     return any(record.state.expelled for record in member.core.membership.members.values())

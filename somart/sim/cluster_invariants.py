@@ -1,5 +1,8 @@
-"""What must hold of a cluster: each check looks at all nodes and at what clients were told, and
-gives sentences about what is wrong."""
+"""Cluster invariants.
+
+Each check compares all nodes with the responses that clients received, and returns a message for
+each violation.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +17,14 @@ from ..storage.table import Table
 from .client_operations import ERROR, OK, ClientOperation, RecordedWrite
 
 MOST = 5
-"""Sentences of one check; the rest is counted."""
+"""The most messages that one check returns. Further violations are only counted."""
 
 Place = tuple[str, str]
-"""Table and key."""
+"""A table name and a key."""
 
 
 class ReplicaView(Protocol):
-    """What the checks see of a process."""
+    """The interface through which the checks inspect a process."""
 
     id: str
 
@@ -30,30 +33,33 @@ class ReplicaView(Protocol):
 
     @property
     def ring(self) -> HashRing:
-        """As the process sees it."""
+        """The hash ring as this process sees it."""
 
     def replicated(self, name: str) -> tuple[Table, VersionTable] | None: ...
 
 
 def truncate_messages(sentences: Sequence[str]) -> list[str]:
-    """The first few, and how many more there are."""
+    """Return the first `MOST` messages, followed by a count of the rest."""
     more = len(sentences) - MOST
     return list(sentences) if more <= 0 else [*sentences[:MOST], f"… and {more} more like these"]
 
 
-# --- what was written ----------------------------------------------------------------------------
+# --- Writes ---------------------------------------------------------------------------------------
 
 
 class WriteLedger:
-    """What replicas must hold: the join of all acknowledged writes; and may: of all that reached a
-    commit without an error."""
+    """The bounds on what replicas may hold.
+
+    They must hold `promised`, the join of all acknowledged writes. They may hold `possible`, the
+    join of all writes that reached a commit without an error.
+    """
 
     def __init__(self, operations: Iterable[ClientOperation]) -> None:
         self.promised: dict[Place, KeyState] = {}
         self.possible: dict[Place, KeyState] = {}
         self.by: dict[Place, list[ClientOperation]] = {}
         self.backwards: list[str] = []
-        """Writes that were given no version, or one not later than what they replaced."""
+        """Messages about writes whose version is missing or does not cover the previous one."""
         for operation in operations:
             if operation.status != ERROR:
                 for written in operation.writes:
@@ -74,7 +80,7 @@ class WriteLedger:
             self.by.setdefault(place, []).append(operation)
 
     def culprits(self, place: Place, held: Version | None) -> str:
-        """The calls whose writes are not covered by what is held."""
+        """Return the names of the calls whose writes to `place` are not covered by `held`."""
         lost = [
             f"c{operation.number}"
             for operation in self.by.get(place, ())
@@ -97,7 +103,7 @@ def _join(states: dict[Place, KeyState], place: Place, state: KeyState) -> None:
 
 
 def held_state(process: ReplicaView, place: Place) -> KeyState | None:
-    """A key as a process has it, None when it knows nothing of it."""
+    """Return a key's state on a process, or None if it has no version there."""
     found = process.replicated(place[0])
     version = None if found is None else found[1].get(place[1])
     if found is None or version is None:
@@ -109,14 +115,17 @@ def held_state(process: ReplicaView, place: Place) -> KeyState | None:
 def lost_writes(
     processes: Sequence[ReplicaView], ledger: WriteLedger, outlived: bool = False
 ) -> list[str]:
-    """Acknowledged writes that an owner of their key does not have. `outlived`: somebody was out of
-    the ring, whose own writes may outlive a deletion (decision 012, 29)."""
+    """Report acknowledged writes that are missing on an owner of their key.
+
+    `outlived` means that a node was out of the ring, so its own writes may survive a deletion
+    (decision 012).
+    """
     wrong = []
     for place, promised in ledger.promised.items():
         for process in owners(processes, place):
             held = held_state(process, place)
             if held is None and ledger.possible[place].value is ABSENT:
-                continue  # deleted everywhere, if by a call without an answer, and forgotten
+                continue  # deleted, perhaps by an unacknowledged call, and the tombstone is gone
             if outlived and promised.value is ABSENT:
                 continue
             if held is None or not covers(held.version, promised.version):
@@ -128,7 +137,7 @@ def lost_writes(
 
 
 def unexpected_values(processes: Sequence[ReplicaView], ledger: WriteLedger) -> list[str]:
-    """Keys with a version that no commit gave them, or with another value than it gave them."""
+    """Report keys with a version that no commit wrote, or with the wrong value for it."""
     wrong = list(ledger.backwards)
     for place, possible in ledger.possible.items():
         for process in owners(processes, place):
@@ -143,11 +152,11 @@ def unexpected_values(processes: Sequence[ReplicaView], ledger: WriteLedger) -> 
     return truncate_messages(wrong)
 
 
-# --- where it is ---------------------------------------------------------------------------------
+# --- Placement ------------------------------------------------------------------------------------
 
 
 def owners(processes: Sequence[ReplicaView], place: Place) -> list[ReplicaView]:
-    """The processes that are to hold a key, of those that live."""
+    """Return those of `processes` that own a key."""
     from ..protocols.wire.ring_hash import segment_of
 
     if not processes:
@@ -160,7 +169,7 @@ def owners(processes: Sequence[ReplicaView], place: Place) -> list[ReplicaView]:
 
 
 def divergent_replicas(processes: Sequence[ReplicaView]) -> list[str]:
-    """Tables that owners do not agree on, and keys that lie where they do not belong."""
+    """Report tables on which owners disagree, and segments held by nodes that do not own them."""
     rings = {process.ring.ids for process in processes}
     if len(rings) > 1:
         return [f"rings differ: {sorted(rings)}"]
@@ -199,7 +208,7 @@ def _contents(process: ReplicaView, table: str) -> Mapping[str, KeyState]:
     for segment in versions.segments():
         for key, version in versions.items_of(segment):
             entry = held.entry(key)
-            if entry is not None:  # tombstones go at their own time on each node
+            if entry is not None:  # nodes discard tombstones at different times
                 contents[key] = KeyState(version, entry.value)
     for key, entry in held.scan():
         if key not in contents:
@@ -228,7 +237,7 @@ def _misplaced_keys(table: str, copies: int, processes: Sequence[ReplicaView]) -
 
 
 def _live_keys(process: ReplicaView, table: str, segment: int) -> dict[str, Version]:
-    """The keys of a segment that are not deleted: tombstones go at their own time on each node."""
+    """Return the versions of a segment's keys, without tombstones, which nodes discard separately."""
     found = process.replicated(table)
     if found is None:
         return {}
@@ -237,7 +246,7 @@ def _live_keys(process: ReplicaView, table: str, segment: int) -> dict[str, Vers
 
 
 def is_safe_to_lose(victim: ReplicaView, others: Sequence[ReplicaView]) -> bool:
-    """Whether each key that a process holds lies on another one too, as late or later."""
+    """Return whether every key of `victim` is on another process with the same or a later version."""
     for table in victim.replica.tables:
         found = victim.replicated(table)
         if found is None:
@@ -255,11 +264,11 @@ def _has_version(process: ReplicaView, table: str, key: str, version: Version) -
     return held is not None and covers(held, version)
 
 
-# --- identifiers ---------------------------------------------------------------------------------
+# --- Ids ------------------------------------------------------------------------------------------
 
 
 def duplicate_ids(operations: Iterable[ClientOperation]) -> list[str]:
-    """Results of `next_id` that two acknowledged calls were given."""
+    """Report results of `next_id` that were given to two acknowledged calls."""
     given: dict[tuple[str, int], ClientOperation] = {}
     wrong = []
     for operation in operations:

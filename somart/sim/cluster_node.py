@@ -1,5 +1,4 @@
-"""A node of a simulated cluster: the production engine, membership and core behind the driver that
-the bus has in production."""
+"""A simulated cluster node, made of the production engine, membership, replication and driver."""
 
 from __future__ import annotations
 
@@ -35,12 +34,13 @@ from .machine import ProcessContext
 from .simulated_app import FOLDER, StandaloneProcess
 
 NO_CACHE = 1
-"""Every other node has its tables and their versions on disk: all must behave alike."""
+"""The cache size of about half of the nodes, which forces their tables and versions to disk. They
+must behave like the others.
+"""
 
 
 class WriteRecorder:
-    """Notes what the calls of clients have written (a `Witness`), with the versions that `shared`
-    gives."""
+    """A `CommitObserver` that records the writes of client calls, with their versions."""
 
     def __init__(self, shared: Callable[[], ReplicatedStore]) -> None:
         self._shared = shared
@@ -81,8 +81,10 @@ class WriteRecorder:
 
 
 class SimulatedMember(StandaloneProcess):
-    """One life of a node, and its host. `service`: bounds of its log, that a test may want
-    narrower."""
+    """One process of a cluster node, and its `NodeHost`.
+
+    Tests can pass `service` to tighten the limits of the Raft log.
+    """
 
     def __init__(
         self, birth: ProcessContext, spec: ProgramSpec, service: ServiceConfig | None = None
@@ -124,7 +126,7 @@ class SimulatedMember(StandaloneProcess):
         self.commits = self.engine.local.commits
         return (spec.app_class or App)(spec, self.engine)
 
-    # --- what the parts tell (`hosts.Host`) ------------------------------------------------------
+    # --- NodeHost ---------------------------------------------------------------------------------
 
     def wake(self) -> None:
         if not self._waking:
@@ -134,29 +136,29 @@ class SimulatedMember(StandaloneProcess):
     def _on_wake(self) -> None:
         self._waking = False
         if self.machine.process is self:
-            self.machine.do(lambda _: None)  # what is to be sent is taken after each input
+            self.machine.do(lambda _: None)  # the machine collects output after each input
 
     def send_immediately(self, messages: list[tuple[str, ServiceMessage]]) -> None:
-        """No work takes virtual time, so that nobody waits for signs of life."""
+        """Do nothing: work takes no virtual time, so heartbeats are never held up."""
 
     def divergence_reason(self) -> str:
         return ""
 
     def on_leader_change(self, leader: str) -> None:
-        """The trace has the driver's own note of it."""
+        """Do nothing: the driver already logs the change to the trace."""
 
     def changed(self, change: Change) -> None:
-        """No two machines have one id."""
+        """Do nothing: simulated machines never share an id."""
 
     def missed(self, peer: Hello) -> str:
-        """A machine that was wiped has its seeds, and founds nothing."""
+        """Return no objection: a wiped machine has seeds, so it never founds a cluster."""
         return ""
 
     def is_called_on(self) -> bool:
-        """Handshakes take no time."""
+        """Return False: handshakes take no virtual time."""
         return False
 
-    # --- the process -----------------------------------------------------------------------------
+    # --- SimulatedProcess -------------------------------------------------------------------------
 
     def admit(self, peer: str, boot: str) -> str:
         return self.driver.admit(Hello("node", peer, boot))
@@ -190,14 +192,14 @@ class SimulatedMember(StandaloneProcess):
 
     def take(self) -> Iterable[Output]:
         outputs = self.driver.take()
-        self.driver.store()  # never at once here: it only begins
+        self.driver.store()  # only starts the write, which completes later
         return outputs
 
-    # --- what the checks see ---------------------------------------------------------------------
+    # --- ReplicaView ------------------------------------------------------------------------------
 
     @property
     def idle(self) -> bool:
-        """Whether all that was committed is stored."""
+        """Whether all commits have been written to disk."""
         return not (self.commits.waiting or self.commits.writing)
 
     @property

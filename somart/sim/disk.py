@@ -1,7 +1,8 @@
-"""A disk that outlives its node, and a database on it that looks like the real one.
+"""A simulated disk that survives crashes, and a stand-in for the SQLite database on it.
 
-What was written is there after a crash; what was being written is there as a whole or not at all
-(one commit is one SQLite transaction in WAL mode: a torn tail is dropped when the file is opened).
+Completed writes survive a crash, and a write in progress survives entirely or not at all. This
+models SQLite in WAL mode, where each commit is one transaction and a torn tail is dropped when the
+file is opened.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ _PATH = Path("soma.db")
 
 
 class SimulatedDisk:
-    """Rows by table and key. `full` makes writes fail; `slow` multiplies their time."""
+    """Rows by table and key. `full` makes writes fail, and `slow` multiplies their latency."""
 
     def __init__(self, rng: Random) -> None:
         self.tables: dict[str, dict[Key, Row]] = {}
@@ -35,45 +36,45 @@ class SimulatedDisk:
         self._owner: SimulatedDatabase | None = None
 
     def open(self) -> SimulatedDatabase:
-        """A database on this disk; the one opened before can no longer write."""
+        """Open a database on this disk. Any database opened earlier can no longer write."""
         self.opens += 1
         self._owner = SimulatedDatabase(self)
         return self._owner
 
     def latency(self) -> int:
-        """How many ms the next commit takes: mostly one to three, at times far more."""
+        """Draw the latency of a commit in ms: usually 1 to 3, occasionally much more."""
         base = 1 + int(self._rng.expovariate(1.0))
         if self._rng.random() < 0.01:
             base += self._rng.randint(10, 100)
         return base * self.slow
 
     def begin(self, changes: Changes) -> None:
-        """A commit starts; until `SimulatedDatabase.write` it is neither stored nor lost."""
+        """Start a commit. Its outcome is undecided until `write` or `crash`."""
         self._writing = changes
 
     def crash(self) -> None:
-        """The node dies: a commit under way is kept or lost."""
+        """Simulate a crash, which randomly keeps or loses the commit in progress."""
         self._owner = None
         if self._writing is not None and not self.full and self._rng.random() < 0.5:
             self._store(self._writing)
         self._writing = None
 
     def wipe(self) -> None:
-        """An empty disk."""
+        """Crash and erase the disk."""
         self.crash()
         self.tables = {}
 
     def copy(self) -> dict[str, dict[Key, Row]]:
-        """All that is stored now, as a snapshot of the volume has it."""
+        """Return a snapshot of the disk's contents."""
         return {name: dict(rows) for name, rows in self.tables.items()}
 
     def roll_back(self, copy: dict[str, dict[Key, Row]]) -> None:
-        """The volume is set back to a copy."""
+        """Crash and restore the disk from a snapshot."""
         self.crash()
         self.tables = copy
 
     def write(self, owner: SimulatedDatabase, changes: Changes) -> None:
-        """Stores all of it or, raising SomaError, nothing."""
+        """Store `changes` atomically. Raises SomaError if the disk is full or `owner` is dead."""
         if owner is not self._owner:
             raise storage_error(f"cannot write '{_PATH}': the node is dead")
         self._writing = None
@@ -96,7 +97,7 @@ class SimulatedDisk:
                 table[key] = row
 
     def _swap_tables(self, name: str, what: str) -> None:
-        """See `engines.successors`."""
+        """Apply a staging step (see `backends.sqlite.staging_tables`)."""
         successor = self.tables.pop(name + NEXT, None)
         if what == "take":
             if successor is not None:
@@ -106,8 +107,10 @@ class SimulatedDisk:
 
 
 class SimulatedDatabase:
-    """The methods of `engines.database.Database`, on a `SimulatedDisk`. [encrypted] rows are kept
-    plain."""
+    """The interface of `backends.sqlite.database.Database` on a `SimulatedDisk`.
+
+    Rows of `[encrypted]` slots are stored unencrypted.
+    """
 
     def __init__(self, disk: SimulatedDisk) -> None:
         self.path = _PATH
@@ -117,58 +120,58 @@ class SimulatedDatabase:
         self.on_wait = lambda: None
 
     def prepare(self, tables: Iterable[Table]) -> None:
-        """Creates what is missing."""
+        """Create the tables that do not exist yet."""
         for table in tables:
             self.disk.tables.setdefault(table.name, {})
 
     def load(self, table: Table) -> Iterator[tuple[Key, TableEntry]]:
-        """All entries of a table, in order of first insertion."""
+        """Yield a table's entries in order of first insertion."""
         for key, value, tag, written, expires in self.rows(table):
             yield key, TableEntry(decode(tag, value), written, expires)
 
     def rows_of(self, table: Table, successor: bool = False) -> SimulatedRows:
-        """The rows of a table, or of its successor, to be read one by one."""
+        """Return a reader for the rows of a table or, with `successor`, of its staging table."""
         name = table.name + NEXT if successor else table.name
         return SimulatedRows(self.disk.tables.setdefault(name, {}))
 
     def rows(self, table: Table) -> list[tuple[Any, ...]]:
-        """The rows of a table as they are stored."""
+        """Return a table's rows in their stored form."""
         return [row for row in self.disk.tables.get(table.name, {}).values() if row is not None]
 
     def has_integer_keys(self, table: Table) -> bool:
-        """Whether the stored keys of a table are integers."""
+        """Return whether a table's stored keys are integers."""
         return not any(isinstance(key, str) for key in self.disk.tables.get(table.name, {}))
 
     def rewrite(self, table: Table, rows: Iterable[Row]) -> None:
-        """Stores a table anew."""
+        """Replace all rows of a table."""
         anew = {row[0]: row for row in rows if row is not None}
-        stored = self.disk.tables.setdefault(table.name, {})  # who reads its rows goes on with it
+        stored = self.disk.tables.setdefault(table.name, {})  # updated in place, for open readers
         stored.clear()
         stored.update(anew)
 
     def row(self, table: Table, key: Key, entry: TableEntry) -> Row:
-        """The row of an entry. Raises SomaError for what has no stored form."""
+        """Encode an entry as a row. Raises SomaError if the value cannot be stored."""
         tag, stored = encode(entry.value)
         return (key, stored, tag, entry.written, entry.expires)
 
     def write(self, changes: Changes) -> None:
-        """Stores all of it, or nothing. Raises SomaError when it could not be stored."""
+        """Store `changes` atomically. Raises SomaError on failure."""
         self.disk.write(self, changes)
 
     def recover(self) -> None:
-        """A full disk is tried with each write."""
+        """Do nothing: every write tries the disk again."""
 
     def purge_replaced_rows(self) -> bool:
-        """Nothing is left of what was replaced."""
+        """Return False: replaced tables leave no rows to purge."""
         return False
 
     def scrub(self, table: Table, after: Key | None, most: int) -> list[Any]:
-        """Rows never change by themselves here, so there are none to check."""
+        """Return an empty list: simulated rows are never corrupted."""
         return []
 
     def proof(self) -> bytes | None:
-        """Nothing is encrypted here."""
+        """Return None: nothing is encrypted."""
         return None
 
     def close(self) -> None:
-        """Gives the disk up."""
+        """Do nothing: there is no file to close."""

@@ -1,7 +1,7 @@
-"""The simulated disk as an engine sees it, for one life of a node.
+"""The adapter between a storage engine and the simulated disk, for the lifetime of one process.
 
-Commits that come together are written together, take their time, and are kept or lost as a whole
-when the node dies meanwhile.
+Concurrent commits are written as a group. The write takes virtual time, and a crash during it keeps
+or loses the whole group.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from .machine import Machine
 
 
 class SimulatedDrive:
-    """An `engines.disk.Disk` under virtual time."""
+    """The storage engine's `Disk` interface in virtual time."""
 
     has_files = False
     eager = True
@@ -31,11 +31,11 @@ class SimulatedDrive:
         self._waiters = trio.lowlevel.ParkingLot()
 
     def open(self, folder: Path, key_file: Path | None) -> SimulatedDatabase:
-        """The one database of the machine."""
+        """Open the machine's only database, ignoring the paths."""
         return self._machine.disk.open()
 
     def queued(self, commits: CommitQueue) -> None:
-        """Writing begins in the same ms, with all that has come by then."""
+        """Start a write within this ms, with all commits that are queued by then."""
         if not self._storing:
             self._storing = True
             self._machine.world.after(0, partial(self._begin, commits))
@@ -54,7 +54,7 @@ class SimulatedDrive:
         self, commits: CommitQueue, group: list[PendingCommit], changes: Changes
     ) -> None:
         if self._machine.life == self._life:
-            if commits.writing is group:  # `flush` has not been quicker
+            if commits.writing is group:  # unless `flush` has already written it
                 self._complete_group(commits, changes)
             self._begin(commits)
 
@@ -63,17 +63,17 @@ class SimulatedDrive:
         self._waiters.unpark_all()
 
     def flush(self, commits: CommitQueue) -> None:
-        """Writes at once, also what was under way: at the start of a node, and at its end."""
+        """Write all queued and in-progress commits immediately, at startup and shutdown."""
         if commits.writing:
             self._complete_group(commits, merge_commit_rows(commits.writing))
         while commits.waiting:
             self._complete_group(commits, commits.take_group())
 
     def flush_if_fast(self, commits: CommitQueue, alone: bool = False) -> bool:
-        """Never: each write takes its time."""
+        """Return False: every write takes virtual time."""
         return False
 
     async def settle(self, commits: CommitQueue, ticket: int) -> None:
-        """Waits for the writes that are under way."""
+        """Wait until the commit with `ticket` has been written or has failed."""
         while ticket > commits.settled:
             await self._waiters.park()

@@ -1,5 +1,8 @@
-"""The smallest run that still fails: delta debugging over faults and calls (Zeller and Hildebrandt,
-2002, Simplifying and Isolating Failure-Inducing Input, algorithm ddmin)."""
+"""Shrinks a failing run by delta debugging over its faults and calls.
+
+The algorithm is ddmin (Zeller and Hildebrandt, 2002, Simplifying and Isolating Failure-Inducing
+Input).
+"""
 
 from __future__ import annotations
 
@@ -12,8 +15,11 @@ Run = Callable[[SimulationSettings], SimulationResult]
 
 
 def ddmin(items: Sequence[int], fails: Callable[[Sequence[int]], bool]) -> list[int]:
-    """A part of `items` that still fails and of which none can be left out (if `fails` is never
-    tired; it may say no when it has had enough)."""
+    """Return a failing subset of `items` from which no single item can be removed.
+
+    The result may not be minimal if `fails` gives up and returns False, as it may do when its
+    budget runs out.
+    """
     kept, parts = list(items), 2
     if kept and fails([]):
         return []
@@ -36,7 +42,7 @@ def ddmin(items: Sequence[int], fails: Callable[[Sequence[int]], bool]) -> list[
 
 
 class Minimiser:
-    """Runs a failing simulation again with less and less, at most `budget` times."""
+    """Reruns a failing simulation with fewer faults and calls, at most `budget` times."""
 
     def __init__(self, run: Run, failed: SimulationResult, budget: int = 60) -> None:
         self.best = failed
@@ -46,7 +52,7 @@ class Minimiser:
         self._kind = failed.failures[0].kind
 
     def minimise(self) -> SimulationResult:
-        """The smallest failing run that was found: fewer faults, fewer calls, a shorter time."""
+        """Return the smallest failing run found."""
         first = self.best
         calls = first.settings.only_calls
         if calls is None:
@@ -84,11 +90,11 @@ class Minimiser:
         ddmin(sorted(calls), fails)
 
 
-# --- what a run is called ------------------------------------------------------------------------
+# --- The `--only` option --------------------------------------------------------------------------
 
 
 def format_only_option(settings: SimulationSettings) -> str:
-    """The value of `--only` that picks these faults and calls: `f0,f3,c5-9`, empty for all."""
+    """Return the `--only` value for `settings`, such as `f0,f3,c5-9`; empty selects all."""
     words = [
         *_ranges("f", settings.only_faults),
         *_ranges("c", settings.only_calls),
@@ -112,14 +118,14 @@ def _ranges(letter: str, numbers: frozenset[int] | None) -> list[str]:
 
 
 def with_only(settings: SimulationSettings, text: str) -> SimulationSettings:
-    """The settings with the picks of `format_only_option`. Raises ValueError for anything else."""
+    """Return `settings` restricted by an `--only` value. Raises ValueError if it is malformed."""
     picks: dict[str, set[int]] = {}
     for word in filter(None, text.split(",")):
         letter, span = word[0], word[1:]
         if letter not in "fc":
             raise ValueError(f"'{word}' is neither a fault (f3) nor a call (c7, c7-9)")
         chosen = picks.setdefault(letter, set())
-        if span == "-":  # none at all
+        if span == "-":  # selects none
             continue
         first, _, last = span.partition("-")
         if not first.isdigit() or not (last or first).isdigit():

@@ -1,7 +1,7 @@
-"""Whom programs ask by HTTP, in a simulation: somebody slow, who fails, and whose answers get lost.
+"""A simulated external HTTP service that is slow, fails and loses responses.
 
-No request leaves the process. What is asked with a key (`call_key()`) is done once, however often
-it is asked, as payment providers do it.
+No request leaves the process. Like a payment provider, the service executes requests with the same
+idempotency key (`call_key()`) only once.
 """
 
 from __future__ import annotations
@@ -19,23 +19,26 @@ from ..executor.python.function_loader import call_function
 from ..values import Value, text
 
 SILENT, REFUSING, FORGETFUL = 0.03, 0.15, 0.15
-"""Parts of the requests that get no answer for a long time; that fail before anything is done; and
-that are carried out, and the answer is lost."""
+"""The fractions of requests that hang and then fail, that fail without effect, and that take effect
+but lose their response.
+"""
 SILENCE_SECONDS = 120.0
 USUAL_SECONDS = 0.5
 _REFUSED = "status code 503"
 
 
 class RecordedRequest(NamedTuple):
-    """A request."""
+    """A request that the service received."""
 
     url: str
     body: Value
 
 
 class FakeHttpService:
-    """Answers with what it was sent. `done` has what it has carried out, by key; without a key
-    each request counts."""
+    """A service that echoes request bodies.
+
+    `done` holds the executed requests by idempotency key. Requests without a key are all distinct.
+    """
 
     def __init__(self, rng: Random) -> None:
         self._rng = rng
@@ -43,7 +46,7 @@ class FakeHttpService:
         self.done: dict[str, RecordedRequest] = {}
 
     async def request(self, url: Value = "", body: Value = None, *_: Value) -> dict[str, Value]:
-        """What `http_get` and `http_post` do here."""
+        """Simulate `http_get` and `http_post`."""
         key = body.get("key") if type(body) is dict else None
         why = await self._ask(RecordedRequest(text(url), body), key)
         if why:
@@ -51,7 +54,7 @@ class FakeHttpService:
         return body if type(body) is dict else {"body": body}
 
     async def any_request(self, _method: Value, url: Value, options: Value = None) -> Value:
-        """What `http_request` does here."""
+        """Simulate `http_request`."""
         given = options if type(options) is dict else {}
         body = next((given[name] for name in ("json", "form", "body") if name in given), None)
         headers = {name.lower(): value for name, value in (given.get("headers") or {}).items()}
@@ -64,11 +67,11 @@ class FakeHttpService:
         return {"status": 200, "headers": {}, "url": text(url), "body": body}
 
     async def _ask(self, request: RecordedRequest, key: Value) -> str:
-        """Carries it out or not; gives why there is no good answer, empty if there is one."""
+        """Execute or fail a request at random. Return the error message, or "" on success."""
         self.asked.append(request)
         fate = self._rng.random()
         refused = fate < SILENT + REFUSING
-        if not refused:  # it is done whether or not who has asked lives to hear of it
+        if not refused:  # takes effect even if the caller crashes before the response
             self.done.setdefault(text(key) if key else f"request {len(self.asked)}", request)
         usual = self._rng.expovariate(1 / USUAL_SECONDS)
         await trio.sleep(SILENCE_SECONDS if fate < SILENT else usual)
@@ -79,8 +82,10 @@ class FakeHttpService:
 
     @contextmanager
     def intercept_calls(self) -> Iterator[None]:
-        """Within the block, handlers reach this one by `http_get`, `http_post` and `http_request`,
-        and functions of Python only if they are `pure`."""
+        """Route `http_get`, `http_post` and `http_request` to this service within the block.
+
+        Calls of Python functions fail unless they are `pure`.
+        """
         before = std.http_get, std.http_post, std.http_request, handler_call.asking
         std.http_get, std.http_post, std.http_request = self.request, self.request, self.any_request
         handler_call.asking = _call_inline
@@ -93,7 +98,7 @@ class FakeHttpService:
 async def _call_inline(
     border: handler_call.PythonBridge, target: str, args: list[Value], pure: bool, *_: object
 ) -> handler_call.Outcome:
-    """Calls a function of Python without a thread: the turns of threads cannot be repeated."""
+    """Call a Python function without a thread, since thread scheduling is not reproducible."""
     if not pure:
         return {"failed": f"{target} is not called in a simulation: it is not `pure`"}
     return handler_call.encode_outcome(target, call_function(border.folder, target, args))

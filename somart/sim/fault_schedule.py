@@ -1,7 +1,7 @@
-"""What goes wrong, when, and to whom: a schedule drawn from the seed.
+"""The types of fault, and a schedule of faults drawn from the seed.
 
-Each fault has a beginning and an end, and holds a count on what it breaks, so that faults may
-overlap and any of them can be left out without changing the others (the minimiser does that).
+Each fault has a start and an end, and holds a reference count on what it breaks. Faults can
+therefore overlap, and the minimizer can omit any of them without changing the others.
 """
 
 from __future__ import annotations
@@ -16,17 +16,17 @@ from .network import Pair, SimulatedNetwork
 
 SECOND = 1_000
 FIRST_MS = 15 * SECOND
-"""A cluster may form undisturbed for so long."""
+"""The time that a cluster has to form before the first fault."""
 ROLLING_PAUSE_MS = 12 * SECOND
 FORGET_MS = 90 * SECOND
-"""`forget_ms` of clusters in which somebody is to be expelled."""
+"""The `forget_ms` setting for runs in which a member is to be expelled."""
 NEWCOMERS = 2
-"""How many machines may come to those of the beginning."""
+"""The most machines that can join after the initial ones."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """One fault: `nodes` are machines by number; `extent` is what the kind makes of it."""
+    """One fault. `nodes` are machine indexes, and the meaning of `extent` depends on `kind`."""
 
     number: int
     kind: str
@@ -42,8 +42,11 @@ class Fault:
 
 
 class FaultTarget(Protocol):
-    """What faults are done to. `may_wipe` says whether a disk can be lost without losing what only
-    it has: replication survives the loss of a copy, not of the only one."""
+    """The system that faults are injected into.
+
+    `may_wipe` returns whether all of a disk's data also exists elsewhere. Replication survives the
+    loss of a copy, but not of the only copy.
+    """
 
     network: SimulatedNetwork
 
@@ -55,7 +58,11 @@ class FaultTarget(Protocol):
 
 @dataclass(frozen=True)
 class FaultType:
-    """How a kind of fault is drawn and done. `nodes` and `extent` draw; `span` is in seconds."""
+    """How to draw, start and end one type of fault.
+
+    `nodes` and `extent` draw those fields of a `Fault`. `span` is the range of durations in
+    seconds.
+    """
 
     begin: Callable[[FaultTarget, Fault], None]
     end: Callable[[FaultTarget, Fault], None]
@@ -63,13 +70,13 @@ class FaultType:
     nodes: Callable[[Random, int], tuple[int, ...]]
     extent: Callable[[Random], int] = field(default=lambda rng: 0)
     whole: bool = False
-    """Whether it is left out when there is no time for all of it."""
+    """Whether to omit the fault, rather than shorten it, if it would end too late."""
     newcomer: bool = False
-    """Whether a machine comes into it that was not there before: the last one of its nodes."""
+    """Whether the fault adds a new machine, which is the last of its `nodes`."""
 
 
 def draw_faults(rng: Random, kinds: Sequence[str], nodes: int, until: int) -> tuple[Fault, ...]:
-    """A schedule of faults that all begin before `until` (ms). Raises KeyError: unknown kind."""
+    """Draw faults that all start before `until` (ms). Raises KeyError for an unknown type."""
     faults: list[Fault] = []
     at, machines = FIRST_MS, nodes
     while kinds:
@@ -95,11 +102,11 @@ def draw_faults(rng: Random, kinds: Sequence[str], nodes: int, until: int) -> tu
 
 
 def machine_count(faults: Sequence[Fault], nodes: int) -> int:
-    """How many machines there are, newcomers included."""
+    """Return the number of machines, including those that join later."""
     return max([nodes, *(node + 1 for fault in faults for node in fault.nodes)])
 
 
-# --- who -----------------------------------------------------------------------------------------
+# --- Choosing machines ----------------------------------------------------------------------------
 
 
 def _pick_one(rng: Random, nodes: int) -> tuple[int, ...]:
@@ -111,7 +118,7 @@ def _pick_two(rng: Random, nodes: int) -> tuple[int, ...]:
 
 
 def _pick_some(rng: Random, nodes: int) -> tuple[int, ...]:
-    """One side of a partition."""
+    """Pick one side of a partition."""
     return tuple(sorted(rng.sample(range(nodes), rng.randint(1, max(1, nodes // 2)))))
 
 
@@ -123,11 +130,11 @@ def _pick_all(rng: Random, nodes: int) -> tuple[int, ...]:
     return tuple(rng.sample(range(nodes), nodes))
 
 
-# --- partitions ----------------------------------------------------------------------------------
+# --- Network faults -------------------------------------------------------------------------------
 
 
 def _across(site: FaultTarget, fault: Fault) -> list[Pair]:
-    """From one side to the other."""
+    """Return the directed links from the fault's machines to all others."""
     side = {site.machines[node].name for node in fault.nodes}
     names = [machine.name for machine in site.machines]
     return [(a, b) for a in names if a in side for b in names if b not in side]
@@ -187,7 +194,7 @@ def _network_condition_actions(
     return change(amount), change(-amount)
 
 
-# --- machines ------------------------------------------------------------------------------------
+# --- Machine faults -------------------------------------------------------------------------------
 
 
 def _for_each_machine(action: Callable[[Machine], None]) -> Callable[[FaultTarget, Fault], None]:
@@ -208,7 +215,7 @@ def _wipe(site: FaultTarget, fault: Fault) -> None:
         machine = site.machines[node]
         if site.may_wipe(machine):
             machine.wipe()
-            machine.seeds = _addresses(site, machine)[:1]  # also a founder is told whom to join
+            machine.seeds = _addresses(site, machine)[:1]  # even the founder must now join
         else:
             machine.crash()
 
@@ -220,13 +227,13 @@ def _restore_stale_disk(site: FaultTarget, fault: Fault) -> None:
 
 
 def _addresses(site: FaultTarget, machine: Machine) -> tuple[str, ...]:
-    """Of the others that are to run."""
+    """Return the addresses of the other enlisted machines."""
     others = [other for other in site.machines if other is not machine and other.enlisted]
     return tuple(other.address for other in others)
 
 
 def _join(site: FaultTarget, fault: Fault) -> None:
-    """A machine that nobody has seen yet starts."""
+    """Start a new machine, with all others as its seeds."""
     machine = site.machines[fault.nodes[-1]]
     machine.seeds = _addresses(site, machine)
     machine.enlisted = True
@@ -238,7 +245,7 @@ def _depart(site: FaultTarget, fault: Fault) -> None:
 
 
 def _rejoin_departed(site: FaultTarget, fault: Fault) -> None:
-    site.machines[fault.nodes[0]].start()  # if it had to stay
+    site.machines[fault.nodes[0]].start()  # in case it could not leave
     _join(site, fault)
 
 
@@ -273,7 +280,7 @@ def _free_disk_space(machine: Machine) -> None:
 
 
 def _rolling_restart(site: FaultTarget, fault: Fault) -> None:
-    """All nodes restart in turn, as in an upgrade."""
+    """Restart all nodes in turn, as in an upgrade."""
     for turn, node in enumerate(fault.nodes):
         machine = site.machines[node]
         machine.world.after(turn * ROLLING_PAUSE_MS, machine.leave)
@@ -331,11 +338,11 @@ KINDS: dict[str, FaultType] = {
     "duplicate": FaultType(*_network_condition_actions("duplicate", 0.2), (5, 40), _pick_none),
     "reorder": FaultType(*_network_condition_actions("reorder", 0.2), (5, 40), _pick_none),
 }
-"""By the names of `--faults`. `drop`, `duplicate` and `reorder` do what TCP never does."""
+"""The fault types by their `--faults` names. TCP rules out `drop`, `duplicate` and `reorder`."""
 
 
 def heal(site: FaultTarget) -> None:
-    """Ends all that may still be wrong, whatever faults were left out."""
+    """End all faults that may still be active, whichever ones were omitted from the run."""
     conditions = site.network.conditions
     cut = [pair for pair, count in conditions.cut.items() if count > 0]
     conditions.cut.clear()
@@ -348,4 +355,4 @@ def heal(site: FaultTarget) -> None:
         _free_disk_space(machine)
         _no_drift(machine)
         machine.start()
-        machine.world.after(LEAVING_MS, machine.start)  # one that was about to stop
+        machine.world.after(LEAVING_MS, machine.start)  # in case it was shutting down

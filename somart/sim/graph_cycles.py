@@ -1,4 +1,4 @@
-"""Cycles of directed graphs of integers."""
+"""Cycle detection in directed graphs whose nodes are integers."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ def strong_components(edges: Graph) -> list[list[int]]:
 
 
 def shortest_cycle(edges: Graph, component: list[int]) -> list[int]:
-    """A shortest cycle through one of the nodes of a strongly connected component."""
+    """Return the shortest cycle through any of the first 50 nodes of a strong component."""
     inside = set(component)
     best: list[int] = []
-    for start in sorted(component)[:50]:  # enough to be short; all of them would be quadratic
+    for start in sorted(component)[:50]:  # finds a short one; trying all would be quadratic
         before: dict[int, int] = {}
         queue = deque([start])
         while queue:

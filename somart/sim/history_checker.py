@@ -1,4 +1,4 @@
-"""Judges a history by what its model is, whichever checker that takes."""
+"""Checks a history with the checker that its model requires."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from .serializability import check_appends, check_registers
 
 
 def find_history_violations(history: CallHistory) -> list[str]:
-    """What no order of its calls explains, in words; empty: the history is explained.
+    """Return a message for each violation in a history; the list is empty if it is valid.
 
-    Raises HistoryError for an unknown model, linearizability.Undecided.
+    Raises HistoryError for an unknown model, and SearchInconclusive if the search is too large.
     """
     if history.model == "list transactions":
         return [str(anomaly) for anomaly in check_appends(history.calls)]

@@ -1,8 +1,7 @@
-"""What clients asked for and were told, as lines of JSON that any checker can read.
+"""Histories of client calls, as JSON lines that any checker can read.
 
-The format is documented in `docs/internals/history-format.md`. The checkers of this package judge
-such histories:
-`linearizability` for objects, `serializability` for transactions.
+The format is documented in `docs/internals/history-format.md`. In this package, `linearizability`
+checks histories of objects and `serializability` those of transactions.
 """
 
 from __future__ import annotations
@@ -19,24 +18,27 @@ from .client_operations import OK as DONE
 
 VERSION = 1
 CALLS = "calls"
-"""The model of histories that no checker of this package judges: calls of any program."""
+"""The model name for calls of an arbitrary program. No checker in this package accepts it."""
 OK = "ok"
 FAIL = "fail"
-"""It has surely not happened (`definite: true`)."""
+"""The call definitely had no effect (`definite: true`)."""
 UNKNOWN = "unknown"
-"""It may have happened, may happen later, or never (`definite: false`, or no answer)."""
+"""The call may have taken effect, or may do so later (`definite: false`, or no response)."""
 
 OUTCOMES = (OK, FAIL, UNKNOWN)
 
 
 class HistoryError(ValueError):
-    """A history that is not in the format; the text names the line."""
+    """A malformed history. The message names the line, where there is one."""
 
 
 @dataclass(frozen=True, slots=True)
 class HistoryCall:
-    """One call of a client. `operation` is a name with arguments, all of them hashable; times are
-    integers of one clock for all; `ended` is None while there is no answer."""
+    """One client call.
+
+    `operation` is a name followed by hashable arguments. Times are integers from a clock shared by
+    all clients, and `ended` is None if there was no response.
+    """
 
     process: int
     operation: tuple[Any, ...]
@@ -47,7 +49,7 @@ class HistoryCall:
 
     @property
     def happened(self) -> bool:
-        """Whether it surely has."""
+        """Whether the call definitely took effect."""
         return self.outcome == OK
 
     def __str__(self) -> str:
@@ -60,7 +62,7 @@ class HistoryCall:
 
 @dataclass(frozen=True, slots=True)
 class CallHistory:
-    """Calls on an object of a known kind, in the order in which they began."""
+    """The calls on an object of a known model, ordered by start time."""
 
     model: str
     calls: tuple[HistoryCall, ...]
@@ -68,9 +70,9 @@ class CallHistory:
 
 
 def freeze(value: Any) -> Any:
-    """The same value with tuples for lists, so that it is hashable.
+    """Return `value` with its lists converted to tuples, so that it is hashable.
 
-    Raises HistoryError for an object with keys: none of the models has one.
+    Raises HistoryError for a JSON object, which no model uses.
     """
     if isinstance(value, list | tuple):
         return tuple(map(freeze, value))
@@ -80,7 +82,7 @@ def freeze(value: Any) -> Any:
 
 
 def write_history(history: CallHistory) -> Iterator[str]:
-    """The lines of a history, without line ends."""
+    """Yield the lines of a history, without line endings."""
     head = {"history": VERSION, "model": history.model, "initial": history.initial}
     yield json.dumps(head)
     for call in history.calls:
@@ -96,8 +98,10 @@ def write_history(history: CallHistory) -> Iterator[str]:
 
 
 def write_operations(operations: Iterable[ClientOperation]) -> Iterator[str]:
-    """The calls of a simulation's clients, in the same form (model `calls`): what they mean only
-    the program knows. Each comes from a client of its own, with its number."""
+    """Yield the calls of a simulation as a history with the model `calls`.
+
+    Their meaning depends on the program. Each call has its own process, numbered like the call.
+    """
     yield json.dumps({"history": VERSION, "model": CALLS, "initial": None})
     for operation in operations:
         outcome = {DONE: OK, ERROR: FAIL}.get(operation.status, UNKNOWN)
@@ -122,7 +126,7 @@ def _to_json_value(value: Value) -> Any:
 
 
 def read_history(lines: Iterable[str]) -> CallHistory:
-    """A history from its lines; empty ones are skipped. Raises HistoryError."""
+    """Parse a history, skipping blank lines. Raises HistoryError."""
     numbered = [(n, line) for n, line in enumerate(lines, 1) if line.strip()]
     if not numbered:
         raise HistoryError("line 1: a history begins with a line that names its model")
@@ -162,7 +166,7 @@ def _parse_call(number: int, line: str) -> HistoryCall:
 
 
 def deadlines(calls: Sequence[HistoryCall]) -> list[float]:
-    """When each call had taken effect at the latest: never for what is unknown."""
+    """Return the latest time at which each call can take effect: infinity if it is unknown."""
     return [
         float("inf") if call.ended is None or call.outcome == UNKNOWN else float(call.ended)
         for call in calls

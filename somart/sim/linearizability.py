@@ -1,8 +1,9 @@
-"""Is there an order of the calls, true to real time, that one client alone could have made?
+"""A linearizability checker: it searches for a sequential order of calls that respects real time.
 
-Wing and Gong, Testing and Verifying Concurrent Objects (1993), as refined by Lowe, Testing for
-Linearizability (2017): calls take effect just in time, before a return that needs them;
-configurations are remembered; independent objects are judged one by one (Horn and Kroening 2015).
+The algorithm is from Wing and Gong, Testing and Verifying Concurrent Objects (1993), as refined by
+Lowe, Testing for Linearizability (2017): calls are linearized just in time, before a return that
+needs them, and configurations are memoized. Independent objects are checked separately (Horn and
+Kroening 2015).
 """
 
 from __future__ import annotations
@@ -18,12 +19,12 @@ MOST_CONFIGURATIONS = 2_000_000
 
 
 class SearchInconclusive(Exception):
-    """The search has met too many configurations."""
+    """The search exceeded its limit on configurations."""
 
 
 @dataclass(frozen=True, slots=True)
 class LinearizabilityViolation:
-    """The first call that no order explains, and what there is to choose from."""
+    """The first call that cannot be linearized, with the possible states and concurrent calls."""
 
     call: HistoryCall
     states: tuple[State, ...]
@@ -37,7 +38,10 @@ class LinearizabilityViolation:
 
 
 def check_history(history: CallHistory) -> LinearizabilityViolation | None:
-    """Judges a history by its own model. Raises HistoryError for an unknown one, Undecided."""
+    """Check a history against its own model.
+
+    Raises KeyError for an unknown model, and SearchInconclusive if the search is too large.
+    """
     return check(MODELS[history.model], history.calls, history.initial)
 
 
@@ -47,7 +51,7 @@ def check(
     initial: Any = None,
     most: int = MOST_CONFIGURATIONS,
 ) -> LinearizabilityViolation | None:
-    """The first violation, None if the calls are linearizable. Raises Undecided."""
+    """Return the first violation, or None if there is none. Raises SearchInconclusive."""
     parts: dict[Any, list[HistoryCall]] = {}
     for call in calls:
         if call.outcome != FAIL:
@@ -61,15 +65,15 @@ def check(
 
 @dataclass(slots=True)
 class _LinearizationSearch:
-    """Depth first through configurations: (return that is due, calls ahead of it, state)."""
+    """A depth-first search over configurations: (next return, calls linearized early, state)."""
 
     model: SequentialModel
     calls: Sequence[HistoryCall]
     most: int
     due: list[int] = field(default_factory=list)
-    """The calls that returned, by the time of their return."""
+    """The calls that returned, ordered by return time."""
     pending: list[list[int]] = field(default_factory=list)
-    """For each of those the calls that had begun by then and not returned before."""
+    """For each return in `due`, the calls that are in progress at that time."""
 
     def run(self, state: State) -> LinearizabilityViolation | None:
         self._prepare()
@@ -90,7 +94,8 @@ class _LinearizationSearch:
                 ahead = self._absorb(at, ahead, state) if at < len(self.due) else ahead
             if at == len(self.due):
                 return None
-            # The same with fewer of the unknown calls used up can do all that this one can.
+            # An equal configuration that has used only a subset of these unknown calls subsumes
+            # this one.
             used = ahead & unknown
             others = seen.setdefault((at, ahead & ~unknown, state), [])
             if any(other & used == other for other in others):
@@ -125,7 +130,7 @@ class _LinearizationSearch:
             del alive[number]
 
     def _absorb(self, at: int, ahead: int, state: State) -> int:
-        """What only observes, and observes this state, may take effect here without loss."""
+        """Linearize the pending read-only calls that match `state`, which is always safe."""
         for number in self.pending[at]:
             call = self.calls[number]
             if ahead >> number & 1 or call.outcome == UNKNOWN:
@@ -137,7 +142,7 @@ class _LinearizationSearch:
         return ahead
 
     def _push(self, stack: list[tuple[int, int, State]], at: int, ahead: int, state: State) -> None:
-        """All calls that may take effect next; the one that is due is tried first."""
+        """Push each call that may take effect next, so that the due one is tried first."""
         due = self.due[at]
         for number in (*(n for n in reversed(self.pending[at]) if n != due), due):
             call = self.calls[number]

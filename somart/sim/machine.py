@@ -1,4 +1,4 @@
-"""A simulated machine: it starts and loses processes, and keeps its disk, clock and address."""
+"""A simulated machine, whose disk, clock and address outlast the processes that run on it."""
 
 from __future__ import annotations
 
@@ -24,26 +24,26 @@ from .virtual_time import SimulatedWorld, VirtualTimer
 
 RESTART_MS = 3_000
 LEAVING_MS = 2_000
-"""How long a node that leaves may take to say so."""
+"""The time that a leaving node has to announce its departure."""
 DRAIN_MS = 10_000
-"""How long one that leaves for good may wait until the others have what lies here."""
+"""The longest that a decommissioned node waits for its handoff to complete."""
 DRAIN_POLL_MS = 100
 
 
 class SimulatedProcess(Protocol):
-    """One life of a node, from its start to its stop or crash: the production code behind a door.
+    """The machine's interface to one run of the production code, from start to stop or crash.
 
-    `id` is the member's id. After each input the machine carries out what `take` gives.
+    `id` is the member id. After each input, the machine executes the actions that `take` returns.
     """
 
     id: str
     boot: str
-    """Of this life; another one of the same id has another."""
+    """A token that distinguishes this process from others with the same id."""
     cluster_identity: ClusterIdentity | None
-    """To which cluster it belongs; None: it does not ask."""
+    """The cluster that the process belongs to, or None if it does not check."""
 
     def admit(self, peer: str, boot: str) -> str:
-        """Whether a process may have a link: empty, or why not. Asked at both ends."""
+        """Return why a link with `peer` is rejected, or "" to accept. Called at both ends."""
 
     def link_up(self, peer: str, dialled: str = "") -> None: ...
 
@@ -54,26 +54,26 @@ class SimulatedProcess(Protocol):
     def tick(self) -> None: ...
 
     def due(self) -> int | None:
-        """When the next `tick` is wanted, by the monotonic clock."""
+        """Return the monotonic time at which `tick` should next be called."""
 
     def leave(self, for_good: bool = False) -> None:
-        """The node is about to stop, and may tell the others."""
+        """Prepare to stop, which may include notifying peers."""
 
     def decommission_blocker(self) -> str:
-        """Why the node cannot leave for good; empty if it can."""
+        """Return why the node cannot be decommissioned, or "" if it can."""
 
     def start_decommission(self) -> Callable[[], bool]:
-        """Begins to hand over what lies here; the result says, asked often, whether all is done."""
+        """Start the handoff. Return a function to poll for its completion."""
 
     def take(self) -> Iterable[Output]: ...
 
     def stop(self) -> None:
-        """The end of this life, planned or not: whatever waits is given up."""
+        """End the process, on shutdown or crash, and abandon all pending work."""
 
 
 @dataclass(frozen=True, slots=True)
 class ProcessContext:
-    """What a new process is given. `machine` is how it asks for time on its disk."""
+    """The environment of a new process. It schedules its disk writes through `machine`."""
 
     machine: Machine
     seeds: tuple[str, ...]
@@ -87,7 +87,7 @@ Factory = Callable[[ProcessContext], SimulatedProcess]
 
 
 class Machine:
-    """A place where lives of a node follow each other."""
+    """A host that runs successive processes of one node. `life` counts their starts."""
 
     def __init__(
         self,
@@ -107,11 +107,11 @@ class Machine:
         self.clock = NodeClock(world)
         self.disk = SimulatedDisk(world.stream(f"disk/{name}"))
         self.enlisted = True
+        """Whether the machine should run: False before it joins and after it is decommissioned."""
         self.stopping = False
-        """It takes no more calls."""
+        """Whether the machine has stopped accepting calls."""
         self.busy = 0
-        """Calls and timers that are running."""
-        """Whether it is to run: not yet, for a newcomer, and no more once it has left for good."""
+        """The number of running calls and timers."""
         self.life = 0
         self.wipes = 0
         self.reverts = 0
@@ -119,9 +119,9 @@ class Machine:
         self.process: SimulatedProcess | None = None
         self.complain: Callable[[str, str], None] = lambda text, node: None
         self.born: list[Callable[[Machine], None]] = []
-        """Called when a life has begun, before its first input."""
+        """Callbacks to run when a process has started, before its first input."""
         self.died: list[Callable[[], None]] = []
-        """Called when the present life ends; forgotten then."""
+        """Callbacks to run once, when the current process ends."""
         self._factory = factory
         self._dialler: SimulatedDialler | None = None
         self._paused = False
@@ -130,7 +130,7 @@ class Machine:
         self._ticks_at = 0
         network.attach(self)
 
-    # --- what the network sees -------------------------------------------------------------------
+    # --- NetworkHost ------------------------------------------------------------------------------
 
     @property
     def identity(self) -> str | None:
@@ -145,7 +145,7 @@ class Machine:
         return "" if self.process is None else self.process.boot
 
     def hello(self, address: str) -> Hello:
-        """How the process introduces itself, where it dials an address if there is one."""
+        """Return the process's handshake message. `address` is the one it dials, if any."""
         me = Hello("node", self.identity or "", self.boot)
         cluster_identity = None if self.process is None else self.process.cluster_identity
         return me if cluster_identity is None else cluster_identity.introduce(me, address)
@@ -164,7 +164,7 @@ class Machine:
         return not refused
 
     def move(self, address: str) -> None:
-        """The next life has another address, maybe that of a machine that is down."""
+        """Change the address for the next process, possibly to that of a machine that is down."""
         self.address = address
         self.network.attach(self)
 
@@ -182,10 +182,10 @@ class Machine:
         self.world.note(self.name, "receive", (peer, message))
         self.do(lambda process: process.receive(peer, message))
 
-    # --- inputs and outputs ----------------------------------------------------------------------
+    # --- Inputs and outputs -----------------------------------------------------------------------
 
     def do(self, action: Callable[[SimulatedProcess], None]) -> None:
-        """Gives the living process an input, now or when it is no longer paused."""
+        """Deliver an input to the current process, or hold it while the machine is paused."""
         if self._paused:
             self._held.append(partial(self._run_action, self.life, action))
         else:
@@ -201,13 +201,13 @@ class Machine:
             self.broken(error)
 
     def broken(self, error: Exception) -> None:
-        """The node's own code has failed, which it never must: the run is over."""
+        """Fail the run because the node's own code raised an exception."""
         frames = traceback.extract_tb(error.__traceback__)
         place = " < ".join(f"{Path(f.filename).name}:{f.lineno}" for f in reversed(frames[-4:]))
         self.complain(f"{type(error).__name__}: {error} at {place}", self.name)
 
     def drain(self) -> None:
-        """Carries out what the process asks for."""
+        """Execute the process's pending actions and schedule its next tick."""
         process, dialler = self.process, self._dialler
         if process is None or dialler is None:
             return
@@ -242,10 +242,10 @@ class Machine:
         self._ticker = None
         self.do(lambda process: process.tick())
 
-    # --- lives -----------------------------------------------------------------------------------
+    # --- Process lifecycle ------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Begins a life on the disk as it is."""
+        """Start a process on the existing disk, unless one is running or `enlisted` is False."""
         if self.process is not None or not self.enlisted:
             return
         self.life += 1
@@ -266,17 +266,17 @@ class Machine:
         self.drain()
 
     def _on_start_failed(self, error: SomaError) -> None:
-        """Whoever watches over the process starts it again and again."""
+        """Schedule another start, as a process supervisor would."""
         self.world.note(self.name, "no start", error)
         self.disk.crash()
         self.world.after(RESTART_MS, self.start)
 
     def crash(self, silent: bool = False) -> None:
-        """Ends a life without warning; `silent`: the power goes, connections are not closed."""
+        """Kill the process. `silent` simulates a power failure, which closes no connections."""
         self._terminate("crash", silent)
 
     def leave(self, for_good: bool = False) -> None:
-        """The node says that it leaves, and stops a little later."""
+        """Have the node announce its departure, and stop it `LEAVING_MS` later."""
         if self.process is None:
             return
         self.world.note(self.name, "leave", "for good" if for_good else "")
@@ -286,14 +286,17 @@ class Machine:
         self.world.after(LEAVING_MS, partial(self._left, life))
 
     def depart(self) -> None:
-        """The node leaves for good, if it may: as soon as the others have what lies here. Else it
-        stays a member, and stops in vain."""
+        """Decommission the node, if it is allowed to leave.
+
+        It leaves permanently once its handoff completes. If that takes longer than `DRAIN_MS`, it
+        stops but remains a member.
+        """
         process = self.process
         refused = "it is down" if process is None else process.decommission_blocker()
         if process is None or refused:
             self.world.note(self.name, "stays", refused)
             return
-        self.stopping = True  # no more calls: those that have begun come to their end first
+        self.stopping = True  # accept no new calls, and let running ones finish
         self._await_handoff(self.life, process.start_decommission(), self.world.now + DRAIN_MS)
 
     def _await_handoff(self, life: int, done: Callable[[], bool], until: int) -> None:
@@ -334,18 +337,18 @@ class Machine:
             callback()
 
     def wipe(self) -> None:
-        """Crashes, and loses all data."""
+        """Crash and lose all data."""
         self.crash()
         self.world.note(self.name, "wipe")
         self.wipes += 1
         self.disk.wipe()
 
     def snapshot_disk(self) -> None:
-        """Takes a snapshot of the disk, for `roll_back`."""
+        """Take a snapshot of the disk for `roll_back`."""
         self._copies.append(self.disk.copy())
 
     def roll_back(self, allowed: bool) -> None:
-        """Crashes and starts on its oldest snapshot, if that is `allowed`; forgets it anyway."""
+        """Consume the oldest snapshot and, if `allowed`, crash and restart from it."""
         copy = self._copies.popleft()
         if allowed:
             self.crash()
@@ -355,13 +358,13 @@ class Machine:
             self.start()
 
     def pause(self) -> None:
-        """SIGSTOP: time goes on, the process does not; its connections stay."""
+        """Suspend the process, like SIGSTOP. Its clock keeps running and its links stay open."""
         if self.process is not None:
             self.world.note(self.name, "pause")
             self._paused = True
 
     def resume(self) -> None:
-        """SIGCONT: all that has arrived meanwhile is there at once."""
+        """Resume the process, like SIGCONT, and deliver all held inputs at once."""
         if not self._paused:
             return
         self.world.note(self.name, "resume")

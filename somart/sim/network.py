@@ -1,9 +1,9 @@
-"""The network between simulated machines: connections as from TCP, and what may become of them.
+"""A simulated network with TCP-like connections and injectable faults.
 
-The node sees what the trio shell shows it: a link with a peer comes up, messages arrive on it in
-order, the link goes down. What a partition holds up arrives when it heals in time, else the
-connection breaks, at each end by itself. Messages pass through the real codec, so that nodes share
-no objects.
+A node sees the same events as on the real bus: a link comes up, messages arrive in order, and the
+link goes down. Messages held up by a partition are delivered if it heals in time; otherwise the
+connection breaks, at each end separately. Messages pass through the real codec, so nodes share no
+objects.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ from ..protocols.wire.messages import Message, decode, encode
 from .virtual_time import SimulatedWorld, VirtualTimer
 
 Pair = tuple[str, str]
-"""Names of machines: from, to."""
+"""A directed link, as the names of the source and destination machines."""
 
 REFUSED_MS = 20
-"""Nobody listens at a reachable address: how soon a dialler knows."""
+"""The delay until a connection is refused at a reachable address with no listener."""
 DIAL_TIMEOUT_MS = 2_000
 BREAK_MS = (5_000, 20_000)
-"""Data that are not acknowledged for so long break a connection."""
+"""The range of times after which unacknowledged data breaks a connection."""
 
 
 class NetworkHost(Protocol):
-    """What the network needs of a machine. `life` counts starts, `identity` is the member's id."""
+    """The network's interface to a machine. `life` counts its starts."""
 
     name: str
     address: str
@@ -39,16 +39,16 @@ class NetworkHost(Protocol):
 
     @property
     def identity(self) -> str | None:
-        """None while the machine is down."""
+        """The member id, or None while the machine is down."""
 
     @property
     def paused(self) -> bool: ...
 
     def hello(self, address: str) -> Hello:
-        """How its process introduces itself, at the address that it dials if it does."""
+        """Return the process's handshake message. `address` is the one it dials, if any."""
 
     def admit(self, peer: Hello, dialled: str) -> bool:
-        """Whether its process lets another have a link with it, which it has dialled or not."""
+        """Return whether to accept a link with `peer`. `dialled` is empty if it is inbound."""
 
     def link_up(self, peer: str, dialled: str) -> None: ...
 
@@ -58,22 +58,22 @@ class NetworkHost(Protocol):
 
 
 def _handshake(dialler: NetworkHost, acceptor: NetworkHost, address: str) -> bool:
-    """The handshake: whoever was dialled is the first to judge."""
+    """Return whether both ends accept the link. The acceptor decides first."""
     return acceptor.admit(dialler.hello(address), "") and dialler.admit(acceptor.hello(""), address)
 
 
 @dataclass
 class NetworkConditions:
-    """The weather. Pairs count how many faults hold them at the moment."""
+    """The active network faults. The counters hold the number of faults on each link."""
 
     cut: Counter[Pair] = field(default_factory=Counter)
-    """Nothing passes."""
+    """Links that deliver nothing."""
     slow: Counter[Pair] = field(default_factory=Counter)
-    """Delays times 50."""
+    """Links whose delays are multiplied by 50."""
     loss: float = 0.0
-    """Part of the messages that break their connection."""
+    """The fraction of messages that break their connection."""
     drop: float = 0.0
-    """Part of the messages that vanish, which TCP does not do to an open connection."""
+    """The fraction of messages that are silently lost, which TCP never allows."""
     duplicate: float = 0.0
     reorder: float = 0.0
 
@@ -85,12 +85,12 @@ class ConnectionEnd:
 
     def __init__(self, host: NetworkHost, peer: str, dialled: str) -> None:
         self.host = host
-        self.dialled = dialled  # the address that led here, at the dialler's end
+        self.dialled = dialled  # the dialled address; empty at the acceptor
         self.life = host.life
         self.peer = peer
         self.open = False
         self.other: ConnectionEnd = self
-        self.last = 0  # when what was sent last arrives at the other end
+        self.last = 0  # when the last message sent arrives at the other end
         self.stalled: list[bytes] = []  # held up by a partition
         self.breaking: VirtualTimer | None = None
 
@@ -100,7 +100,7 @@ class ConnectionEnd:
 
     @property
     def alive(self) -> bool:
-        """Whether the process that has this end is still there."""
+        """Whether the process that owns this end is still running."""
         return self.host.life == self.life and self.host.identity is not None
 
 
@@ -118,19 +118,19 @@ class SimulatedNetwork:
         self._ends: dict[str, dict[str, ConnectionEnd]] = {}
 
     def attach(self, host: NetworkHost) -> None:
-        """Makes a machine known at its address, whoever was there; or at another one."""
+        """Register a machine at its current address, replacing any other machine there."""
         self._hosts = {at: known for at, known in self._hosts.items() if known is not host}
         self._hosts[host.address] = host
         self._ends.setdefault(host.name, {})
 
-    # --- connections -----------------------------------------------------------------------------
+    # --- Connections ------------------------------------------------------------------------------
 
     def connected(self, host: NetworkHost, peer: str) -> bool:
-        """Whether a machine has an open link with a peer, as far as it knows."""
+        """Return whether `host` considers its link with `peer` open."""
         return peer in self._ends[host.name]
 
     def dial(self, host: NetworkHost, address: str, done: Callable[[str | None], None]) -> None:
-        """Tries once to reach an address; `done` is told the peer's id, or None."""
+        """Make one connection attempt, and call `done` with the peer's id, or None on failure."""
         life, delay = host.life, self._delay((host.name, address))
         self._world.after(delay, partial(self._arrive, host, life, address, done))
 
@@ -157,7 +157,7 @@ class SimulatedNetwork:
         assert theirs is not None
         old = self._ends[host.name].get(theirs)
         if old is not None and old.other.open and old.other.alive and old.alive:
-            return  # they have one already
+            return  # already connected
         for known, peer in ((host, theirs), (target, mine)):
             half = self._ends[known.name].get(peer)
             if half is not None:
@@ -182,7 +182,7 @@ class SimulatedNetwork:
             self._world.after(REFUSED_MS, partial(self._close, end))
 
     def _close(self, end: ConnectionEnd) -> None:
-        """This end learns that the connection is no more."""
+        """Close one end of a connection and notify its process."""
         if not end.open:
             return
         end.open = False
@@ -193,7 +193,7 @@ class SimulatedNetwork:
             end.host.link_down(end.peer)
 
     def hang_up(self, host: NetworkHost, peer: str) -> None:
-        """A node closes a link; the other end learns of it when the network lets it."""
+        """Close a link. The peer notices after a network delay, or a timeout if partitioned."""
         end = self._ends[host.name].get(peer)
         if end is not None:
             self._close(end)
@@ -209,7 +209,7 @@ class SimulatedNetwork:
             self._world.after(at - self._world.now, partial(self._close, other))
 
     def crashed(self, host: NetworkHost, silent: bool) -> None:
-        """A machine's process has died. `silent`: its power went, so that nobody is told."""
+        """Close the links of a dead process. If `silent`, peers notice only after a timeout."""
         ends = list(self._ends[host.name].values())
         self._ends[host.name].clear()
         for end in ends:
@@ -221,10 +221,10 @@ class SimulatedNetwork:
             else:
                 self._finish(end)
 
-    # --- messages --------------------------------------------------------------------------------
+    # --- Messages ---------------------------------------------------------------------------------
 
     def send(self, host: NetworkHost, peer: str, message: Message) -> None:
-        """A message enters the link, if there is one. Raises ValueError for what cannot travel."""
+        """Send a message if the link is open. Raises ValueError if it cannot be encoded."""
         end = self._ends[host.name].get(peer)
         if end is None:
             return
@@ -259,7 +259,7 @@ class SimulatedNetwork:
             self._finish(end)
 
     def healed(self, pairs: Iterable[Pair]) -> None:
-        """What was held up between these machines goes on its way, if nothing holds it any more."""
+        """Retransmit the messages stalled on those of `pairs` that are no longer cut."""
         for name, peer in pairs:
             if self.conditions.cut[name, peer]:
                 continue
@@ -286,7 +286,7 @@ class SimulatedNetwork:
     def _deliver(self, end: ConnectionEnd, data: bytes) -> None:
         if end.open and end.alive:
             end.host.receive(end.peer, decode(data)[1])
-        elif end.host.identity is not None:  # a machine that is up refuses what it doesn't expect
+        elif end.host.identity is not None:  # a running machine resets unknown connections
             self._world.after(REFUSED_MS, partial(self._close, end.other))
 
     def _delay(self, pair: Pair) -> int:
@@ -298,7 +298,7 @@ class SimulatedNetwork:
 
 
 class SimulatedDialler:
-    """Keeps trying the addresses that one life of a node wants links with, with back-off."""
+    """Dials the addresses that one process wants links with, and retries with backoff."""
 
     def __init__(
         self,
@@ -313,13 +313,13 @@ class SimulatedDialler:
         self._host = host
         self._config = config
         self._rng = rng
-        self._wanted: dict[str, int] = {}  # address: the next pause
-        self._peers: dict[str, str] = {}  # id: address
+        self._wanted: dict[str, int] = {}  # address -> next backoff
+        self._peers: dict[str, str] = {}  # peer id -> address
         self._busy: set[str] = set()
         self._stopped = False
 
     def want(self, address: str) -> None:
-        """Tries until `give_up`."""
+        """Keep dialling `address` until `give_up` is called."""
         if address not in self._wanted and address != self._host.address:
             self._wanted[address] = self._config.dial_first_ms
             self._attempt(address)
@@ -328,12 +328,12 @@ class SimulatedDialler:
         self._wanted.pop(address, None)
 
     def stop(self) -> None:
-        """The node is dead."""
+        """Stop all dialling, because the process has ended."""
         self._stopped = True
         self._wanted.clear()
 
     def lost(self, peer: str) -> None:
-        """A link went down: if it was wanted, it is dialled anew."""
+        """Redial a peer whose link went down, if its address is still wanted."""
         address = self._peers.get(peer)
         if address is not None:
             self._schedule_retry(address)

@@ -1,5 +1,7 @@
-"""Arguments for random calls: by the declared type of a parameter, few distinct ones, so that calls
-meet each other."""
+"""Random arguments for handler calls, drawn by parameter type.
+
+The values come from small sets, so that calls often touch the same keys.
+"""
 
 from __future__ import annotations
 
@@ -14,20 +16,20 @@ from ..values import Value, Variant
 WORDS = ("ada", "bob", "cyd", "dov", "eva")
 _NESTING = 3
 _MISSING = 0.3
-"""How often a value is missing that may be."""
+"""The probability that an optional value is absent."""
 _REUSE = 0.5
-"""How often an identifier from an earlier answer is used."""
+"""The probability of reusing an identifier from an earlier response."""
 
 
 class IdentifierPool:
-    """Identifiers from earlier answers, the latest ones."""
+    """The most recent identifiers seen in responses."""
 
     def __init__(self, most: int = 40) -> None:
         self.values: list[Value] = []
         self._most = most
 
     def learn(self, answer: Value) -> None:
-        """Ints and short Strings of an answer may be identifiers."""
+        """Add the integers and short strings of a response, which may be identifiers."""
         kind = answer.__class__
         if kind is int or (kind is str and 0 < len(answer) <= 40):
             if answer not in self.values:
@@ -42,8 +44,11 @@ class IdentifierPool:
 
 
 class ArgumentGenerator:
-    """Draws values; `variants` gives the type of each variant, and `records` the fields of each
-    record type, as in `ProgramSpec`."""
+    """Draws random values of a given type.
+
+    As in `ProgramSpec`, `variants` maps each variant to its type, and `records` maps each record
+    type to its fields.
+    """
 
     def __init__(
         self,
@@ -59,8 +64,11 @@ class ArgumentGenerator:
                 self._variants.setdefault(type_name, []).append(name)
 
     def draw(self, rng: Random, type_text: str, window: int = 0, depth: int = 0) -> Value:
-        """A value of a type; `window` changes slowly, so that some names are used for a while and
-        then never again."""
+        """Return a random value of a type.
+
+        `window` changes slowly and is appended to some strings, so that they are used for a while
+        and then never again.
+        """
         if type_text.endswith("?"):
             if rng.random() < _MISSING or depth >= _NESTING:
                 return None
@@ -104,7 +112,7 @@ class ArgumentGenerator:
 
 
 def _split(type_text: str) -> tuple[str, list[str]]:
-    """`Map<String, List<Int>>` as ("Map", ["String", "List<Int>"])."""
+    """Split a type such as `Map<String, List<Int>>` into ("Map", ["String", "List<Int>"])."""
     base, _, rest = type_text.strip().partition("<")
     inner, depth, word = [], 0, ""
     for character in rest.removesuffix(">"):

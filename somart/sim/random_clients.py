@@ -1,4 +1,4 @@
-"""Clients that call a program's handlers at random, on random nodes, and what they may expect."""
+"""A workload of clients that call random handlers on random nodes, and its checks."""
 
 from __future__ import annotations
 
@@ -21,17 +21,18 @@ if TYPE_CHECKING:
     from .simulation import Simulation
 
 PATIENCE_MS = 30_000
-"""A client that has no answer by then gives up; its call may still take effect."""
+"""A client's timeout. A call that times out may still take effect."""
 WINDOW = 12
-"""Calls with consecutive numbers share names that are not used later: what went wrong with a key
-is not overwritten."""
+"""The number of consecutive calls that share key names. Later calls use other names, so they do not
+overwrite the evidence of a bug.
+"""
 TRIES = 3
-"""How many nodes a client knows, at most: it turns to the next when it cannot connect."""
+"""The most nodes that a client tries to connect to."""
 
 
 @dataclass(frozen=True, slots=True)
 class EntryPoint:
-    """A handler that clients call; `types` are those of its parameters, as written."""
+    """A handler that clients can call. `types` are its parameter types as written in the source."""
 
     cell: str
     handler: str
@@ -39,7 +40,7 @@ class EntryPoint:
 
 
 class CallTarget(Protocol):
-    """What clients need of a process."""
+    """The interface through which clients call a process."""
 
     app: App
 
@@ -47,9 +48,9 @@ class CallTarget(Protocol):
 
 
 class ClientWorkload:
-    """The part of a workload that calls handlers and keeps their history.
+    """A workload that calls handlers and records the history of the calls.
 
-    `entries` are what may be called, a subclass may override `choose`.
+    Calls are drawn from `entries`, unless a subclass overrides `choose`.
     """
 
     def __init__(
@@ -60,15 +61,15 @@ class ClientWorkload:
         self.calls: dict[str, int] = {OK: 0, ERROR: 0, UNKNOWN: 0, "refused": 0}
         self.operations: list[ClientOperation] = []
         self.carried: list[ClientOperation] = []
-        """What stored calls have written, for each life of a node."""
+        """One pseudo-operation per process, which collects the writes of its jobs."""
         self.ticks: list[tuple[int, str, str]] = []
-        """When which node ran which block."""
+        """The timer runs, as (time, node, timer name)."""
         self.pool = IdentifierPool()
         self.observer = StateObserver(rules or {})
         self._arguments = ArgumentGenerator(spec.variants, self.pool, spec.records)
 
     def begin(self, simulation: Simulation) -> None:
-        """The machines are there, and none has started."""
+        """Attach to the simulation's machines, before any of them starts."""
         self.simulation = simulation
         for machine in simulation.machines:
             machine.born.append(self._born)
@@ -82,7 +83,7 @@ class ClientWorkload:
             spawn(machine, self._job_runner(machine, process), lasting=True)
 
     def _job_runner(self, machine: Machine, process: Any) -> Callable[[], Awaitable[None]]:
-        """Carries out the stored calls of a life."""
+        """Return a task that runs the job dispatcher of a process."""
         world = self.simulation.world
         rng = world.stream(f"calls/{machine.name}/{machine.life}")
         process.app.new_key = lambda: f"{rng.getrandbits(128):032x}"
@@ -103,16 +104,16 @@ class ClientWorkload:
         return run
 
     def on_timer_tick(self, node: str, timer: str) -> None:
-        """An `every` or `after` block runs on a node."""
+        """Record that an `every` or `after` block runs on a node."""
         self.ticks.append((self.simulation.world.now, node, timer))
 
     def _report_violation(self, node: str, sentence: str) -> None:
         self.simulation.fail(sentence, node)
 
-    # --- calls -----------------------------------------------------------------------------------
+    # --- Calls ------------------------------------------------------------------------------------
 
     def call(self, number: int) -> None:
-        """A client calls a node; when it cannot connect it tries others, as a client does."""
+        """Start call `number` on the first of a few random nodes that accepts connections."""
         rng = self.simulation.world.stream(f"call/{number}")
         machines = self._pick_machines(rng, number)
         cell, handler, args = self.choose(rng, number)
@@ -130,14 +131,14 @@ class ClientWorkload:
         return rng.sample(machines, min(rng.randint(1, TRIES), len(machines)))
 
     def choose(self, rng: Random, number: int) -> tuple[str, str, Sequence[Value]]:
-        """What is called with the given number: cell, handler, arguments."""
+        """Return the cell, handler and arguments for call `number`."""
         entry = rng.choice(self.entries)
         window = number // WINDOW
         args = [self._arguments.draw(rng, text, window) for text in entry.types]
         return entry.cell, entry.handler, args
 
     def send(self, machine: Machine, operation: ClientOperation) -> None:
-        """The call reaches a machine; a paused one takes it when it goes on."""
+        """Deliver a call to a machine. A paused machine handles it when it resumes."""
         self.simulation.world.note(machine.name, "call", operation)
         process: Any = machine.process
         called: CallTarget = process
@@ -150,13 +151,13 @@ class ClientWorkload:
         machine.do(lambda _: self.simulation.spawn(machine, run))
 
     def ended(self, operation: ClientOperation) -> None:
-        """A call has been answered."""
+        """Record the response to a call."""
         self.calls[operation.status] += 1
         self.simulation.world.note(operation.node, "answer", str(operation))
         if operation.status == OK:
             self.pool.learn(operation.result)
 
-    # --- what is expected ------------------------------------------------------------------------
+    # --- Checks -----------------------------------------------------------------------------------
 
     def look(self) -> Sequence[str]:
         return self.observer.invariants(self.processes())
@@ -169,7 +170,7 @@ class ClientWorkload:
         return False
 
     def processes(self) -> list[Any]:
-        """Those that live, by machine."""
+        """Return the running processes, in machine order."""
         machines = self.simulation.machines
         return [machine.process for machine in machines if machine.process is not None]
 
@@ -177,7 +178,7 @@ class ClientWorkload:
 def entry_points_of(
     spec: ProgramSpec, types: Callable[[str, str], Sequence[str]], left_out: Iterable[str] = ()
 ) -> tuple[EntryPoint, ...]:
-    """All public handlers of live cells; `types` gives the parameter types of a cell's handler."""
+    """Return the public handlers of live cells. `types` returns a handler's parameter types."""
     skipped = {"request", "ws", "event", *left_out}
     return tuple(
         EntryPoint(cell.soma_name, info.name, tuple(types(cell.soma_name, info.name)))
@@ -188,5 +189,5 @@ def entry_points_of(
 
 
 def signatures(known: Mapping[tuple[str, str], Sequence[str]]) -> Callable[[str, str], list[str]]:
-    """Parameter types by cell and handler, as `entry_points_of` wants them."""
+    """Turn parameter types by (cell, handler) into the `types` argument of `entry_points_of`."""
     return lambda cell, handler: list(known[cell, handler])

@@ -1,4 +1,4 @@
-"""Sequential objects: what one client alone would see. Linearizability is judged against them."""
+"""Sequential specifications of objects, against which linearizability is checked."""
 
 from __future__ import annotations
 
@@ -8,23 +8,23 @@ from typing import Any, Protocol
 from .history_file import FAIL, HistoryCall, HistoryError
 
 State = Any
-"""Hashable, and never changed in place."""
+"""A model's state, which must be hashable and immutable."""
 
 
 class SequentialModel(Protocol):
-    """An object and its operations."""
+    """The sequential specification of an object."""
 
     def initial(self, given: Any) -> State:
-        """The state before all calls; `given` is the `initial` of the history."""
+        """Return the initial state. `given` is the history's `initial` field."""
 
     def step(self, state: State, operation: tuple[Any, ...]) -> tuple[State, Any]:
-        """The state after an operation, and its result. Raises HistoryError for an unknown one."""
+        """Return the next state and the result. Raises HistoryError for an unknown operation."""
 
     def is_read_only(self, operation: tuple[Any, ...], result: Any) -> bool:
-        """Whether with that result it changes no state whatever."""
+        """Return whether an operation with this result leaves every state unchanged."""
 
     def part(self, operation: tuple[Any, ...]) -> Hashable:
-        """The object that it is about: objects are independent of each other."""
+        """Return the key of the object operated on. Objects are independent of each other."""
 
 
 def _unknown(operation: tuple[Any, ...]) -> HistoryError:
@@ -32,7 +32,7 @@ def _unknown(operation: tuple[Any, ...]) -> HistoryError:
 
 
 class RegisterModel:
-    """`read key`, `write key value`, `cas key old new` (true if it took place)."""
+    """Registers: `read key`, `write key value` and `cas key old new` (true if it swapped)."""
 
     def initial(self, given: Any) -> State:
         return given
@@ -56,7 +56,7 @@ class RegisterModel:
 
 
 class KeySetModel:
-    """`add set key` and `remove set key` (true if that changed it), `has set key`, `keys set`."""
+    """Sets: `add set key`, `remove set key` (true if the set changed), `has set key`, `keys set`."""
 
     def initial(self, given: Any) -> State:
         return frozenset(given or ())
@@ -82,9 +82,11 @@ class KeySetModel:
 
 
 class TransactionModel:
-    """`transact steps`: a transaction on several keys, all of them one object. A step is
-    `("r", key)`, `("w", key, value)` or `("add", key, number)`; the result is what the steps
-    gave: what was read or added to, nothing for `w`. Integers, 0 where nothing was written."""
+    """A single store of integers, which default to 0, with multi-key transactions.
+
+    The operation is `transact steps`, where a step is `("r", key)`, `("w", key, value)` or `("add",
+    key, number)`. The result has one item per step: the previous value, or None for `w`.
+    """
 
     def initial(self, given: Any) -> State:
         return tuple(sorted(given or ()))
@@ -113,7 +115,7 @@ class TransactionModel:
 
 
 class StateMachineModel:
-    """`move instance from to` (true if the instance was in `from`), `status instance`."""
+    """State machines: `move instance from to` (true if it was in `from`) and `status instance`."""
 
     def initial(self, given: Any) -> State:
         return given
@@ -143,8 +145,10 @@ MODELS: dict[str, SequentialModel] = {
 
 
 def find_double_transitions(calls: tuple[HistoryCall, ...], initial: Any) -> list[str]:
-    """Instances that left a state more often than they can have come into it: two outgoing edges
-    from one state. Weaker than linearizability, and plain to read."""
+    """Report instances that left a state more often than they can have entered it.
+
+    This check is weaker than linearizability, but its messages are easier to read.
+    """
     left: dict[tuple[Any, Any], list[Any]] = {}
     entered: dict[tuple[Any, Any], int] = {}
     for call in calls:

@@ -1,18 +1,20 @@
-"""Transactions judged by the cycles of what they saw of each other.
+"""A serializability checker that looks for cycles in the dependency graph of transactions.
 
-Kingsbury and Alvaro, Elle: Inferring Isolation Anomalies from Experimental Observations (2020),
-after Adya (1999). A transaction is `("transact", steps)` and its result says what each step gave:
+It follows Kingsbury and Alvaro, Elle: Inferring Isolation Anomalies from Experimental Observations
+(2020), and Adya (1999). A transaction is `("transact", steps)`, and its result has one item per
+step. There are two workloads:
 
-- lists: `("append", key, element)` and `("r", key)`, which gives the whole list;
-- registers: `("w", key, value)` and `("r", key)`; a value is written to a key once at most, and
-  whoever writes a key has read it before in the same transaction, as a transfer between accounts
-  does. So the reads say in which order the values came.
+* Lists: `("append", key, element)`, and `("r", key)`, which returns the whole list.
+* Registers: `("w", key, value)` and `("r", key)`. Each value is written to a key at most once, and
+  a transaction reads a key before writing it, as a bank transfer does. The reads therefore reveal
+  the version order.
 
-A transaction of which nobody knows whether it happened counts once somebody has read what it wrote.
-Its result may say what it had read, too: else the order of a register's values has a gap there.
+A transaction with an unknown outcome counts as committed once one of its writes has been read. Its
+result may include its reads; if not, the register's version order has a gap there.
 
-Edges: ww, wr, rw between transactions, and `rt` when one had ended before the other began: a
-serializable history without rt edges in its cycles, a strictly serializable one with them.
+The edges are ww, wr and rw dependencies, and rt where one transaction ended before another began. A
+history is serializable if there is no cycle without rt edges, and strictly serializable if there is
+no cycle at all.
 """
 
 from __future__ import annotations
@@ -32,7 +34,7 @@ _ORDER = (WW, WR, REAL_TIME, RW)
 
 @dataclass(frozen=True, slots=True)
 class Anomaly:
-    """What no serial order explains: Adya's name, a sentence, and the transactions of a cycle."""
+    """An isolation anomaly: its name (after Adya), a description and the transactions involved."""
 
     name: str
     text: str
@@ -44,14 +46,14 @@ class Anomaly:
 
 @dataclass(slots=True)
 class _Observations:
-    """Who wrote which version of a key, in which order, and who has read it."""
+    """The writers, readers and order of each key's versions."""
 
     calls: Sequence[HistoryCall]
     happened: set[int] = field(default_factory=set)
     writers: dict[tuple[Any, Any], int] = field(default_factory=dict)
     aborted: dict[tuple[Any, Any], int] = field(default_factory=dict)
     middle: set[tuple[Any, Any]] = field(default_factory=set)
-    """Versions that their own transaction has replaced."""
+    """Intermediate versions, which their own transaction overwrote."""
     order: dict[Any, list[Any]] = field(default_factory=lambda: defaultdict(list))
     readers: dict[tuple[Any, Any], list[int]] = field(default_factory=lambda: defaultdict(list))
     found: list[Anomaly] = field(default_factory=list)
@@ -61,7 +63,7 @@ class _Observations:
 
 
 def check_appends(calls: Iterable[HistoryCall], real_time: bool = True) -> list[Anomaly]:
-    """Anomalies of transactions on lists; none: (strictly) serializable as far as was observed."""
+    """Return the anomalies observed in list transactions; `real_time` checks strictness too."""
     evidence = _collect(tuple(calls), "append")
     _list_orders(evidence)
     _aborted_and_intermediate_reads(evidence)
@@ -71,14 +73,14 @@ def check_appends(calls: Iterable[HistoryCall], real_time: bool = True) -> list[
 def check_registers(
     calls: Iterable[HistoryCall], initial: Any = None, real_time: bool = True
 ) -> list[Anomaly]:
-    """Anomalies of transactions on registers that read what they write."""
+    """Return the anomalies in register transactions that read each key before writing it."""
     evidence = _collect(tuple(calls), "w")
     _register_orders(evidence, initial)
     _aborted_and_intermediate_reads(evidence)
     return evidence.found + _cycles(evidence, real_time)
 
 
-# --- evidence ------------------------------------------------------------------------------------
+# --- Observations ---------------------------------------------------------------------------------
 
 
 def _collect(calls: tuple[HistoryCall, ...], write: str) -> _Observations:
@@ -121,7 +123,7 @@ def _all_reads(evidence: _Observations) -> Iterable[tuple[int, Any, Any, bool]]:
 
 
 def _reads(call: HistoryCall) -> Iterable[tuple[Any, Any, bool]]:
-    """Key, what was read, and whether the transaction had written the key before."""
+    """Yield (key, value, whether the transaction had already written the key) for each read."""
     if call.result is None:
         return
     written: set[Any] = set()
@@ -169,7 +171,7 @@ def _register_orders(evidence: _Observations, initial: Any) -> None:
 
 
 def _overwritten_versions(call: HistoryCall, initial: Any) -> Iterable[tuple[Any, Any, Any]]:
-    """Key, the version that was read, and the one that the transaction left."""
+    """Yield (key, version read, last version written) for each key read and then written."""
     read = {key: given for key, given, own in _reads(call) if not own}
     for key, value in {step[1]: step[2] for step in call.operation[1] if step[0] == "w"}.items():
         if key in read:
@@ -177,7 +179,7 @@ def _overwritten_versions(call: HistoryCall, initial: Any) -> Iterable[tuple[Any
 
 
 def _aborted_and_intermediate_reads(evidence: _Observations) -> None:
-    """G1a and G1b (Adya 1999)."""
+    """Record aborted reads (G1a) and intermediate reads (G1b), as defined by Adya (1999)."""
     for number, key, given, own in _all_reads(evidence):
         seen = given if isinstance(given, tuple) else (given,)
         for value in seen:
@@ -188,7 +190,7 @@ def _aborted_and_intermediate_reads(evidence: _Observations) -> None:
             evidence.anomaly("G1b", f"read {seen[-1]!r} of {key!r}, halfway", number)
 
 
-# --- cycles --------------------------------------------------------------------------------------
+# --- Cycles ---------------------------------------------------------------------------------------
 
 
 def _dependencies(evidence: _Observations) -> dict[str, set[tuple[int, int]]]:
@@ -201,7 +203,7 @@ def _dependencies(evidence: _Observations) -> dict[str, set[tuple[int, int]]]:
     for key in {**dict.fromkeys(evidence.order), **dict.fromkeys(unseen)}:
         order = evidence.order.get(key, [])
         for before, value in zip([None, *order], [*order, None], strict=True):
-            # What nobody has seen came after all that was seen, else it would be in there.
+            # Unobserved versions follow all observed ones, or a read would include them.
             after = evidence.writers.get((key, value))
             following: list[int | None] = [*unseen[key]] if value is None else [after]
             writer = evidence.writers.get((key, before))
@@ -218,7 +220,7 @@ def _dependencies(evidence: _Observations) -> dict[str, set[tuple[int, int]]]:
 
 
 def _real_time(calls: Sequence[HistoryCall], taking_part: set[int]) -> set[tuple[int, int]]:
-    """Who had ended before who began, without what follows from the rest."""
+    """Return the real-time order of calls as edges, omitting those implied by transitivity."""
     ends = deadlines(calls)
     frontier: list[int] = []
     edges: set[tuple[int, int]] = set()
@@ -254,7 +256,7 @@ def _cycles(evidence: _Observations, real_time: bool) -> list[Anomaly]:
                 Anomaly(_anomaly_name(around), " ".join(around), tuple(calls[n] for n in cycle))
             )
         if found:
-            break  # the others contain these
+            break  # the larger graphs contain these cycles too
     return found
 
 

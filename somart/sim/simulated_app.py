@@ -1,4 +1,4 @@
-"""A program on a simulated machine: the app and its engine, with the disk's time made virtual."""
+"""A standalone app and its engine on a simulated machine, with disk writes in virtual time."""
 
 from __future__ import annotations
 
@@ -27,22 +27,22 @@ FOLDER = Path("data")
 
 
 class StandaloneProcess:
-    """A process without a cluster: the program alone, as after `serve` without `--join`."""
+    """A process that is not part of a cluster, like `soma serve` without `--join`."""
 
     def __init__(self, birth: ProcessContext, spec: ProgramSpec) -> None:
         self.id = birth.machine.name
         self.machine = birth.machine
         self.app = self._open(birth, spec)
-        self.tape = ClockOverride(birth.machine.clock.wall)  # `repeatable` has seeded `random`
+        self.tape = ClockOverride(birth.machine.clock.wall)  # `random` is already seeded
 
     @property
     def gate(self) -> TimerGate | None:
-        """Who may run timers; None: this node, always."""
+        """The gate that decides which timers run here, or None to run all."""
         return None
 
     @property
     def job_ownership(self) -> JobOwnership | None:
-        """Which stored calls it carries out; None: all."""
+        """The policy that decides which jobs run here, or None to run all."""
         return None
 
     def _open(self, birth: ProcessContext, spec: ProgramSpec) -> App:
@@ -53,7 +53,7 @@ class StandaloneProcess:
         return (spec.app_class or App)(spec, engine)
 
     async def call(self, operation: ClientOperation) -> None:
-        """Carries out a client's call and notes its answer."""
+        """Execute a client's call and record its response."""
         RUNNING.set(operation)
         with self.tape.running():
             status, result = await self._invoke(operation)
@@ -67,7 +67,7 @@ class StandaloneProcess:
         except SomaError as error:
             return UNKNOWN if error.definite is False else ERROR, str(error)
 
-    # --- the process -----------------------------------------------------------------------------
+    # --- SimulatedProcess -------------------------------------------------------------------------
 
     boot = ""
     cluster_identity: ClusterIdentity | None = None

@@ -1,4 +1,4 @@
-"""One run: machines, faults and a workload in one world, from a seed to a verdict."""
+"""One simulation run: its machines, faults and workload, all determined by a seed."""
 
 from __future__ import annotations
 
@@ -23,24 +23,25 @@ from .virtual_time import SimulatedWorld, TraceEvent
 
 MINUTE = 60_000
 QUIET_MS = 150_000
-"""The last part of a run, in which nothing is wrong any more and replicas must become equal."""
+"""The length of the final, fault-free part of a run, in which replicas must converge."""
 POLL_MS = 2_000
 START_SPREAD_MS = 3_000
 BURST = 0.75
-"""Part of the calls that come right after another one: conflicts need company."""
+"""The fraction of calls that closely follow the previous one, to provoke conflicts."""
 BURST_MS = 6
 NEAR = 0.5
-"""Part of the others that come when a fault begins or ends: what is under way then is cut."""
+"""The fraction of the other calls that start near a fault's start or end, to be interrupted by it.
+"""
 NEAR_MS = 1_000
-"""At most so long before or after, mostly much less."""
+"""The greatest distance of such a call from that moment. Most are much closer."""
 
 
 @dataclass(frozen=True)
 class SimulationSettings:
-    """What determines a run, with the program: the same settings give the same run.
+    """The settings of a run. The same program and settings always give the same run.
 
-    `faults` are names of `faults.KINDS`. `only` keeps some of the faults and calls, by number, and
-    leaves out the others; None keeps all.
+    `faults` are keys of `fault_schedule.KINDS`. `only_faults` and `only_calls` select faults and
+    calls by number; None selects all.
     """
 
     nodes: int = 5
@@ -54,18 +55,18 @@ class SimulationSettings:
 
     @property
     def end(self) -> int:
-        """Of the run, in ms."""
+        """The time at which the run ends, in ms."""
         return int(self.minutes * MINUTE)
 
     @property
     def heal_time(self) -> int:
-        """When faults and calls stop."""
+        """The time at which faults and calls stop, in ms."""
         return max(self.end // 2, self.end - QUIET_MS)
 
 
 @dataclass(frozen=True)
 class SimulationFailure:
-    """A broken promise: when it was seen, on which node (empty: all), and what."""
+    """A violation, with the time it was detected and its node (empty for the whole cluster)."""
 
     at: int
     node: str
@@ -73,7 +74,7 @@ class SimulationFailure:
 
     @property
     def kind(self) -> str:
-        """What the sentence begins with: `lost write`, `misplaced`, the name of an exception …"""
+        """The message's prefix, such as `lost write`, `misplaced` or an exception's name."""
         return self.text.partition(":")[0]
 
     def __str__(self) -> str:
@@ -83,7 +84,7 @@ class SimulationFailure:
 
 @dataclass
 class SimulationResult:
-    """What came of a run."""
+    """The failures, trace and statistics of a run."""
 
     settings: SimulationSettings
     failures: list[SimulationFailure]
@@ -93,18 +94,18 @@ class SimulationResult:
     messages: int
     bytes: int
     healed_ms: int
-    """From the end of the faults until all checks held."""
+    """The time from the end of the faults until all checks passed."""
     names: tuple[str, ...] = ()
-    """Of the machines, those that came later included."""
+    """The names of all machines, including those that joined later."""
     operations: Sequence[ClientOperation] = ()
-    """What clients asked for and were told, where the workload keeps that."""
+    """The client calls and their responses, if the workload records them."""
 
     @property
     def passed(self) -> bool:
         return not self.failures
 
     def digest(self) -> str:
-        """A fingerprint of all that happened: equal for equal runs."""
+        """Return a hash of the trace and failures, which is equal for identical runs."""
         hashed = hashlib.sha256()
         for line in self.trace:
             hashed.update(str(line).encode())
@@ -113,34 +114,34 @@ class SimulationResult:
 
 
 class Workload(Protocol):
-    """Clients of the cluster, and what they may expect of it."""
+    """The clients of a simulation, and the checks of what they observe."""
 
     calls: dict[str, int]
-    """How many calls ended how: ok, error, unknown …"""
+    """The number of calls by outcome: ok, error, unknown and so on."""
 
     def begin(self, simulation: Simulation) -> None:
-        """All machines are there, none has started."""
+        """Attach to the simulation's machines, before any of them starts."""
 
     def call(self, number: int) -> None:
-        """A client begins the call with this number; its draws come from a stream of its own."""
+        """Start call `number`, using a random stream of its own."""
 
     def look(self) -> Sequence[str]:
-        """What is wrong now, checked every now and then while things go wrong."""
+        """Return the current violations. Called periodically, including during faults."""
 
     def verdict(self) -> Sequence[str]:
-        """What is not yet as it must be, asked when nothing has been wrong for a while."""
+        """Return the checks that still fail. Polled after the faults have ended."""
 
     def may_wipe(self, machine: Machine) -> bool: ...
 
 
 def faults_of(settings: SimulationSettings) -> tuple[Fault, ...]:
-    """All faults that the seed draws, also those that are left out."""
+    """Return all faults that the seed draws, including those that `only_faults` omits."""
     rng = SimulatedWorld(settings.seed).stream("faults")
     return fault_schedule.draw_faults(rng, settings.faults, settings.nodes, settings.heal_time)
 
 
 class Simulation:
-    """The site of a run. `seeds` of the machines: all dial the first one, as `--join` does."""
+    """The state of one run. Every other machine has the first as its seed, as with `--join`."""
 
     def __init__(self, settings: SimulationSettings, factory: Factory, workload: Workload) -> None:
         self.settings = settings
@@ -159,7 +160,7 @@ class Simulation:
         self._said: set[str] = set()
 
     def _make_machines(self, factory: Factory) -> tuple[Machine, ...]:
-        """Those of the beginning, and those that are to come."""
+        """Create the initial machines and those that join later."""
         first: tuple[str, ...] = ()
         machines: list[Machine] = []
         for number in range(fault_schedule.machine_count(self._drawn, self.settings.nodes)):
@@ -171,26 +172,28 @@ class Simulation:
         return tuple(machines)
 
     def present(self) -> list[Machine]:
-        """The machines that belong to the cluster now, also those that are down."""
+        """Return the machines that currently belong to the cluster, including those that are down."""
         return [machine for machine in self.machines if machine.enlisted]
 
     def may_wipe(self, machine: Machine) -> bool:
         return self.workload.may_wipe(machine)
 
     def fail(self, text: str, node: str = "") -> None:
-        """Notes a broken promise, each once."""
+        """Record a violation, unless the same message was already recorded."""
         if text not in self._said:
             self._said.add(text)
             self.world.note(node, "FAILURE", text)
             self.failures.append(SimulationFailure(self.world.now, node, text))
 
-    # --- tasks -----------------------------------------------------------------------------------
+    # --- Tasks ------------------------------------------------------------------------------------
 
     def spawn(
         self, machine: Machine, task: Callable[[], Awaitable[None]], lasting: bool = False
     ) -> None:
-        """Runs a task that ends with the present life of a machine, if not before. One that is
-        `lasting` keeps no machine from leaving."""
+        """Start a task that is cancelled when the machine's current process ends.
+
+        A `lasting` task does not count as busy, so it does not delay decommissioning.
+        """
         assert self._nursery is not None
         scope = trio.CancelScope()
         machine.died.append(scope.cancel)
@@ -217,7 +220,7 @@ class Simulation:
                 machine.died.remove(scope.cancel)
 
     async def _advance(self, until: int) -> None:
-        """Lets all events up to a time happen, and the tasks that they wake."""
+        """Run all events up to `until`, and the tasks that they wake."""
         world = self.world
         while (at := world.next_at()) is not None and at <= until:
             world.step()
@@ -226,17 +229,17 @@ class Simulation:
         world.now = max(world.now, until)
 
     def _schedule_wakeup(self, seconds: float) -> None:
-        """A task that sleeps for so long needs an event at which time stands still for it."""
+        """Schedule an empty event, so that virtual time stops when a task's sleep ends."""
         if seconds != float("inf"):
             wake = self.world.now + max(1, int(seconds * 1000 + 0.999))
             if self._wake is None or not self.world.now < self._wake <= wake:
                 self._wake = wake
                 self.world.after(wake - self.world.now, lambda: None)
 
-    # --- the run ---------------------------------------------------------------------------------
+    # --- Running ----------------------------------------------------------------------------------
 
     async def run(self) -> SimulationResult:
-        """The whole run, inside trio."""
+        """Run the whole simulation. Must be called inside trio."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             healed = await self._play()
@@ -266,7 +269,7 @@ class Simulation:
         return self.world.now - settings.heal_time
 
     async def _converge(self) -> None:
-        """Until nothing is left to complain of, or time is up."""
+        """Run until all checks pass, and record the remaining failures if time runs out."""
         left: Sequence[str] = ()
         while not self.failures and self.world.now < self.settings.end:
             await self._advance(self.world.now + POLL_MS)
@@ -320,7 +323,7 @@ class Simulation:
 def simulate(
     settings: SimulationSettings, factory: Factory, workload: Workload
 ) -> SimulationResult:
-    """Runs a simulation to its end. Raises KeyError for an unknown kind of fault."""
+    """Run a simulation to its end. Raises KeyError for an unknown fault type."""
     simulation = Simulation(settings, factory, workload)
     with deterministic_scheduling(settings.seed), simulation.outside.intercept_calls():
         token = QUICK.set(True)
@@ -333,5 +336,5 @@ def simulate(
 def without(
     settings: SimulationSettings, faults: frozenset[int], calls: frozenset[int]
 ) -> SimulationSettings:
-    """The same run with these faults and calls only."""
+    """Return `settings` restricted to the given faults and calls."""
     return replace(settings, only_faults=faults, only_calls=calls)

@@ -1,7 +1,7 @@
-"""What each node sees of lifecycles and memory, against what was verified and declared.
+"""Checks each node's state machines and slots against verified properties and invariants.
 
-The history of a node is the sequence of states that an instance has on it: own transitions and what
-comes from other nodes.
+An instance's history on a node is the sequence of states that it has there, through both local and
+replicated transitions.
 """
 
 from __future__ import annotations
@@ -20,33 +20,36 @@ from ..txn.transaction import CURRENT, Transaction
 from .machine import Machine
 
 Report = Callable[[str, str], None]
-"""Takes a node and a sentence."""
+"""A callback that takes a node name and a violation message."""
 
 
 @dataclass(frozen=True)
 class StateMachineRules:
-    """What a section of `[verify]` of soma.toml promises of every history: states that are `never`
-    entered, and by state the ones never entered `after` it."""
+    """The properties that a `[verify]` section of soma.toml declares for every history.
+
+    `never` holds the states that are never entered. `after` maps a state to those that are never
+    entered after it.
+    """
 
     never: frozenset[str] = frozenset()
     after: Mapping[str, frozenset[str]] = field(default_factory=dict)
 
 
 AllRules = Mapping[str, StateMachineRules]
-"""By the machine of which they speak; those under "" speak of all."""
+"""Rules by state machine name. Those under "" apply to all state machines."""
 
 
 class StateObserver:
-    """Watches the tables of machines and slots of all lives of all nodes."""
+    """Observes the state machine and slot tables of every process on every node."""
 
     def __init__(self, rules: AllRules) -> None:
         self._rules = rules
         self._seen: dict[tuple[str, str, str], list[str]] = {}
-        """By node, table and instance: the states that it was in, in order."""
+        """The sequence of states for each (node, table, instance)."""
         self._touched: dict[int, dict[tuple[str, str], tuple[Cell, Slot, Key]]] = {}
 
     def watch(self, machine: Machine, app: App, report: Report) -> None:
-        """From the start of a life; what is there already was seen in an earlier one."""
+        """Observe a new process. Data already on its disk was checked in an earlier process."""
         self._touched[id(app)] = {}
         for cell in all_cells(app.top_level):
             for lifecycle in cell.soma_bound:
@@ -74,7 +77,7 @@ class StateObserver:
         loaded = True
 
     def _roll_back_to(self, place: tuple[str, str, str], state: str) -> None:
-        """A state that a crash or a full disk has left: what came after it never was."""
+        """Truncate a history to `state`, after a crash or full disk undid later transitions."""
         history = self._seen.setdefault(place, [])
         while history and history[-1] != state:
             history.pop()
@@ -97,7 +100,7 @@ class StateObserver:
                 report(node, f"verified property broken: {shown} is {state} after {before}: {path}")
         history.append(state)
 
-    # --- invariants ------------------------------------------------------------------------------
+    # --- Invariants -------------------------------------------------------------------------------
 
     def _watch_slot(self, app: App, cell: Cell, bound: Any) -> None:
         slot: Slot = getattr(bound, "local", bound)
@@ -109,7 +112,7 @@ class StateObserver:
         _after_put(app.engine.table(f"{cell.soma_path}.{slot.name}", slot.rules), put)
 
     def invariants(self, processes: Sequence[Any]) -> list[str]:
-        """The invariants that what has changed on a node since the last time breaks there."""
+        """Report the invariants violated by keys that have changed since the last call."""
         wrong = []
         for process in processes:
             touched = self._touched.get(id(process.app))
@@ -139,7 +142,7 @@ def _violated_invariants(process: Any, touched: Sequence[tuple[Cell, Slot, Key]]
 
 
 def _after_put(table: Table, told: Callable[[Key, TableEntry], None]) -> None:
-    """Has `told` called for each entry that a table gets, also while it loads."""
+    """Call `told` for each entry that is put in a table, including while it loads."""
 
     def observe(_table: Table, key: Key | None) -> None:
         if key is not None and (entry := table.entry(key)) is not None:
@@ -150,7 +153,7 @@ def _after_put(table: Table, told: Callable[[Key, TableEntry], None]) -> None:
 
 
 def all_cells(cells: Sequence[Cell]) -> list[Cell]:
-    """Cells with those of their interiors."""
+    """Return `cells` and, recursively, their interior cells."""
     found: list[Cell] = []
     for cell in cells:
         found += [cell, *all_cells(cell.soma_interior)]

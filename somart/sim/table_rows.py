@@ -1,4 +1,4 @@
-"""The rows of one table on a simulated disk, read when they are asked for."""
+"""On-demand access to the rows of one table on a simulated disk."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class SimulatedRows:
-    """See `memory.ondisk.Rows`."""
+    """The `Rows` interface of disk-backed tables, on a simulated disk."""
 
     def __init__(self, rows: Mapping[Key, Row]) -> None:
         self._stored = rows
@@ -25,33 +25,26 @@ class SimulatedRows:
         return self._stored
 
     def more_than(self, number: int) -> bool:
-        """See `Rows`."""
         return len(self._rows()) > number
 
     def count(self, known: object = None) -> tuple[int, int]:
-        """See `Rows`."""
         reserved = sum(map(is_reserved_key, self._rows()))
         return len(self._rows()) - reserved, reserved
 
     def last(self) -> Key | None:
-        """See `Rows`."""
         return max(self._rows(), default=None)
 
     def read(self, key: Key) -> Kept | None:
-        """See `Rows`."""
         row = self._rows().get(key)
         return None if row is None else _cached_row(row)
 
     def some(self, keys: Sequence[Key]) -> Items:
-        """See `Rows`."""
         return [(key, kept) for key in keys if (kept := self.read(key)) is not None]
 
     def has(self, key: Key) -> bool:
-        """See `Rows`."""
         return key in self._rows()
 
     def page(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
-        """See `Rows`."""
         found: Items = []
         for key in sorted(self._rows(), reverse=backwards):
             row = self._rows()[key]
@@ -63,22 +56,18 @@ class SimulatedRows:
         return found
 
     def keys(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
-        """See `Rows`."""
         return [(key, None) for key, _ in self.page(after, most, backwards, now)]
 
     def _expiries(self) -> Iterator[tuple[int, Key]]:
         return ((row[4], key) for key, row in self._rows().items() if row is not None and row[4])
 
     def over(self, now: int, most: int) -> list[Key]:
-        """See `Rows`."""
         return [key for end, key in sorted(self._expiries()) if end <= now][:most]
 
     def count_expired(self, now: int) -> int:
-        """See `Rows`."""
         return sum(end <= now and not is_reserved_key(key) for end, key in self._expiries())
 
     def next_expiry(self, now: int) -> int:
-        """See `Rows`."""
         return min((end for end, _ in self._expiries() if end > now), default=0)
 
 

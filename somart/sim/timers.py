@@ -1,5 +1,8 @@
-"""`every` and `after` blocks of a simulated node: due by the machine's clock, let through by the
-production gate, and never while the node stands still."""
+"""The `every` and `after` blocks of a simulated node.
+
+They follow the machine's clock, pass through the production `TimerGate`, and do not start while the
+node is paused.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,7 @@ Spawn = Callable[[Machine, Callable[[], Awaitable[None]]], None]
 
 
 class SimulatedTimers:
-    """The timers of one life. `ticked` hears of each block that runs: the node and its name."""
+    """The timers of one process. `ticked` is called with the node and timer name for each run."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""A trace to read: time runs down, nodes stand side by side."""
+"""Renders a trace as a text diagram, with one column per node and time running down."""
 
 from __future__ import annotations
 
@@ -40,8 +40,10 @@ def render(
     most: int | None = 120,
     complete: bool = False,
 ) -> Iterator[str]:
-    """The lines of a trace; of a long one the last `most`, `complete` with membership and
-    comparisons."""
+    """Yield a header and the last `most` events of a trace.
+
+    Link events and membership and anti-entropy messages are included only if `complete` is true.
+    """
     chosen = [line for line in trace if complete or not _is_noise(line)]
     columns = dict.fromkeys(nodes, _DOWN)
     lines = [_row(line, columns) for line in chosen]

@@ -1,7 +1,8 @@
-"""trio inside a simulation: its clock is the world's, and its scheduler is made repeatable.
+"""Runs trio deterministically, on the simulation's clock.
 
-Handlers that wait are trio tasks. trio shuffles runnable tasks on purpose; a simulation seeds that,
-by the switch that trio has for Hypothesis. Only the simulator ever touches it.
+Handlers that wait are trio tasks, and trio deliberately shuffles runnable tasks. A simulation seeds
+the shuffle through the switch that trio provides for Hypothesis. Only the simulator uses that
+switch.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from .virtual_time import SimulatedWorld
 
 
 class WorldClock(trio.abc.Clock):
-    """trio's deadlines in seconds of virtual time; it never waits in real time."""
+    """A trio clock that reports virtual time in seconds."""
 
     def __init__(self, world: SimulatedWorld) -> None:
         self._world = world
@@ -38,8 +39,7 @@ class WorldClock(trio.abc.Clock):
 
 @contextmanager
 def deterministic_scheduling(seed: int) -> Iterator[None]:
-    """Within the block, trio schedules by the seed alone, and so do the draws of handlers
-    (`random`) and of tables (`evict(random)`)."""
+    """Seed trio's scheduler, the `random` builtin and `evict(random)` within the block."""
     scheduler: Any = _scheduler
     generators: list[Any] = [scheduler._r, handlers, random]
     before = scheduler._ALLOW_DETERMINISTIC_SCHEDULING
@@ -56,8 +56,7 @@ def deterministic_scheduling(seed: int) -> Iterator[None]:
 
 
 async def settle() -> float:
-    """Lets all other tasks run until each of them waits for something; mostly all do already. Gives
-    in how many virtual seconds the next sleep of a task ends."""
+    """Run all other tasks until they block. Return the virtual seconds until the next deadline."""
     now = trio.lowlevel.current_statistics()
     if now.tasks_runnable or now.run_sync_soon_queue_size or now.seconds_to_next_deadline <= 0:
         await wait_all_tasks_blocked()

@@ -1,8 +1,8 @@
-"""Virtual time: one heap of events, one seed, nothing else decides.
+"""Virtual time, driven entirely by one event heap and one seed.
 
-A discrete-event simulation in the manner of FoundationDB's (Zhou and others, SIGMOD 2021, §4): all
-that would be concurrent or random is an event of this heap or a draw from a named stream of the
-seed, so that a run can be repeated to the byte.
+This is a discrete-event simulation like FoundationDB's (Zhou and others, SIGMOD 2021, §4). All
+concurrency goes through the heap, and all randomness comes from named streams of the seed, so a run
+can be reproduced exactly.
 """
 
 from __future__ import annotations
@@ -13,12 +13,14 @@ from random import Random
 from typing import Any, NamedTuple
 
 EPOCH_MS = 1_767_225_600_000
-"""What a right clock shows when a simulation begins (2026-01-01, UTC)."""
+"""The true wall-clock time at the start of a simulation (2026-01-01, UTC)."""
 
 
 class TraceEvent(NamedTuple):
-    """Something that happened: at which millisecond, to which node, and what. `detail` is told only
-    when the trace is shown, since most traces never are."""
+    """An event on a node, at a time in ms.
+
+    `detail` is formatted only when the trace is shown, since most traces never are.
+    """
 
     at: int
     node: str
@@ -30,7 +32,7 @@ class TraceEvent(NamedTuple):
 
 
 class VirtualTimer:
-    """An event to come; `cancel` makes it not happen."""
+    """A scheduled event that can be cancelled."""
 
     __slots__ = ("action",)
 
@@ -42,7 +44,7 @@ class VirtualTimer:
 
 
 class SimulatedWorld:
-    """The heap, the time in milliseconds since the beginning, the streams and the trace."""
+    """The event heap, the time in ms since the start, the random streams and the trace."""
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
@@ -52,26 +54,28 @@ class SimulatedWorld:
         self._sequence = 0
 
     def stream(self, name: str) -> Random:
-        """A generator of its own for one purpose: what others draw does not disturb it, so that a
-        fault can be left out without changing everything after it."""
+        """Return an independent random generator for `name`.
+
+        Other streams do not affect it, so omitting a fault does not change all later draws.
+        """
         return Random(f"{self.seed}/{name}")
 
     def after(self, delay: int, action: Callable[[], None]) -> VirtualTimer:
-        """Runs an action in `delay` ms (0: after all that is due now)."""
+        """Schedule `action` in `delay` ms. With 0, it runs after the events already due."""
         timer = VirtualTimer(action)
         self._sequence += 1
         heappush(self._heap, (self.now + delay, self._sequence, timer))
         return timer
 
     def next_at(self) -> int | None:
-        """When the next event happens, if there is one."""
+        """Return the time of the next event, or None if there is none."""
         heap = self._heap
         while heap and heap[0][2].action is None:
             heappop(heap)
         return heap[0][0] if heap else None
 
     def step(self) -> None:
-        """Lets the next event happen. Raises IndexError when there is none."""
+        """Run the next event. Raises IndexError if there is none."""
         at, _, timer = heappop(self._heap)
         action = timer.action
         if action is not None:
@@ -79,5 +83,5 @@ class SimulatedWorld:
             action()
 
     def note(self, node: str, event: str, detail: Any = "") -> None:
-        """Adds to the trace."""
+        """Append an event to the trace."""
         self.trace.append(TraceEvent(self.now, node, event, detail))

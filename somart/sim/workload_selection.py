@@ -1,4 +1,4 @@
-"""What is simulated for a program: a cluster of its nodes, or a single one."""
+"""Chooses between a cluster simulation and a standalone one for a program."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from .state_machine_checks import AllRules
 def build_simulation_target(
     spec: ProgramSpec, entries: Sequence[EntryPoint], rules: AllRules | None = None
 ) -> tuple[Factory, ClientWorkload]:
-    """How to make a process of a program, and clients that call it and check it."""
+    """Return a process factory for a program, and the workload that calls and checks it."""
     if any(cell.soma_scale is not None for cell in spec.all_cells):
         return partial(SimulatedMember, spec=spec), ClusterWorkload(spec, entries, rules)
     return partial(StandaloneProcess, spec=spec), ClientWorkload(spec, entries, rules)
