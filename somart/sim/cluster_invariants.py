@@ -237,7 +237,7 @@ def _misplaced_keys(table: str, copies: int, processes: Sequence[ReplicaView]) -
 
 
 def _live_keys(process: ReplicaView, table: str, segment: int) -> dict[str, Version]:
-    """Return the versions of a segment's keys, without tombstones, which nodes discard separately."""
+    """Return a segment's key versions, without tombstones, which each node discards separately."""
     found = process.replicated(table)
     if found is None:
         return {}
@@ -246,7 +246,7 @@ def _live_keys(process: ReplicaView, table: str, segment: int) -> dict[str, Vers
 
 
 def is_safe_to_lose(victim: ReplicaView, others: Sequence[ReplicaView]) -> bool:
-    """Return whether every key of `victim` is on another process with the same or a later version."""
+    """Return whether every key of `victim` is also on another process, at least as recent."""
     for table in victim.replica.tables:
         found = victim.replicated(table)
         if found is None:

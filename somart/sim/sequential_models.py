@@ -56,7 +56,7 @@ class RegisterModel:
 
 
 class KeySetModel:
-    """Sets: `add set key`, `remove set key` (true if the set changed), `has set key`, `keys set`."""
+    """Sets: `add set key`, `remove set key` (true if changed), `has set key`, `keys set`."""
 
     def initial(self, given: Any) -> State:
         return frozenset(given or ())

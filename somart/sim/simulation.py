@@ -141,7 +141,7 @@ def faults_of(settings: SimulationSettings) -> tuple[Fault, ...]:
 
 
 class Simulation:
-    """The state of one run. Every other machine has the first as its seed, as with `--join`."""
+    """The state of one run. All machines use the first as their seed, as with `--join`."""
 
     def __init__(self, settings: SimulationSettings, factory: Factory, workload: Workload) -> None:
         self.settings = settings

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class SimulatedRows:
-    """The `Rows` interface of disk-backed tables, on a simulated disk."""
+    """A `RowStore` on a simulated disk."""
 
     def __init__(self, rows: Mapping[Key, Row]) -> None:
         self._stored = rows
