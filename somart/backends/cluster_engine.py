@@ -1,13 +1,13 @@
-"""The engine of a node of a cluster, put together from what it has.
+"""The storage engine of a cluster node, composed of three layers.
 
-    agreed ──▶ order (the log, or etcd)      strong memory: all nodes agree before anybody sees it
-       │
-    shared ──▶ the core of the cluster       eventual and causal memory: a stamp with each write
-       │
-    local  ──▶ commits ──▶ disk              the tables of this node, and all that it stores
+  agreed ──▶ sequencer (Raft or etcd)   strong memory: visible only after consensus
+     │
+  shared ──▶ replication core           eventual and causal memory: each write is versioned
+     │
+  local  ──▶ commits ──▶ disk           this node's tables, and everything that it stores
 
-A commit enters at the top, and each part hands on what is not its own. This file decides nothing:
-it says which part answers which question of `base.Engine`.
+A commit enters at the top, and each layer passes down what it does not handle. This module only
+delegates the methods of `engine.Engine` to the layers.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ Wait = Callable[[int], Coroutine[Any, Any, None]]
 
 
 class Coordinator(Sequencer, IdSource, Protocol):
-    """A service beside the nodes that orders transactions and hands out ids: etcd."""
+    """An external service (etcd) that orders transactions and allocates ids."""
 
 
 class CommitObserver(Protocol):
-    """Stands around each commit, to judge a history afterwards: the simulator has one."""
+    """A wrapper around each commit, which the simulator uses to record a history."""
 
     def commit(self, commit: Callable[[Transaction], int], transaction: Transaction) -> int:
         """Calls `commit`, and gives its ticket."""
@@ -52,7 +52,7 @@ class CommitObserver(Protocol):
 
 
 class ClusterEngine:
-    """An `Engine` for one node. With a `coordinator` the log is never started."""
+    """The `Engine` of one cluster node. With a `coordinator`, the Raft log is never started."""
 
     tracks = True
     fences = True

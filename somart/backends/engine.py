@@ -1,7 +1,7 @@
-"""What an engine is: the place where committed state lives.
+"""The interface of a storage engine, which holds committed state.
 
-`commit` takes a transaction with what it read and wrote, applies it at once for those who come
-after, and answers with a ticket; the caller may see the result when the ticket is durable.
+`commit` takes a transaction with its reads and writes, makes it visible to later transactions
+immediately, and returns a ticket. The caller may see the result once the ticket is durable.
 """
 
 from __future__ import annotations
@@ -18,19 +18,21 @@ DURABLE = 0
 
 
 class Conflict(Exception):
-    """Something that a transaction had read has changed: run it again. Never seen by programs."""
+    """Data that a transaction read has changed, so it must be retried. Programs never see this."""
 
 
 class Busy(Conflict):
-    """Another transaction of this node, which has ended meanwhile, wrote the same: as they take
-    turns, this one has its own. It does not count towards the bound of runs."""
+    """A write conflict with another transaction of this node, which has since finished.
+
+    Such transactions take turns, so the retry does not count towards the retry limit.
+    """
 
 
 class Engine(Protocol):
-    """Standalone, or of a node of a cluster. Not thread safe: one thread calls it.
+    """The storage engine of a standalone process or a cluster node. Not thread-safe.
 
-    `tracks`: what a transaction read is asked for even when no other runs on this node. `fences`:
-    consensus counts the due times of strong cells.
+    `tracks` means that read sets are needed even when no other transaction runs on this node.
+    `fences` means that consensus manages the due times of strong cells.
     """
 
     tracks: bool

@@ -1,8 +1,8 @@
-"""An app: the instances of a program's cells on an engine, and the door for calls from outside.
+"""The app: a program's cell instances on an engine, and the entry point for external calls.
 
-Every call from outside is one transaction, durable before the answer. Handlers that do not wait
-run to their end without interleaving; those that wait run one at a time per cell, are validated
-when they commit, and run again when what they read has changed.
+Each external call is one transaction, which is durable before the response is sent. Handlers that
+do not wait run to completion without interleaving. Those that wait run one at a time per cell, are
+validated at commit, and are retried if what they read has changed.
 """
 
 from __future__ import annotations
@@ -61,8 +61,7 @@ _limiters: WeakKeyDictionary[trio.lowlevel.TrioToken, trio.CapacityLimiter] = We
 
 
 class BoundHandler(NamedTuple):
-    """A handler as it is called: with its cell, what is known of it, and its method. `at_once`: it
-    may be, without an event loop."""
+    """A handler with its cell, metadata and method. `at_once`: it can run without an event loop."""
 
     owner: Cell
     info: HandlerInfo
@@ -71,9 +70,9 @@ class BoundHandler(NamedTuple):
 
 
 class App:
-    """A running program. Each cell is an attribute, named as its Python class.
+    """A running program. Each cell is an attribute, named after its Python class.
 
-    Raises SomaError when the data directory cannot be used.
+    Raises SomaError if the data directory cannot be used.
     """
 
     def __init__(self, spec: ProgramSpec, engine: Engine | None = None) -> None:

@@ -1,8 +1,9 @@
-"""Carries out stored calls: the trio loop behind `later` (decision 023).
+"""The job dispatcher: the trio loop that runs jobs enqueued with `later` (decision 023).
 
-Each call runs in a task of its own. A handler that is `[outside]` runs in no transaction; what it
-yields is told in one, and that takes the call out of its outbox. Any other handler takes the call
-out itself. So whatever ends the process, the call is there until its effect is.
+Each job runs in its own task. An `[outside]` handler runs outside any transaction, and its result
+is delivered in a transaction that also removes the job from its outbox. Any other handler removes
+the job in its own transaction. However the process ends, a job is therefore kept until its effect
+is committed.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ _PASSING = frozenset({CONFLICT, NO_QUORUM, UNAVAILABLE, UNKNOWN, STORAGE})
 
 
 class JobOwnership(Protocol):
-    """Which calls this node carries out, in a cluster."""
+    """Decides which jobs this node runs in a cluster."""
 
     def view(self) -> Hashable:
         """Another one than before: it may have to carry out others now."""
@@ -65,16 +66,18 @@ class JobOwnership(Protocol):
 
 
 class JobRef(NamedTuple):
-    """Where a stored call lies."""
+    """The table and key under which a job is stored."""
 
     table: Table
     key: Key
 
 
 class JobDispatcher:
-    """Runs the stored calls of an app until `stop`. `log` gets a line for each call that has failed
-    for good; what is under way at the end has `grace` seconds to come back. In a cluster
-    `job_owner` says which ones are this node's."""
+    """Runs an app's jobs until `stop` is called.
+
+    `log` receives a line for each job that fails permanently. At shutdown, running jobs have
+    `grace` seconds to finish. In a cluster, `job_owner` decides which jobs this node runs.
+    """
 
     def __init__(
         self,

@@ -172,7 +172,7 @@ class Simulation:
         return tuple(machines)
 
     def present(self) -> list[Machine]:
-        """Return the machines that currently belong to the cluster, including those that are down."""
+        """Return the machines that belong to the cluster, including those that are down."""
         return [machine for machine in self.machines if machine.enlisted]
 
     def may_wipe(self, machine: Machine) -> bool:

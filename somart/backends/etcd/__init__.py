@@ -1,1 +1,1 @@
-"""The strong engine whose log is an etcd cluster's (decision 014)."""
+"""The backend that stores strong memory in an etcd cluster (decision 014)."""

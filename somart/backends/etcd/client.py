@@ -1,8 +1,8 @@
-"""etcd's JSON gateway (v3) over kept connections: several members, TLS, tokens, bounded waits.
+"""A client for etcd's v3 JSON gateway, with keep-alive, failover, TLS, tokens and timeouts.
 
-Calls are one attempt each: who calls knows whether another attempt does harm. etcd's gRPC clients
-need asyncio, and general HTTP clients are slow with many calls at once; hence this small one.
-Source: etcd's API reference, "gRPC gateway".
+Each call is a single attempt, because only the caller knows whether a retry is safe. This client
+exists because etcd's gRPC clients need asyncio, and general HTTP clients are slow with many
+concurrent calls. See "gRPC gateway" in etcd's API reference.
 """
 
 from __future__ import annotations
@@ -46,8 +46,11 @@ _decoder = msgspec.json.Decoder()
 
 
 class EtcdError(Exception):
-    """A call has failed. `sent`: it may have had its effect, or may still have it. `code` is
-    gRPC's, 0 without an answer."""
+    """A failed call.
+
+    If `sent` is true, it may have taken effect or may do so later. `code` is the gRPC status, or 0
+    if there was no response.
+    """
 
     def __init__(self, text: str, sent: bool, code: int = 0) -> None:
         super().__init__(text)
@@ -61,7 +64,7 @@ class EtcdError(Exception):
 
 
 class EtcdClient:
-    """Calls to whichever member answers. For one event loop."""
+    """Sends calls to whichever etcd member responds. Use it from one event loop only."""
 
     def __init__(self, options: EtcdOptions) -> None:
         self._options = options
@@ -236,7 +239,7 @@ class EtcdClient:
 
 
 class _AttemptDeadline:
-    """The deadline of one attempt, which moves on while the member is at work."""
+    """The deadline of one attempt, which is extended while the member makes progress."""
 
     def __init__(
         self, scope: trio.CancelScope, seconds: float, sending: Callable[[], None] | None = None

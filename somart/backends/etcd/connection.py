@@ -1,4 +1,4 @@
-"""One kept HTTP/1.1 connection to an etcd member: requests, answers, and streamed answers."""
+"""A persistent HTTP/1.1 connection to an etcd member, with plain and streamed responses."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _CHUNK = 256 * 1024
 
 
 class TransportError(Exception):
-    """No answer. `sent`: the request may have reached the member."""
+    """No response arrived. If `sent` is true, the request may have reached the member."""
 
     def __init__(self, text: str, sent: bool) -> None:
         super().__init__(text)
@@ -28,7 +28,7 @@ class TransportError(Exception):
 
 
 class EtcdConnection:
-    """A connection for one request at a time; `alive` while it may carry another one."""
+    """A connection that carries one request at a time. It can be reused while `alive`."""
 
     def __init__(self, stream: trio.abc.Stream, descriptor: int, endpoint: Endpoint) -> None:
         self._stream = stream

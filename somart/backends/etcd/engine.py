@@ -1,8 +1,8 @@
-"""etcd as the order of strong memory, in place of the embedded log.
+"""The backend that orders strong transactions through etcd instead of the embedded Raft log.
 
-A transaction gets a negative ticket as ever, and its answer waits until etcd has decided. Rows lie
-in memory on every node, fed by a watch; none of them is on the node's disk. Cells that are not
-strong are replicated by the nodes themselves.
+As with Raft, a transaction gets a negative ticket, and its response waits for etcd's decision.
+Every node holds the rows in memory, updated by a watch, and stores none on its own disk. Cells that
+are not strong are still replicated by the nodes.
 """
 
 from __future__ import annotations
@@ -33,8 +33,10 @@ SWEPT = 50
 
 
 class EtcdBackend:
-    """An `Order` and an `IdSource` for the engine of a node; `run` has to go on beside it. Raises
-    OSError for TLS files that cannot be used."""
+    """A `Sequencer` and `IdSource` for a node's engine. `run` must be running alongside it.
+
+    Raises OSError if the TLS files cannot be used.
+    """
 
     carries_events = False
 
@@ -135,7 +137,7 @@ class EtcdBackend:
         self.order.propose(lambda given, oldest: proposal, done)
 
     def read(self, ready: Ready) -> None:
-        """See `Order.read`."""
+        """See `Sequencer.read`."""
         self.order.read(ready)
 
     def overdue(self, table: Table) -> list[Key]:

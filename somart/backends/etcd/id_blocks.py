@@ -1,7 +1,7 @@
-"""Ids for `next_id` in blocks that etcd gives to one node each. Pure.
+"""Ids for `next_id`, from blocks that etcd grants to one node each. Performs no I/O.
 
-A node takes blocks before it needs them, so that no handler waits; what it has not used when it
-stops is skipped, as in a cluster without etcd (decision 012, point 9).
+A node reserves blocks ahead of need, so that handlers do not wait. Ids that are unused when it
+stops are skipped, as in a cluster without etcd (decision 012).
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ MOST = 64_000
 
 
 class IdBlocks:
-    """The blocks of all counters of one node."""
+    """One node's id blocks, for all counters."""
 
     def __init__(self) -> None:
         self._blocks: dict[str, list[tuple[int, int]]] = {}

@@ -1,5 +1,4 @@
-"""What a node of a program holds in etcd for as long as it lives: its lease, its place in the list
-of nodes, perhaps the leadership, and blocks of ids."""
+"""A running node's state in etcd: its lease, its registration, any leadership, and id blocks."""
 
 from __future__ import annotations
 
@@ -21,8 +20,10 @@ IDS = "!ids/"
 
 
 class EtcdSession:
-    """A lease, renewed for ever; a new one when it was lost. `term` is that of this node's
-    leadership: the revision at which it began, 0 without it."""
+    """A lease that is renewed continuously, and replaced if it is lost.
+
+    `term` is the revision at which this node became leader, or 0 if it is not the leader.
+    """
 
     def __init__(
         self,

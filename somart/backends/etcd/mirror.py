@@ -1,18 +1,18 @@
-"""What of etcd is known on this node, and transactions as etcd takes them. Pure: nothing waits.
+"""This node's copy of the data in etcd, and the translation of transactions. Performs no I/O.
 
-Keys under the prefix of the program:
+The keys under the program's prefix are:
 
-- `{table}/{key}`: a row, `[text, kind, written, expires]` as JSON. Records of a log are named by
-  who appended them; their order is that of the revisions that created them.
-- `#clock`: put by every transaction, so that its revision is that of the last one.
-- `#rows/{table}`, `#keys/{table}`: put when rows, or the set of keys, of a table change. A handler
-  that read all of a table compares their revisions: no phantoms.
-- `#tick/{schedule}`: the last due time that was served, and under which leadership.
-- `!…`: leadership, nodes, blocks of ids, lanes; not mirrored.
+- `{table}/{key}`: a row, as the JSON array `[text, kind, written, expires]`. Log records are named
+  after their writer, and ordered by the revision that created them.
+- `#clock`: written by every transaction, so its revision is that of the latest one.
+- `#rows/{table}`, `#keys/{table}`: written when a table's rows, or its set of keys, change. A
+  handler that scanned the table compares their revisions, which prevents phantoms.
+- `#tick/{schedule}`: the last due time that was served, and in which term.
+- `!…`: leadership, nodes, id blocks and channels. These are not mirrored.
 
-A *lane* is a key that one transaction at a time of a node goes through. Each puts its number there
-and compares the lane's last revision, so the same transaction can be sent again and again: it is
-applied once, and the lane says whether it was.
+A channel (`TxnChannel`, or lane) is a key that a node uses for one transaction at a time. The
+transaction writes its number there and compares the key's last revision, which makes it safe to
+resend: it is applied at most once, and the key shows whether it was.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ _row_decoder = msgspec.json.Decoder(tuple[str, str, int, int])
 
 @dataclass(slots=True)
 class TxnChannel:
-    """One way for transactions, one at a time. `revision`: of its last one, 0: there was none."""
+    """A channel for one transaction at a time. `revision` is that of the last one, or 0."""
 
     name: str
     lease: int = 0
@@ -57,7 +57,7 @@ class TxnChannel:
 
 @dataclass(slots=True)
 class TxnResult:
-    """What etcd has said about a transaction."""
+    """The outcome that etcd reported for a transaction."""
 
     applied: bool = False
     revision: int = 0
@@ -73,7 +73,7 @@ class TxnResult:
 
 @dataclass(slots=True)
 class TxnPlan:
-    """A transaction with everything that it depends on, as it was when it was planned."""
+    """A transaction and everything that it depends on, as of the time it was planned."""
 
     compares: list[Json] = field(default_factory=list)
     operations: list[Json] = field(default_factory=list)
@@ -84,7 +84,7 @@ class TxnPlan:
 
 
 class EtcdMirror:
-    """The rows in memory, with the revisions at which etcd has them."""
+    """The in-memory rows, with their etcd revisions."""
 
     def __init__(self, prefix: str, tables: StrongTables, fault: Callable[[str], None]) -> None:
         self.prefix = prefix

@@ -1,4 +1,4 @@
-"""Where etcd is and how to get in: `[cluster]` of `soma.toml`, and the environment."""
+"""etcd endpoints and credentials, from `[cluster]` in `soma.toml` and from the environment."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ ENDPOINTS, USER, PASSWORD = "SOMA_ETCD_ENDPOINTS", "SOMA_ETCD_USER", "SOMA_ETCD_
 
 
 class Endpoint(NamedTuple):
-    """Where a member listens for clients."""
+    """The client address of an etcd member."""
 
     host: str
     port: int
@@ -44,7 +44,7 @@ def parse_endpoint(text: str) -> Endpoint:
 
 @dataclass(frozen=True, slots=True)
 class EtcdOptions:
-    """Where etcd is and how to get in. Files are PEM."""
+    """The endpoints and credentials for etcd. Files are in PEM format."""
 
     endpoints: tuple[Endpoint, ...] = ()
     authority: Path | None = None

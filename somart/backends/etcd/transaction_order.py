@@ -1,7 +1,8 @@
-"""The order of transactions and reads, as etcd decides it: what `consensus.Service` is to a log.
+"""Orders transactions and reads through etcd, as `ConsensusService` does through Raft.
 
-A watch keeps the mirror up to date. Proposals become etcd transactions, sent until etcd answers or
-the time is over; a read asks for the revision of the last transaction, and waits until it is here.
+A watch keeps the mirror up to date. A proposal becomes an etcd transaction, which is resent until
+etcd responds or it times out. A read fetches the revision of the latest transaction, and waits for
+the mirror to reach it.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ _BUSY = "too many requests"
 
 @dataclass(frozen=True, slots=True)
 class EtcdTimeouts:
-    """In seconds. `give_up`: for a client's answer; `stale`: a watch that is so late is cut."""
+    """Timeouts in seconds: `give_up` for a client's response, `stale` for a lagging watch."""
 
     give_up: float = 4.0
     stale: float = 1.0
@@ -70,7 +71,7 @@ class _PendingTxn:
 
 
 class EtcdSequencer:
-    """For one event loop: works while `run` does."""
+    """Sequences transactions while `run` is running. Use it from one event loop only."""
 
     def __init__(
         self,
@@ -309,7 +310,7 @@ class EtcdSequencer:
     # --- transactions ----------------------------------------------------------------------------
 
     def propose(self, make: Callable[[TransactionId, int], Proposal], done: Done) -> None:
-        """Sends a transaction on its way; `done` gets what became of it. Raises Failure."""
+        """Submit a transaction, and call `done` with its outcome. Raises ConsensusFailure."""
         if self._nursery is None:
             raise ConsensusFailure("this node has no connection to etcd yet", definite=True)
         if self._pending >= self._in_flight:

@@ -1,4 +1,4 @@
-"""Reads that other nodes answer: between slots, which wait, and the core, which does not."""
+"""Reads from other nodes: the bridge from slots, which wait, to the non-blocking core."""
 
 from __future__ import annotations
 
@@ -24,8 +24,11 @@ GotCount = Callable[[int | SomaError], None]
 
 
 class RemoteReader(Protocol):
-    """What the core does for slots whose keys lie elsewhere, too. Answers come once, at once or
-    later; under `causal` they are as new as all that this node has seen."""
+    """The replication core's reads for slots that have keys on other nodes.
+
+    Each result is delivered once, immediately or later. Under `causal`, it is at least as recent as
+    everything that this node has seen.
+    """
 
     def settled(self, table: str, key: str) -> bool:
         """Whether the local answer for a key is as good as any: the node owns its segment and has
@@ -46,7 +49,7 @@ class RemoteReader(Protocol):
 
 
 class Waiter(Protocol):
-    """Something to wait for: a `trio.Event`, or what takes its place under virtual time."""
+    """An event to wait for: a `trio.Event`, or its substitute in virtual time."""
 
     def set(self) -> object: ...
 
@@ -81,7 +84,7 @@ async def await_response(
 
 
 class RemoteFetcher:
-    """Asks other nodes on behalf of transactions, for tables whose keys do not all lie here."""
+    """Queries other nodes on behalf of transactions, for tables that are not fully local."""
 
     def __init__(self, clock: Callable[[], int], waiter: Callable[[], Waiter]) -> None:
         self._clock = clock

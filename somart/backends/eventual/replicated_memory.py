@@ -1,8 +1,9 @@
-"""Memory that nodes share without asking each other (eventual, causal): a version with every write.
+"""Eventual and causal memory, which is replicated without coordination by versioning each write.
 
-A commit that writes such memory gets a stamp; entries, versions and the core's own rows (the
-journal of batches, what has been seen) are stored together or not at all. The core hears of it by
-`on_batch` when it is applied and by `on_durable` when it is stored: nothing leaves the node before.
+A commit that writes such memory gets an HLC timestamp. Its entries, their versions and the
+replication core's own rows (the batch journal and the version vector) are stored atomically. The
+core is notified through `on_batch` when the commit is applied, and through `on_durable` when it is
+stored. Nothing leaves the node before then.
 """
 
 from __future__ import annotations
@@ -76,7 +77,7 @@ _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 
 
 class Replicator(Protocol):
-    """The core of a cluster, which takes writes to other nodes and asks them for theirs."""
+    """The replication core, which sends writes to other nodes and fetches theirs."""
 
     @property
     def reads(self) -> RemoteReader | None:
@@ -88,7 +89,7 @@ class Replicator(Protocol):
 
 
 class IdSource(Protocol):
-    """Who hands out the ids of `next_id` in place of the cluster's own keeper: etcd."""
+    """An external source of ids for `next_id` (etcd), which replaces the cluster's allocator."""
 
     def watch(self, counter: str, used: int) -> None:
         """There is such a counter, and this node has used its ids up to that one."""
@@ -101,8 +102,10 @@ class IdSource(Protocol):
 
 
 class ReplicatedStore:
-    """The replicated tables among those of `local`, and the cluster's own rows. `node_id` names the
-    node in stamps, together with its data directory."""
+    """The replicated tables of `local`, and the cluster's system rows.
+
+    `node_id`, together with the data directory, identifies this node in timestamps.
+    """
 
     def __init__(
         self,

@@ -1,9 +1,9 @@
-"""From a standalone data directory to one of a cluster, and back again without harm.
+"""Converts a standalone data directory for cluster use, so that it can safely switch back.
 
-A cluster's directory has a version beside every row and texts as keys of log records. What was
-written without a cluster gets versions when a node of one opens the directory: the first time old
-ones, so that it does not win over what the cluster has; later, when the directory was used
-standalone in between, new ones for what differs.
+A cluster's directory has a version for every row, and string keys for log records. Rows written
+standalone get versions when a cluster node opens the directory. The first time they get old
+versions, so that they do not overwrite the cluster's data. If the directory is later used
+standalone again, the rows that changed get new versions.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _ASIDE = "set-aside"
 
 
 class VersionedTable(NamedTuple):
-    """A durable replicated table and the table of its versions."""
+    """A durable replicated table and its version table."""
 
     table: Table
     stamps: Table

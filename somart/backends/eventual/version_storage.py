@@ -1,10 +1,10 @@
-"""Where the versions of replicated tables lie: in memory while they are few, on disk when not.
+"""Storage for the versions of replicated tables: in memory if they are few, otherwise on disk.
 
-`{table}#stamps` is what every version of Soma reads and writes. A large table has a second copy of
-its versions, in the order that replication asks for (`protocols/replica/disk_versions.py`), written
-in the same commits. That copy counts only while it bears the number of the node's last start:
-whoever has used the directory without keeping it has not renewed that mark, and then it is made
-anew.
+Every release of Soma reads and writes `{table}#stamps`. A large table has a second copy of its
+versions, in the order that replication needs (`protocols/replica/disk_versions.py`), which is
+written in the same commits. That copy is valid only if it is marked with the number of the node's
+last start. A process that did not maintain the copy has not updated the mark, so the copy is then
+rebuilt.
 """
 
 from __future__ import annotations
@@ -62,8 +62,11 @@ Steps = dict[VersionTable, list[VersionChange]]
 
 @dataclass(slots=True)
 class _DiskSpill:
-    """A table on its way to disk. Until all of it is stored, `source` answers. The segments before
-    `next` have been copied, and writes to them go to both."""
+    """A version table that is being moved to disk.
+
+    `source` serves reads until the move completes. Segments before `next` have been copied, and
+    writes to them go to both copies.
+    """
 
     table: Table
     source: VersionTable
@@ -72,8 +75,10 @@ class _DiskSpill:
 
 
 class VersionStore:
-    """The versions of all replicated tables of `local`. Those of durable tables take a quarter as
-    much memory as its cache."""
+    """The versions of all replicated tables of `local`.
+
+    Those of durable tables may use a quarter as much memory as the cache of `local`.
+    """
 
     def __init__(self, local: StandaloneEngine) -> None:
         self.tables: dict[Table, VersionTable] = {}
@@ -164,7 +169,7 @@ class VersionStore:
     def _stored(
         self, kept: VersionedTable, records: _Records
     ) -> Iterator[tuple[str, str, int, bool]]:
-        """See `versiontable.Loader`. A record of a log needs no row: its key is its version."""
+        """See `version_table.Loader`. A log record needs no row, because its key is its version."""
         table, stamps, stamped = kept
         known = set()
         for key, entry in self._database.load(stamps):

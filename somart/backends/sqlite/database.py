@@ -1,10 +1,10 @@
-"""The SQLite file of a data directory: tables by name, batches of changes, one owner at a time.
+"""The SQLite file of a data directory: named tables, batched changes, one owner at a time.
 
-Schema, version 1: `soma_meta(key, value)`; `soma_tables(name, tbl)` gives each Soma table
-(`Cell.slot`, `Parent.Child.slot#log`) an SQL table of its own, so that `A_b`.`c` and `A`.`b_c`,
-or names that differ only in case, never meet; and those tables
-`(key PRIMARY KEY, value, type, written, expires)`. The program's tables of a cluster node have
-checksums beside them (`row_checksums.py`).
+In schema version 1, `soma_meta(key, value)` holds metadata, and `soma_tables(name, tbl)` maps each
+Soma table (`Cell.slot`, `Parent.Child.slot#log`) to its own SQL table. The mapping prevents
+collisions between `A_b`.`c` and `A`.`b_c`, or between names that differ only in case. Each SQL
+table has the columns `(key PRIMARY KEY, value, type, written, expires)`. On a cluster node, the
+program's tables also have checksums (`row_checksums.py`).
 """
 
 from __future__ import annotations
@@ -89,11 +89,11 @@ def _noop() -> None:
 
 
 class _CommitOutcomeUnknown(Exception):
-    """A COMMIT has failed, and nobody knows whether it counts when the file is opened again."""
+    """A COMMIT failed, and may or may not have taken effect when the file is next opened."""
 
 
 class Storage(Protocol):
-    """What an engine needs of a database: `Database` has it, and the simulator's stand-in."""
+    """The engine's interface to a database, implemented by `Database` and by the simulator."""
 
     path: Path
     opens: int
@@ -132,7 +132,7 @@ DatabaseFactory = Callable[[Path, Path | None], Storage]
 
 
 class Database:
-    """An open data directory. Raises SomaError when another process has it."""
+    """An open data directory. Raises SomaError if another process is using it."""
 
     def __init__(self, folder: Path, key_file: Path | None = None, role: Role = "tool") -> None:
         self._role = role

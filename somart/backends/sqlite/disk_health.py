@@ -1,4 +1,4 @@
-"""What is wrong with a data directory, in words: for clients, for probes, and for the log."""
+"""Describes the faults of a data directory for clients, health probes and the log."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ WAY_OUT = f"restore a backup into a fresh folder (`soma restore`), or, in a clus
 
 @dataclass(slots=True)
 class StorageHealth:
-    """How an open database stands. All of it is well when nothing is set."""
+    """The health of an open database. It is healthy if no field is set."""
 
     damaged: dict[str, str] = field(default_factory=dict)
     """By table name, why its rows cannot be read or written any more."""

@@ -1,8 +1,8 @@
-"""Where and when commits are written: the disk of this machine, or what the simulator hands in.
+"""Decides when and where commits are written: on the local disk, or on the simulator's.
 
-Whoever waits first for a ticket writes for all: it lets the other ready tasks run, then stores all
-commits that have come together in one SQLite transaction with one fsync. On a quick disk that
-happens on the event loop, on others in a thread, so that the loop goes on while the disk works.
+The first task that waits for a ticket writes for all. It yields to the other runnable tasks, then
+stores all queued commits in one SQLite transaction with one fsync. On a fast disk this happens on
+the event loop, and otherwise in a thread so that the loop is not blocked.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ RETRY_SECONDS = 1
 class Disk(Protocol):
     """The disk of one engine.
 
-    `has_files`: other files than the database may lie in the data directory. `eager`: it writes
-    also what nobody waits for, and has to be told of each commit. `busy`: it cannot `flush`
-    now, as somebody is writing a group.
+    * `has_files`: the data directory may contain files other than the database.
+    * `eager`: it also writes commits that nothing waits for, so it must be notified of each.
+    * `busy`: a group is being written, so it cannot `flush` now.
     """
 
     has_files: bool
@@ -55,7 +55,7 @@ class Disk(Protocol):
 
 
 class LocalDisk:
-    """SQLite in a folder of this machine, or the database that `factory` opens."""
+    """SQLite in a local directory, or the database that `factory` opens."""
 
     def __init__(self, factory: DatabaseFactory | None = None, role: Role = "member") -> None:
         self._role: Role = role

@@ -1,8 +1,8 @@
-"""One node: tables in memory or on disk, and the commits that change them.
+"""The single-node engine: tables in memory or on disk, and the commits that change them.
 
-A commit is applied in memory at once and gets a ticket; `group_commit.py` keeps it until the disk
-has stored it. When that fails, memory goes back to what is stored. A node of a cluster has such an
-engine, too, for all that it keeps itself (`backends/cluster_engine.py`).
+A commit is applied in memory immediately and gets a ticket; `group_commit.py` holds it until it is
+on disk. If the write fails, memory is rolled back to the stored state. A cluster node also uses
+this engine for its local storage (`backends/cluster_engine.py`).
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _DURABLE_RULES = SlotRules(persistent=True)
 
 
 class DeferredWriter(Protocol):
-    """Who changes a table in memory without a commit, and stores the rows later: the log."""
+    """A writer (the Raft log) that changes tables without a commit and stores the rows later."""
 
     @property
     def revision(self) -> int:
@@ -51,9 +51,11 @@ def wall_clock() -> int:
 
 
 class StandaloneEngine:
-    """The engine of a single node. Without a data directory everything is in memory only. `cache`
-    bounds what tables with a data directory take in memory, in bytes. Without `alone` others store
-    later what they have agreed on, so that indexes cannot be kept for the next process."""
+    """The engine of a single node. Without a data directory, all data is in memory only.
+
+    `cache` limits the memory, in bytes, of tables that have a data directory. If `alone` is false,
+    consensus stores its rows later, so indexes cannot be reused by the next process.
+    """
 
     def __init__(
         self,
@@ -462,19 +464,19 @@ class StandaloneEngine:
             commits.check(ticket)
 
     def complete(self, group: list[PendingCommit]) -> None:
-        """See `Holder.complete`: the histories of entities. The files of indexes are told, too."""
+        """See `CommitHost.complete`. This adds entity histories and notifies the index files."""
         if self._journal is not None and self._journal.users:
             self._journal.announce()
         for beside in self._besides:
             beside.writes(group[-1].ticket, group[-1].changes)
 
     def write(self, changes: Changes) -> None:
-        """See `Holder.write`."""
+        """See `CommitHost.write`."""
         assert self.database is not None
         self.database.write(changes)
 
     def written(self, group: list[PendingCommit]) -> None:
-        """See `Holder.written`."""
+        """See `CommitHost.written`."""
         for beside in self._besides:
             beside.settled(stored=True)
         if on_disk := self.cache.large:  # these keep in memory what is not stored yet
@@ -486,7 +488,7 @@ class StandaloneEngine:
             self._journal.stored(self.commits.settled)
 
     def lost(self, commits: list[PendingCommit]) -> None:
-        """See `Holder.lost`."""
+        """See `CommitHost.lost`."""
         for commit in reversed(commits):
             apply_undo(commit.undo)
         for beside in self._besides:

@@ -1,8 +1,8 @@
-"""Commits on their way to the disk: their tickets, their groups, and what became of them. No I/O.
+"""Group commit: the tickets, groups and outcomes of commits that await the disk. Performs no I/O.
 
-A commit is applied in memory before it gets here. Commits that have come together are written as
-one group. When that fails, they and all that wait behind them are lost, since these may have read
-what the first ones wrote.
+A commit is applied in memory before it is queued here, and queued commits are written as one group.
+If the write fails, the commits queued behind the group fail too, since they may have read its
+writes.
 """
 
 from __future__ import annotations
@@ -29,8 +29,10 @@ Told = Callable[[bool], None]
 
 @dataclass(slots=True)
 class PendingCommit:
-    """Rows to be stored, and how memory goes back if they are not: by `undo` the tables, then by
-    `take_back` whatever else has changed with them."""
+    """Rows to be stored, and how to roll memory back if that fails.
+
+    `undo` restores the tables, and then `take_back` restores anything else that changed with them.
+    """
 
     ticket: int
     changes: Changes
@@ -39,7 +41,7 @@ class PendingCommit:
 
 
 class CommitHost(Protocol):
-    """Who has the commits in memory, and the database that they go to."""
+    """The owner of the in-memory state, and of the database that commits are written to."""
 
     def complete(self, group: list[PendingCommit]) -> None:
         """These commits are about to be written together: adds to them what goes along."""
@@ -55,7 +57,7 @@ class CommitHost(Protocol):
 
 
 class CommitQueue:
-    """The commits of one node. Tickets count up from 1, and are settled in this order."""
+    """The commits of one node. Tickets count up from 1 and are settled in order."""
 
     def __init__(self, holder: CommitHost) -> None:
         self._holder = holder

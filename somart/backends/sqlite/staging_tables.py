@@ -1,8 +1,8 @@
-"""Tables that take the place of others: the rows of a snapshot are stored beside those that they
-will replace, a piece at a time, and change places with them in one small transaction.
+"""Staging tables, which replace live tables atomically.
 
-In the catalogue the successor of a table is called `NAME#next`. What was replaced, or has been
-given up, is `#gone.SQLNAME` there until its rows are deleted, some at a time.
+A snapshot's rows are written in chunks to a staging table, which is then swapped in by one small
+transaction. In the catalog, the staging table for `NAME` is `NAME#next`. A replaced or abandoned
+table is listed as `#gone.SQLNAME` until its rows have been deleted in batches.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""The rows of one table in the SQLite file, read when they are asked for.
+"""On-demand access to the rows of one table in the SQLite file.
 
-Once a table has become too large for the memory, the file counts its rows: `soma_counts(tbl,
-visible, reserved)`, which triggers of the table keep. A version that knows nothing of it keeps it
-right, too; where it has made the table anew, the triggers are gone, and rows are counted again.
-Tables whose entries end get an index on their ends.
+Once a table has outgrown memory, triggers maintain its row counts in `soma_counts(tbl, visible,
+reserved)`. The triggers also keep the counts correct under older releases. If such a release
+recreates the table, the triggers are lost and the rows are recounted. Tables whose entries expire
+get an index on the expiry time.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _RESERVED = "{0} >= '__' AND {0} < '_`'"
 
 
 class SqlFile(Protocol):
-    """The file that a table is stored in. Reads raise SomaError, for damage too."""
+    """The file that stores a table. Reads raise SomaError on failure, including corruption."""
 
     def select(self, table: Table, sql: str | Query, args: Sequence[Any]) -> list[Any]:
         """Return the rows of a statement; those of a `Query` are checked against checksums."""
@@ -68,7 +68,7 @@ class SqlRows:
     # --- numbers ---------------------------------------------------------------------------------
 
     def more_than(self, number: int) -> bool:
-        """See `Rows`. Row ids end at the number of rows that there ever were."""
+        """See `RowStore`. The highest row id is the number of rows that have ever existed."""
         if (known := self._stored_counts(self._name, self._ends)) is not None:
             return sum(known) > number
         if self._value(f'SELECT max(rowid) FROM "{self._name}"', 0) <= number:
@@ -77,7 +77,7 @@ class SqlRows:
         return bool(self._run(some, (number + 1,))[0][0] > number)
 
     def count(self, known: StoredCounts | None = None) -> tuple[int, int]:
-        """See `Rows`."""
+        """See `RowStore`."""
         found = self._keep_counts(self._name, self._ends, known)
         if found is None:
             return self._count()
@@ -123,7 +123,7 @@ class SqlRows:
         return self._value(f'SELECT count(*) FROM "{self._name}"', 0) - reserved, reserved
 
     def last(self) -> Key | None:
-        """See `Rows`."""
+        """See `RowStore`."""
         return self._run(f'SELECT max(key) FROM "{self._name}"', ())[0][0]
 
     def _value(self, sql: str, default: int, *args: Any) -> int:
@@ -140,7 +140,7 @@ class SqlRows:
         return Kept
 
     def read(self, key: Key) -> Kept | None:
-        """See `Rows`."""
+        """See `RowStore`."""
         table = self._table
         try:
             found = self._file.select(table, self._one, (key,))
@@ -153,7 +153,7 @@ class SqlRows:
         return self._cached_row_class(value, written, expires, size_of(tag, stored))
 
     def some(self, keys: Sequence[Key]) -> Items:
-        """See `Rows`."""
+        """See `RowStore`."""
         return self._items(self._run(_keys_query(self._name, len(keys)), keys))
 
     def _items(self, rows: list[tuple[Any, ...]]) -> Items:
@@ -166,18 +166,18 @@ class SqlRows:
         return list(zip(keys, entries, strict=True))
 
     def has(self, key: Key) -> bool:
-        """See `Rows`."""
+        """See `RowStore`."""
         try:
             return bool(self._run(self._any, (key,)))
         except UnicodeEncodeError:
             return False
 
     def page(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
-        """See `Rows`."""
+        """See `RowStore`."""
         return self._items(self._page(False, after, most, backwards, now))
 
     def keys(self, after: Key | None, most: int, backwards: bool, now: int) -> Items:
-        """See `Rows`."""
+        """See `RowStore`."""
         return self._page(True, after, most, backwards, now)
 
     def _page(
@@ -198,7 +198,7 @@ class SqlRows:
     # --- time ------------------------------------------------------------------------------------
 
     def over(self, now: int, most: int) -> list[Key]:
-        """See `Rows`."""
+        """See `RowStore`."""
         sql = (
             f'SELECT key FROM "{self._name}" WHERE expires > 0 AND expires <= ? '
             "ORDER BY expires LIMIT ?"
@@ -206,7 +206,7 @@ class SqlRows:
         return [key for (key,) in self._run(sql, (now, most))] if self._ends else []
 
     def count_expired(self, now: int) -> int:
-        """See `Rows`."""
+        """See `RowStore`."""
         sql = (
             f'SELECT count(*) FROM "{self._name}" WHERE expires > 0 AND expires <= ? '
             f"AND NOT ({_RESERVED.format('key')})"
@@ -214,7 +214,7 @@ class SqlRows:
         return self._value(sql, 0, now) if self._ends else 0
 
     def next_expiry(self, now: int) -> int:
-        """See `Rows`."""
+        """See `RowStore`."""
         sql = f'SELECT min(expires) FROM "{self._name}" WHERE expires > ? AND expires > 0'
         return self._value(sql, 0, now) if self._ends else 0
 

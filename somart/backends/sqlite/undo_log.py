@@ -1,4 +1,4 @@
-"""What a commit has replaced in memory, so that it can be put back when the disk refuses it."""
+"""Undo records, which restore memory when a commit cannot be written to disk."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ Places = dict[tuple[EvictionOrder, Key], int | None]
 
 
 class EvictionOrderUndo(list[tuple[Table, Key, TableEntry | None, TableEntry | None]]):
-    """What undoes a commit with its tables' orders of eviction."""
+    """A commit's undo record, together with the eviction order of its tables."""
 
     def __init__(self, undo: Undo, places: Places) -> None:
         super().__init__(undo)

@@ -1,4 +1,4 @@
-"""What strong memory asks of the log or of what takes its place, and of the node around it."""
+"""The interfaces that strong memory needs from its sequencer (Raft or etcd) and from its node."""
 
 from __future__ import annotations
 
@@ -18,8 +18,11 @@ Make = Callable[[TransactionId, int], Proposal]
 
 
 class ScheduleFence(NamedTuple):
-    """What is known here of who runs schedules: which due times were served and in which term, and
-    whether this node leads, in which term."""
+    """This node's view of who runs schedules.
+
+    It records which due times were served in which term, and whether and in which term this node is
+    the leader.
+    """
 
     ticks: Mapping[str, tuple[int, int]]
     leads: bool
@@ -27,10 +30,10 @@ class ScheduleFence(NamedTuple):
 
 
 class Sequencer(Protocol):
-    """Who decides on the order of transactions and reads: the log, or etcd.
+    """Decides the order of transactions and reads; implemented by Raft and by etcd.
 
-    `tables` are changed by it alone. `carries_events`: all nodes learn from it what transactions
-    have emitted.
+    Only the sequencer changes `tables`. If `carries_events` is true, it also delivers the events
+    that transactions emit to all nodes.
     """
 
     tables: StrongTables
@@ -59,8 +62,10 @@ class Sequencer(Protocol):
         """Whether a proposal may name the parts of tables that it has read."""
 
     def propose(self, make: Make, done: Done) -> None:
-        """Proposes what `make` gives; `done` gets what became of it, later. Raises Failure, or
-        SomaError for what can never be proposed."""
+        """Propose the result of `make`, and later call `done` with the outcome.
+
+        Raises ConsensusFailure, or SomaError if it can never be proposed.
+        """
 
     def read(self, ready: Ready) -> None:
         """Calls `ready` when all that was acknowledged before now is applied here."""
@@ -73,7 +78,7 @@ class Sequencer(Protocol):
 
 
 class EngineHost(Protocol):
-    """The node around an engine: a process with its bus, or a simulated one."""
+    """The node that hosts an engine: a real process with its bus, or a simulated one."""
 
     def wake(self) -> None:
         """There is something to send or to store, at a time when nobody looks for it."""

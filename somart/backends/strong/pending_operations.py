@@ -1,4 +1,4 @@
-"""What a node waits for while the order of transactions is decided, and the errors of that."""
+"""Operations that are waiting for consensus, and the errors that they can end in."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ..engine import DURABLE, Busy
 
 @dataclass(slots=True)
 class PendingOperation:
-    """What a negative ticket stands for."""
+    """The consensus operation behind a negative ticket."""
 
     follow: int = DURABLE
     """A commit of this node's own that must be durable, too."""

@@ -1,4 +1,4 @@
-"""The embedded log as the order of strong memory: it stores and sends what Raft asks for."""
+"""The embedded Raft log as the sequencer of strong memory. It performs Raft's writes and sends."""
 
 from __future__ import annotations
 
@@ -45,15 +45,14 @@ SWEPT = 1_000
 
 
 class QuorumStatus(Protocol):
-    """How a node stands with the others that vote."""
+    """A node's status relative to the other voters."""
 
     refusal: str
     """Why it takes no writes to strong memory now; empty if it does."""
 
 
 class RaftSequencer:
-    """This node's part in the log (an `Order`). `start` gives it the group that it is a member
-    of."""
+    """This node's member of the Raft group, as a `Sequencer`. `start` gives it its group."""
 
     carries_events = True
 
@@ -104,13 +103,13 @@ class RaftSequencer:
         return ScheduleFence(service.state.ticks, service.is_ready_leader, service.raft.term)
 
     def absent(self) -> str:
-        """See `Order.absent`."""
+        """See `Sequencer.absent`."""
         return (
             "this node is not a member of a cluster yet" if self.service is None else self._halted
         )
 
     def refusal(self) -> str:
-        """See `Order.refusal`."""
+        """See `Sequencer.refusal`."""
         if self.service is None or self._standing is None or self._halted:
             return self.absent()
         why = self.stalled() or self._standing.refusal
@@ -130,12 +129,12 @@ class RaftSequencer:
         return bool(members) and all(member in service.spanning for member in members)
 
     def propose(self, make: Make, done: Done) -> None:
-        """See `Order.propose`."""
+        """See `Sequencer.propose`."""
         assert self.service is not None
         self.service.propose(make, done, self._clock.monotonic())
 
     def read(self, ready: Ready) -> None:
-        """See `Order.read`."""
+        """See `Sequencer.read`."""
         assert self.service is not None
         self.service.read(ready, self._clock.monotonic())
 
@@ -201,12 +200,12 @@ class RaftSequencer:
         return table
 
     def successor(self, table: Table) -> RowStore | None:
-        """See `Keeper.successor`."""
+        """See `StrongTableStorage.successor`."""
         assert self._local.database is not None
         return self._local.database.rows_of(table, successor=True)
 
     def stored_form(self, table: Table, key: Key, entry: TableEntry, row: Row) -> StoredRow:
-        """See `Keeper.stored_form`."""
+        """See `StrongTableStorage.stored_form`."""
         if table.rules.encrypted:
             return self._local.row(table, key, entry)
         return (key, row[0], row[1], row[2], row[3])

@@ -1,4 +1,4 @@
-"""The tables of strong cells: changed by entries of the log only, alike on every replica."""
+"""The tables of strong cells, which only log entries change and which all replicas share."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class StrongTableStorage(Protocol):
-    """Who keeps strong tables on this node's disk: the log."""
+    """Stores strong tables on this node's disk; implemented by the Raft log."""
 
     @property
     def stores(self) -> bool:
@@ -44,7 +44,7 @@ class StrongTableStorage(Protocol):
 
 
 class StrongTables:
-    """Tables by name. Without a `keeper` nothing is stored, and other tables are passed over."""
+    """Strong tables by name. Without a `keeper`, nothing is stored and other tables are skipped."""
 
     def __init__(self, keeper: StrongTableStorage | None = None) -> None:
         self.tables: dict[str, Table] = {}

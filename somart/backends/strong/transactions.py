@@ -1,9 +1,9 @@
-"""Memory whose changes all nodes agree on (strong): transactions go through an `Sequencer`.
+"""Commits transactions on strong memory through a `Sequencer`.
 
-What touches no strong memory is committed as in any cluster. What does gets a negative ticket: the
-answer waits until the proposal is applied here, or (nothing written) until the order has confirmed
-the reads. Slots that never leave the node change together with the strong ones, when the proposal
-is applied.
+A transaction that touches no strong memory commits as in any cluster. One that does gets a negative
+ticket, and its response waits until the proposal is applied on this node or, if it wrote nothing,
+until the sequencer has confirmed its reads. Node-local slots change together with the strong ones,
+when the proposal is applied.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ FEW_WRITES = WINDOW_KEYS // WINDOW
 
 
 class StrongCommitter:
-    """The transactions of one node on strong memory. All others it hands on to `shared`."""
+    """Commits one node's transactions on strong memory, and passes all others to `shared`."""
 
     def __init__(
         self,
