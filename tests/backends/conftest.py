@@ -1,4 +1,4 @@
-"""The program of these tests, and everything that may carry it out."""
+"""Fixtures for the test program and for each backend that can run it."""
 
 from __future__ import annotations
 

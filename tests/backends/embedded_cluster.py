@@ -1,5 +1,4 @@
-"""A cluster of nodes with the embedded engine in one process: production's parts, real sockets and
-data directories."""
+"""An in-process Raft cluster with production components, real sockets and data directories."""
 
 from __future__ import annotations
 

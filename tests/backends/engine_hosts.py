@@ -1,4 +1,4 @@
-"""Nodes of a program on each engine, in one process, and calls to them in turn."""
+"""In-process nodes of a program on each engine, which take calls in turn."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A file system whose disk fails as told: for databases that are opened while it is the default."""
+"""A file system with injectable failures, used by databases opened while it is the default."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A hundred clients of several nodes change one key: every node is in the way of all others."""
+"""Heavy contention: a hundred clients on several nodes update one key."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The file of a large table counts its rows, also when it has none yet."""
+"""The database maintains the row count of a large table, even while it is empty."""
 
 from __future__ import annotations
 

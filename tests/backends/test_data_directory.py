@@ -1,4 +1,4 @@
-"""A data directory: for its owner only, loaded before it is needed, and damaged in parts."""
+"""Data directories: owner-only permissions, early loading and partial corruption."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""What a program does with its memory is the same on every engine: alone, in a group of one, among
-three nodes, and on etcd."""
+"""Memory behaves the same on every engine: standalone, Raft with one or three nodes, and etcd."""
 
 from __future__ import annotations
 

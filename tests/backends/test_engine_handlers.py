@@ -1,5 +1,7 @@
-"""Handlers are transactions on every engine: lifecycles, ids, events, failures, other cells, and
-many at the same time."""
+"""Handlers are transactions on every engine.
+
+Covers state machines, ids, events, failures, calls to other cells and concurrency.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a client is told about its write is true after a kill at any later moment."""
+"""The response to a write remains true if the process is killed at any later moment."""
 
 from __future__ import annotations
 

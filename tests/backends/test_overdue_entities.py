@@ -1,4 +1,4 @@
-"""Who is late, on each engine and on each of its nodes."""
+"""Finding overdue entities, on each engine and each of its nodes."""
 
 from __future__ import annotations
 

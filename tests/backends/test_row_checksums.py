@@ -1,4 +1,4 @@
-"""Rows of a cluster node that were changed, deleted or added behind its back are never served."""
+"""A cluster node never serves rows that were changed, deleted or added outside of Soma."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a snapshot brings takes the place of what there is at once, or not at all."""
+"""A snapshot replaces the existing tables atomically."""
 
 from __future__ import annotations
 

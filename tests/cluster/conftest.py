@@ -1,4 +1,4 @@
-"""Packages that the nodes of these tests run: built once per worker."""
+"""Fixtures for the packages that test nodes run, built once per worker."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Clients of real nodes that note what they ask and are told, as calls of a history.
+"""Clients of real nodes that record their requests and responses as a history.
 
-A call has surely failed when no connection came about, or when the answer says so; it is unknown
-when the answer says that, or when none came. All times are of one monotonic clock.
+A call has definitely failed if no connection was made, or if the response says so. Its outcome is
+unknown if the response says so, or if none arrived. All times come from one monotonic clock.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""What clients ask of `strong_histories.cell`, and the histories that their answers make.
+"""Client operations on `strong_histories.cell`, and the histories built from their responses.
 
-Each operation is made at random, but keys change all the time: a checker takes exponential time
-for what is unknown of one key. A written value is the number of its call, and so says who wrote it.
+Operations are random, but the keys keep changing, because checking takes time exponential in the
+number of unknown outcomes per key. Each written value is the number of its call, which identifies
+the writer.
 """
 
 from __future__ import annotations

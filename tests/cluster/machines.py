@@ -1,6 +1,6 @@
-"""What nodes run on, and what befalls it: cut networks, full disks, wall clocks that jump.
+"""Machine-level faults for real nodes: network partitions, full disks and clock jumps.
 
-Networks and disks need root: who may not make them gets an OSError.
+Creating networks and disks requires root, and raises OSError without it.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Nodes of a cluster as processes of a built package: started, called, killed; always ended.
+"""Starts, calls and kills cluster nodes as processes of a built package, and always cleans up.
 
-Each runs in a folder of its own; its log goes to a file there. Intervals are scaled down by
-`[cluster]` in `soma.toml`, so that what takes 15 s in operation takes 1.5 s here.
+Each node runs in its own directory, and logs to a file there. `[cluster]` in `soma.toml` scales the
+intervals down, so that 15 s in production is 1.5 s here.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A group of nodes with strong memory, and faults that come and go while clients are at work."""
+"""A cluster with strong memory, and faults to inject and heal under client load."""
 
 from __future__ import annotations
 

@@ -1,5 +1,7 @@
-"""Real nodes on the networks that platforms have: behind NAT, on IPv6, and with a secret and
-certificates that are replaced. Addresses that change behind a name are in `tests/deploy`."""
+"""Real nodes behind NAT, on IPv6, and during the rotation of secrets and certificates.
+
+Host names whose addresses change are tested in `tests/deploy`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Backups: of one moment, whole or refused, and good enough to found a cluster of another size."""
+"""Backups are point-in-time, rejected unless complete, and can seed a cluster of another size."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Bytes are the same on all nodes, whichever has stored them, and however they were sent on."""
+"""Bytes values are identical on all nodes, whichever stored them and however they replicated."""
 
 from __future__ import annotations
 

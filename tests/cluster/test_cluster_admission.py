@@ -1,4 +1,4 @@
-"""Who gets into a cluster of real nodes, and where a node refuses to listen."""
+"""Which nodes a real cluster admits, and which addresses a node will not listen on."""
 
 from __future__ import annotations
 

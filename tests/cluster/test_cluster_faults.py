@@ -1,4 +1,4 @@
-"""Real faults of machines: full disks, cut networks, and a restart of all nodes under load."""
+"""Real machine faults: full disks, network partitions, and a restart of all nodes under load."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Real nodes: which of them are one cluster, who is none, and who takes the place of whom."""
+"""Cluster identity on real nodes: which belong together, which do not, and node replacement."""
 
 from __future__ import annotations
 

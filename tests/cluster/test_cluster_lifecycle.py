@@ -1,4 +1,4 @@
-"""Real nodes: joining, seeing each other, dying, coming back with and without their disk."""
+"""Real nodes join, discover each other, die, and return with or without their data."""
 
 from __future__ import annotations
 

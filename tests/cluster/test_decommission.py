@@ -1,4 +1,4 @@
-"""Real nodes of strong cells leave for good, one after the other and at once."""
+"""Decommissioning real nodes with strong cells, one by one and concurrently."""
 
 from __future__ import annotations
 

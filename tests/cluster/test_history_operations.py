@@ -1,4 +1,4 @@
-"""How histories of real nodes are judged: a true store has an explanation, a false one has none."""
+"""The checks for histories of real nodes accept a correct store and reject a faulty one."""
 
 from __future__ import annotations
 

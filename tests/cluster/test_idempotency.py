@@ -1,4 +1,4 @@
-"""A request with an Idempotency-Key is carried out once, whatever happens to nodes and clients."""
+"""A request with an Idempotency-Key is executed once, despite node and client failures."""
 
 from __future__ import annotations
 

@@ -1,5 +1,7 @@
-"""Real nodes: the largest transaction costs no election, and what is larger is refused. An `each`
-stores it in steps."""
+"""On real nodes, the largest transaction triggers no election, and a larger one is rejected.
+
+An `each` stores the same data in steps.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Nodes as processes, on damaged data and on a full disk: what probes, clients and the log say."""
+"""Probes, responses and logs of real nodes with corrupt data or a full disk."""
 
 from __future__ import annotations
 

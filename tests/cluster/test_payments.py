@@ -1,4 +1,4 @@
-"""Stored calls of real nodes that are killed: each order is paid, and nobody pays twice."""
+"""Jobs on real nodes that are killed: every order is charged exactly once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The rules by which a node names its state: majorities, partitions, catching up."""
+"""How a node derives its phase from quorum, partitions and catch-up."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Five faults in a cluster, found on the page of one node that has had none of the errors."""
+"""Five cluster faults are visible on the dashboard of a node that had none of the errors."""
 
 from __future__ import annotations
 

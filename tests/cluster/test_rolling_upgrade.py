@@ -1,4 +1,4 @@
-"""A compatible version is rolled out node by node under load; one that does not fit stays out."""
+"""A compatible version rolls out node by node under load; an incompatible one is rejected."""
 
 from __future__ import annotations
 

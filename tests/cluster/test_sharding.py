@@ -1,4 +1,4 @@
-"""Sharded memory on real nodes: each key lies with its owners only, and is there for everybody."""
+"""Sharding on real nodes: each key is stored only on its owners, but readable from any node."""
 
 from __future__ import annotations
 

@@ -1,5 +1,7 @@
-"""A node that is stopped for 20 s, with the intervals of operation: a heartbeat every 3 s, dead
-after 15. `test_cluster_lifecycle.py` does the same ten times faster."""
+"""A node is suspended for 20 s, with production intervals (3 s heartbeats, dead after 15 s).
+
+`test_cluster_lifecycle.py` runs the same scenario ten times faster.
+"""
 
 from __future__ import annotations
 

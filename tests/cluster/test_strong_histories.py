@@ -1,9 +1,8 @@
-"""Real processes under real faults: what clients of strong memory were told has an explanation.
+"""Histories of strong memory are consistent on real processes under real faults.
 
-Each test lets clients work, brings a fault about, heals it, and reads everything on every node. The
-histories of registers, transfers, lists and lifecycles are judged by the checkers that judge those
-of the simulator (docs/internals/history-format.md); when one has no explanation, they are left
-beside the nodes.
+Each test starts clients, injects a fault, heals it, and reads everything on every node. The
+histories of registers, transfers, lists and state machines go through the simulator's checkers
+(docs/internals/history-format.md). If a check fails, the histories are saved next to the nodes.
 """
 
 from __future__ import annotations

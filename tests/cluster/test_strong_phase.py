@@ -1,4 +1,4 @@
-"""What nodes with strong cells show of themselves agrees with what they take."""
+"""The status that nodes with strong cells report matches the requests that they accept."""
 
 from __future__ import annotations
 

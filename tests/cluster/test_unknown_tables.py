@@ -1,4 +1,4 @@
-"""A node of the old version keeps strong rows that only the new one knows, over restarts."""
+"""A node of the old version preserves, across restarts, strong rows known only to the new one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An authority whose certificates let nodes into a cluster: made anew for each test."""
+"""A certificate authority for cluster nodes, created for each test."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Buses on the loopback address, a core that only remembers, and peers of all kinds."""
+"""Helpers for bus tests: loopback buses, a core that only records, and various peers."""
 
 from __future__ import annotations
 

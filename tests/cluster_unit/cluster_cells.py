@@ -1,4 +1,4 @@
-"""A program with shared memory of every kind, and nodes of it on a clock that stands still."""
+"""A program with every kind of replicated memory, and nodes that run it on a frozen clock."""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""Whole nodes (app, engine, membership, core) on a deterministic network and disks, virtual time.
+"""Complete nodes (app, engine, membership, core) on a deterministic network and disks.
 
-Unlike TCP it can lose, repeat and reorder single messages; all of them pass through the codec.
+Time is virtual. Unlike TCP, the network can lose, duplicate and reorder individual messages. All
+messages pass through the codec.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What bounds of a slot mean on several nodes: each node keeps them by what it knows."""
+"""Slot limits in a cluster: each node enforces them on its local view."""
 
 from __future__ import annotations
 

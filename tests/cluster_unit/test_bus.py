@@ -1,4 +1,4 @@
-"""The bus between nodes: links are made, kept, mended and bounded, over real sockets."""
+"""The bus over real sockets: links are established, kept alive, reconnected and bounded."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Links between programs: signals call public handlers, once, and endless talk ends (§8.6)."""
+"""Links between programs: a signal calls public handlers once, and signal loops terminate."""
 
 from __future__ import annotations
 

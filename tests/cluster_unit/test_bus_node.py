@@ -1,4 +1,4 @@
-"""The bus of served nodes, as processes: where it listens, `[peers]`, `bus tail`."""
+"""The bus of real node processes: its listen address, `[peers]` and `bus tail`."""
 
 from __future__ import annotations
 

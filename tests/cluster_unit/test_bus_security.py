@@ -1,4 +1,4 @@
-"""Who is not trusted learns nothing, changes nothing, and costs little."""
+"""An untrusted peer learns nothing, changes nothing and uses few resources."""
 
 from __future__ import annotations
 

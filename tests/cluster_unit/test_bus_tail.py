@@ -1,4 +1,4 @@
-"""`bus tail`: copies of a node's traffic, readable, bounded, without what nobody may see."""
+"""`bus tail` shows a readable, bounded copy of a node's traffic, without confidential data."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What counts as seen after fetching: never more than has come."""
+"""After a fetch, a node never counts more as seen than it has received."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Causal, sharded: what a member has seen it keeps for others, until all have it."""
+"""With sharded causal memory, a member retains the writes it has seen until all have them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A data directory goes into a cluster and back: nothing is lost, nothing wins by accident."""
+"""Moving a data directory into a cluster and back loses nothing and overwrites nothing wrongly."""
 
 from __future__ import annotations
 

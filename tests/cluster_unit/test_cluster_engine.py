@@ -1,4 +1,4 @@
-"""The engine of a node: a version with every write, stored together, merged from others."""
+"""A node's engine versions each write, stores both atomically, and merges remote writes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which nodes belong together, by name; and who takes the place of whom at an address."""
+"""Cluster ids decide which nodes belong together, and which replaces another at an address."""
 
 from __future__ import annotations
 

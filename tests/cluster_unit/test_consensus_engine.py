@@ -1,4 +1,4 @@
-"""Strong memory on one node of a group of one: what the engine promises a handler."""
+"""The guarantees of strong memory to a handler, in a single-node Raft group."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reads of a sharded slot from any node: owners, alternates, staleness, and honest errors."""
+"""Reading a sharded slot from any node: owners, fallbacks, staleness and accurate errors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A member that was taken out of the ring comes back: at the cost of the difference, safely."""
+"""A member that was removed from the ring rejoins safely, transferring only the difference."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a whole node sends at rest does not grow with the cluster (docs/reference/benchmarks.md)."""
+"""A node's idle traffic does not grow with the cluster (docs/reference/benchmarks.md)."""
 
 from __future__ import annotations
 

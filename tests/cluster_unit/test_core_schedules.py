@@ -1,4 +1,4 @@
-"""`every` and `after` in a cluster: the lowest live id leads, hand-over, and each `after` once."""
+"""Timers in a cluster: the lowest live id leads, leadership moves, and each `after` runs once."""
 
 from __future__ import annotations
 

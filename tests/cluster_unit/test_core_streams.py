@@ -1,4 +1,4 @@
-"""Batches on streams: three nodes converge, whatever the network and the disks do."""
+"""Batch streams: three nodes converge despite network and disk faults."""
 
 from __future__ import annotations
 

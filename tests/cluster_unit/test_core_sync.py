@@ -1,4 +1,4 @@
-"""Anti-entropy: what no batch brings arrives, at a cost that follows the difference."""
+"""Anti-entropy delivers missed writes, at a cost proportional to the difference."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Frames of the bus: what goes in comes out, however it is cut; all else is refused."""
+"""Bus frames round-trip however the stream is split, and malformed ones are rejected."""
 
 from __future__ import annotations
 

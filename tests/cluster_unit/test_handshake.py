@@ -1,4 +1,4 @@
-"""The handshake without I/O: who gets in, who does not, and what each learns of the other."""
+"""The I/O-free handshake: which peers are accepted, and what each side learns of the other."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The histories of entities on several nodes: they go along with the states."""
+"""Entity histories are replicated together with the states."""
 
 from __future__ import annotations
 

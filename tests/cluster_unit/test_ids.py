@@ -1,4 +1,4 @@
-"""Numbers for `next_id`: never the same twice, whatever is lost, repeated, cut off or restarted."""
+"""`next_id` never repeats an id, despite message loss, duplication, partitions and restarts."""
 
 from __future__ import annotations
 

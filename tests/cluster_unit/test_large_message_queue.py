@@ -1,4 +1,4 @@
-"""Large messages go in pieces: heartbeats overtake them, all else keeps its order."""
+"""Large messages are sent in chunks. Heartbeats overtake them; other messages stay in order."""
 
 from __future__ import annotations
 

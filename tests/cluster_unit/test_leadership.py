@@ -1,4 +1,4 @@
-"""Who runs a timer: one effect per due time, and none lost when leadership moves."""
+"""Timer leadership: one effect per due time, and none lost when the leader changes."""
 
 from __future__ import annotations
 

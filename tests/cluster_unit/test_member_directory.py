@@ -1,4 +1,4 @@
-"""A process without a cluster must not write where that would split strong memory."""
+"""A standalone process must not write to a directory where strong memory would then diverge."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lives of a node: restarts, wiped and moved data, other nodes at its address, and doubles."""
+"""Node epochs: restarts, wiped and moved data, reused addresses and duplicate ids."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Random faults, then peace: every node ends with the same true table, and nobody is lost."""
+"""After random faults, all nodes converge on the same correct and complete member table."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""States of members form a lattice, so tables agree whatever the order in which news arrives."""
+"""Member states form a lattice, so tables converge whatever the order of updates."""
 
 from __future__ import annotations
 

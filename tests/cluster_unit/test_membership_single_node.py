@@ -1,4 +1,4 @@
-"""One node by hand: what it answers, and what it thinks after it did not run."""
+"""One node driven by hand: its responses, and its view of the cluster after a suspension."""
 
 from __future__ import annotations
 

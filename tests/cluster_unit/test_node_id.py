@@ -1,4 +1,4 @@
-"""The id of a node: made up or given once, and kept with the data."""
+"""A node's id is generated or configured once, and stored with its data."""
 
 from __future__ import annotations
 

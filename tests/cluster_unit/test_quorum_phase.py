@@ -1,4 +1,4 @@
-"""Which phase a node with strong cells is in, and when it takes writes."""
+"""The phase of a node with strong cells, and when it accepts writes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Sharded slots: what other nodes answer becomes part of what a handler sees."""
+"""Sharded slots: a handler sees the responses of other nodes as part of its data."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Replicated memory of one node: digests, merging, forgetting; no core between the nodes."""
+"""One node's replicated memory, without the core: digests, merging and discarding."""
 
 from __future__ import annotations
 

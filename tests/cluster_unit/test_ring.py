@@ -1,4 +1,4 @@
-"""The ring: balance, how little moves when members come and go, stability under all else."""
+"""The hash ring: balance, minimal movement when members join or leave, and stability otherwise."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node whose shared slots are too large for its memory does what others do."""
+"""A node whose replicated slots do not fit in memory behaves like any other."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A secret is replaced on one node after the other, while all of them run."""
+"""The cluster secret is rotated node by node, without downtime."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Joining, hand-over, removal, and when deletions are forgotten."""
+"""Joining, handoff, removal and tombstone collection."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Folders that went back to an older copy, and a founder without its disk (decision 017)."""
+"""Data directories restored from an older copy, and a founder that lost its disk (decision 017)."""
 
 from __future__ import annotations
 

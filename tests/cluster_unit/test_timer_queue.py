@@ -1,4 +1,4 @@
-"""A core that has nothing to do says so without asking its parts; whoever has something rings."""
+"""An idle core does not poll its components; a component that has work wakes it."""
 
 from __future__ import annotations
 

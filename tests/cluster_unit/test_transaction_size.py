@@ -1,4 +1,4 @@
-"""A transaction that is too large is refused for certain, and leaves nothing behind."""
+"""An oversized transaction is rejected with a definite error and has no effect."""
 
 from __future__ import annotations
 

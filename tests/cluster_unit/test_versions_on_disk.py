@@ -1,4 +1,4 @@
-"""Versions that lie on disk are those that would be in memory, whatever happens to the disk."""
+"""Versions stored on disk match those that would be in memory, despite disk faults."""
 
 from __future__ import annotations
 

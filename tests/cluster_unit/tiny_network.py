@@ -1,7 +1,8 @@
-"""A deterministic network for memberships alone: virtual time, delays, loss, cuts, pauses, lives.
+"""A deterministic network for membership tests, with delays, loss, partitions and restarts.
 
-Links are like TCP connections: they come from dialling, and go when an end dies or after both ends
-have been cut off for a while. Loss is harsher than TCP: single messages vanish.
+Time is virtual, and nodes can be paused. Like TCP connections, links are created by dialling, and
+close when one end dies or after a partition has lasted a while. Unlike with TCP, individual
+messages can be lost.
 """
 
 from __future__ import annotations

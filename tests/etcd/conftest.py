@@ -1,4 +1,4 @@
-"""Members of etcd that the tests of a file share."""
+"""Fixtures for etcd members that are shared by the tests of a file."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Members of etcd on the loopback address: bounded in time, ended by their own process group."""
+"""Runs etcd members on loopback, with a time limit, and kills them by their process group."""
 
 from __future__ import annotations
 

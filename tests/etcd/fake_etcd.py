@@ -1,4 +1,4 @@
-"""etcd's transactions in memory, as the gateway shows them: for laws about what is sent to it."""
+"""An in-memory model of etcd's gateway transactions, for property tests."""
 
 from __future__ import annotations
 

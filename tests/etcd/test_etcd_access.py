@@ -1,4 +1,4 @@
-"""Who gets into etcd: TLS, users and their rights, for the client and for nodes."""
+"""Access to etcd by the client and by nodes: TLS, users and permissions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Stored calls of strong cells in etcd: another node carries them out when the first one dies."""
+"""Jobs of strong cells on etcd: another node runs them when the first one dies."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The client of etcd's gateway: endpoints, fail-over, bounded waits, users, TLS, options."""
+"""The etcd gateway client: endpoints, failover, timeouts, users, TLS and options."""
 
 from __future__ import annotations
 

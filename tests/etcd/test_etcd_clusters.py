@@ -1,4 +1,4 @@
-"""Three members of etcd, of which one dies or hangs; nodes that die; an example as processes."""
+"""A three-member etcd with a dead or hung member, node failures, and an example as processes."""
 
 from __future__ import annotations
 

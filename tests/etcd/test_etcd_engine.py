@@ -1,4 +1,4 @@
-"""Strong cells on one member of etcd: transactions, reads, ids, logs, ticks, refusals."""
+"""Strong cells on a single etcd member: transactions, reads, ids, logs, ticks and rejections."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The examples on etcd: they answer as on one node, whoever dies, and pass their own tests."""
+"""The examples on etcd respond as on a single node despite failures, and pass their own tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What clients of nodes on etcd were told while members and nodes died, judged by the checkers."""
+"""Client histories on etcd pass the checkers while etcd members and nodes are killed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Blocks of ids: none twice, none without a block."""
+"""Id blocks: no id is issued twice, or without a block."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""What etcd takes is limited: by its operators' flags, by its disk. Nothing that it refuses is left
-in doubt."""
+"""Requests that exceed etcd's configured limits or disk space always get a definite outcome."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""What differs between versions of etcd, on each of them that this machine has.
+"""Behavior that differs between etcd versions, tested on each installed version.
 
-`tests/etcd/build_members.sh` builds versions that the system has no package of.
+`tests/etcd/build_members.sh` builds the versions that the system does not package.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Where everything can be had, nothing is left out: skips become failures there."""
+"""Where all test dependencies are meant to be available, skipped tests count as failures."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Faults at random for a simulated group, and what must hold when they are over."""
+"""Random faults for a simulated Raft group, and the checks that must pass after them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Clients of a simulated group: they transact, note what they were told, and are judged by it."""
+"""Clients of a simulated Raft group, which run transactions and record a history to check."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Examinations that fail when consensus has a defect; `HUNTS` by name. Each ends by itself."""
+"""Self-terminating checks that fail if consensus has a bug. `HUNTS` lists them by name."""
 
 from __future__ import annotations
 
@@ -159,7 +159,7 @@ def data(index: int, term: int, *commands: Proposal) -> Entry:
 
 
 def nothing_before_it_is_stored() -> None:
-    """Votes and answers to appends leave after the disk has them (§3.8)."""
+    """Votes and append responses are sent only once they are on disk (Raft thesis §3.8)."""
     service = member()
     service.receive(VoteRequest(1, "b", 9, 9, False), 0)
     first = service.poll(0)
@@ -359,7 +359,7 @@ def a_snapshot_that_is_late() -> None:
 
 
 def own_log_counts_when_stored() -> None:
-    """With one answer of three, the leader's own entry must be on disk (§10.2.1)."""
+    """With one response of three, the leader's own entry must be on disk (thesis §10.2.1)."""
     service = member()
     lead(service)
     answers: list[CommandOutcome | ConsensusFailure] = []

@@ -1,4 +1,7 @@
-"""Defects to seed in consensus: each replaces a piece of one function's source."""
+"""Mutants of the consensus code, each of which replaces part of one function's source.
+
+Section numbers refer to the Raft thesis.
+"""
 
 from __future__ import annotations
 

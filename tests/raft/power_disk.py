@@ -1,7 +1,7 @@
-"""Disks in memory whose power can go: what was not synced is then there in part, in any order.
+"""An in-memory file system for SQLite that simulates power loss.
 
-A file system for SQLite. A cut keeps of each file what was synced, and of each later write all, a
-piece or nothing. A file that was never synced may be gone with its name.
+Power loss keeps the synced contents of each file. Each later write survives entirely, in part or
+not at all, regardless of order. A file that was never synced may disappear.
 """
 
 from __future__ import annotations

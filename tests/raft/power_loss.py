@@ -1,7 +1,7 @@
-"""Power goes on all nodes at once, amid the writes of real databases, again and again.
+"""Repeated simultaneous power loss on all nodes, during writes to real databases.
 
-After each cut a disk has what was promised (`PowerRows`), and what it says is applied is what the
-log makes of nothing; at the end the history of the clients is explained and all nodes agree.
+After each loss, every disk must hold what it acknowledged (`PowerRows`), and its applied state must
+equal a replay of the log. At the end, the client history must be valid and all nodes must agree.
 """
 
 from __future__ import annotations

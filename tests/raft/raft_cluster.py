@@ -1,4 +1,4 @@
-"""A cluster of Raft cores on a made-up network and disk; checks what must always hold."""
+"""A cluster of Raft cores on a simulated network and disk, with checks of Raft's invariants."""
 
 from __future__ import annotations
 

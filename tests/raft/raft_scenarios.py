@@ -1,18 +1,18 @@
-"""Cores driven step by step by commands, one per line; what they do is the trace.
+"""Drives Raft cores with a script of one command per line, and records a trace.
 
-nodes a b c              the first members, all with the same first entry; `add d` one more
+nodes a b c              the initial members, with the same first entry; `add d` adds one
 config window=2          the configuration of members that start from now on
-tick a                   its time has come: an election, or a heartbeat if it leads
-wait 500                 time passes, nobody ticks
-deliver a b [kind]       what is under way from a to b, or only messages of a kind; `*`: any
-drop a b [kind]          the same is lost; `repeat a b` sends what is under way twice
-settle                   delivers everything until nothing is under way
-cut a b / heal           nothing passes between them any more
+tick a                   fire the timer: an election, or a heartbeat on a leader
+wait 500                 advance time without firing timers
+deliver a b [kind]       deliver messages from a to b, optionally of one type; `*` is any
+drop a b [kind]          drop those messages; `repeat a b` duplicates them
+settle                   deliver messages until none is in flight
+cut a b / heal           partition two members, or end partitions
 propose a x / read a 1 / transfer a b / compact a 3
 change a voters=a,b learners=c
-disk a slow / disk a done    from now on writes wait; what waits is stored
-restart a                what was not stored is lost
-status [a]               role, term, vote, terms of the log, commit
+disk a slow / disk a done    hold writes from now on, or complete the held ones
+restart a                restart, losing what was not stored
+status [a]               print role, term, vote, log terms and commit index
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Services on a made-up network and disk, with handlers that are plain functions."""
+"""Consensus services on a simulated network and disk, with plain functions as handlers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The replicated state against a reference that remembers everything."""
+"""Compares the replicated state with a reference model that keeps its full history."""
 
 from __future__ import annotations
 

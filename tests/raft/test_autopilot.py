@@ -1,4 +1,4 @@
-"""Who shall vote next: the decisions of a leader, case by case."""
+"""The leader's decisions about which members should be voters."""
 
 from __future__ import annotations
 

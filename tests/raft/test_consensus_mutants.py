@@ -1,4 +1,4 @@
-"""Defects that are seeded in consensus are found: what the tests are worth."""
+"""Mutation testing: the tests detect bugs that are injected into consensus."""
 
 from __future__ import annotations
 

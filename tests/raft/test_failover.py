@@ -1,5 +1,7 @@
-"""From a leader's death to the next write that is accepted: 2 s by default, half a second with the
-fast profile, whatever the moment and however the vote splits."""
+"""Failover time, from a leader's death to the next accepted write.
+
+It is 2 s by default and 0.5 s with the fast profile, whatever the timing and however votes split.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The number of the paper: fifty members commit with 24 dead and refuse, definitely, with 25."""
+"""As in the paper, fifty members commit with 24 dead, and fail with a definite error with 25."""
 
 from __future__ import annotations
 

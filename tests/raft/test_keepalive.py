@@ -1,4 +1,4 @@
-"""What is large is on its way once, and the group keeps its leader meanwhile."""
+"""Large messages are sent only once, and the group keeps its leader during the transfer."""
 
 from __future__ import annotations
 

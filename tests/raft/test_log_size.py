@@ -1,4 +1,4 @@
-"""The bytes that the log says it has are those of its entries, whatever happens to it."""
+"""The log's reported size always equals the total size of its entries."""
 
 from __future__ import annotations
 

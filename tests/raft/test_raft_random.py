@@ -1,4 +1,4 @@
-"""Random faults: what a quorum has committed is never lost, and nobody disagrees."""
+"""Under random faults, committed entries are never lost and members never disagree."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Scenarios after sections of Ongaro's dissertation, as text: commands, and what comes of them.
+"""Scripted scenarios from Ongaro's Raft thesis, with their expected traces.
 
-After a change that is meant to change them: UPDATE_GOLDEN=1, and read the difference.
+After an intended change, run with UPDATE_GOLDEN=1 and review the diff.
 """
 
 from __future__ import annotations

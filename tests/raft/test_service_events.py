@@ -1,4 +1,4 @@
-"""What transactions emit is told once on every member that is up, whoever else dies."""
+"""Events emitted by transactions are delivered once on every live member, even if others die."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Transfers between accounts under random faults: exact sums, no doublets, honest errors."""
+"""Account transfers under random faults: exact totals, no duplicates and accurate errors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Snapshots are cut anywhere, and are what older versions make and read whole."""
+"""Snapshots can be split anywhere, and match the unchunked format of older versions."""
 
 from __future__ import annotations
 

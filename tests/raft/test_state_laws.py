@@ -1,4 +1,4 @@
-"""Every replica decides alike, whatever it remembers: `ReplicatedState` against a reference."""
+"""Replicas decide alike whatever history they retain: `ReplicatedState` against a reference."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Calls from outside: one transaction each, together or not at all."""
+"""Each external call is one atomic transaction."""
 
 from __future__ import annotations
 

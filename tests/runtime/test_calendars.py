@@ -1,4 +1,4 @@
-"""Times of the calendar: each day has its due time once, also when clocks change."""
+"""Calendar schedules are due once per day, even when the clocks change."""
 
 from __future__ import annotations
 

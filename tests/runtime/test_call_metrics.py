@@ -1,4 +1,4 @@
-"""What is counted of the calls of a program: each once, whatever way it comes."""
+"""Call metrics count each call once, however it arrives."""
 
 from __future__ import annotations
 

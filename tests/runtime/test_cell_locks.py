@@ -1,4 +1,4 @@
-"""What runs while a handler waits for something outside of the program."""
+"""Cell locks: what may run while a handler waits for external I/O."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is stored comes back equal."""
+"""Values round-trip through the storage codec."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A lifecycle whose states lie on disk is counted as one in memory is, in bounded memory."""
+"""State counts of a disk-backed state machine match the in-memory ones, in bounded memory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an agenda gives when: limits by lane, rates, priorities; against a plain model."""
+"""`JobQueue` against a simple model: concurrency limits, rate limits and priorities."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Due times of `every` outlive the process: neither forgotten nor repeated, whoever restarts."""
+"""Due times of `every` survive restarts, and are neither lost nor repeated."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Delegation without an end: a stack overflow whose message stays of a bounded size."""
+"""Infinite delegation ends in a stack overflow error with a message of bounded size."""
 
 from __future__ import annotations
 

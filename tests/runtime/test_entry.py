@@ -1,4 +1,4 @@
-"""Words of the command line, and the handler that `run` chooses (core §4.1)."""
+"""How `run` parses command-line arguments and chooses a handler."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""From a Python traceback to the place in the cell file, and the layout of an error."""
+"""Mapping a Python traceback to a location in the cell file, and formatting the error."""
 
 from __future__ import annotations
 

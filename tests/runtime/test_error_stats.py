@@ -1,4 +1,4 @@
-"""The errors of several nodes on one page."""
+"""The errors of several nodes, combined on one dashboard."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `evict` gives up, compared with a plain model, and what a write to a full slot costs."""
+"""Eviction against a simple model, and the cost of writing to a full slot."""
 
 from __future__ import annotations
 

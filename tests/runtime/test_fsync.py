@@ -1,4 +1,4 @@
-"""An answer means that the disk was told to keep the commit: nothing unsynced is left behind."""
+"""A commit is fully synced to disk before its response is sent."""
 
 from __future__ import annotations
 

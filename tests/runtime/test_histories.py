@@ -1,4 +1,4 @@
-"""What is kept of how entities came to their states, and how many are in each."""
+"""Entity histories, and the number of entities in each state."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""Histories on their pages and shelves: whatever befalls a node, they are the same as if each
-step had been written into a row of its entity at once."""
+"""Despite faults, buffered histories match those from writing each transition immediately."""
 
 from __future__ import annotations
 

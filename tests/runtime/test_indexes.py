@@ -1,4 +1,4 @@
-"""Questions that indexes answer: the same as the plain pipeline gives, whatever the data are."""
+"""Indexed queries return the same results as the unindexed pipeline, for any data."""
 
 from __future__ import annotations
 

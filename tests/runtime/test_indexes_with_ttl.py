@@ -1,4 +1,4 @@
-"""Indexes on disk of a slot with `ttl`: rows end unseen there, and are deleted by and by."""
+"""Disk indexes of a slot with `ttl`, whose rows expire unnoticed and are deleted gradually."""
 
 from __future__ import annotations
 

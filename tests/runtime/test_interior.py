@@ -1,4 +1,4 @@
-"""`run` of programs with interior cells and a runtime section (core §5.2)."""
+"""Running programs that have interior cells and a `runtime` section."""
 
 from __future__ import annotations
 

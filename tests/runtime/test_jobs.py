@@ -1,4 +1,4 @@
-"""`later`: a call is carried out if and only if its transaction commits (decision 023)."""
+"""`later`: a job runs if and only if its transaction commits (decision 023)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of how replicas settle on one value."""
+"""Algebraic properties of the merge by which replicas converge on one value."""
 
 from __future__ import annotations
 

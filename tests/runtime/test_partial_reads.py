@@ -1,4 +1,4 @@
-"""What a slot on disk promises, and what is asked of it, takes a few of its rows and never all."""
+"""Constraints and queries on a disk-backed slot read a few rows, never the whole table."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The enforced properties of slots, each with its error text (spec 3 §1.2-1.5)."""
+"""The enforced properties of slots, each with its error message."""
 
 from __future__ import annotations
 

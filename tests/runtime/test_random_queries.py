@@ -1,4 +1,4 @@
-"""Pipelines drawn at random give by index what they give without, whatever others commit."""
+"""Random pipelines give the same results with and without indexes, despite concurrent commits."""
 
 from __future__ import annotations
 

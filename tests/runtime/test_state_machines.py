@@ -1,4 +1,4 @@
-"""Several machines, machines of other cells, limits, ids (spec 3 §1.10, §2)."""
+"""State machines: several in one cell, those of other cells, limits and ids."""
 
 from __future__ import annotations
 

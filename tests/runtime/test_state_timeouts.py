@@ -1,4 +1,4 @@
-"""`after 3d in awaiting_payment`: once for each stay of each entity, whoever restarts."""
+"""A state timeout runs once each time an entity stays in the state, even across restarts."""
 
 from __future__ import annotations
 

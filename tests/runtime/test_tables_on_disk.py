@@ -1,4 +1,4 @@
-"""A table on disk, with hardly any memory, does what the same table does in memory."""
+"""A disk-backed table with a tiny cache behaves like the same table in memory."""
 
 from __future__ import annotations
 

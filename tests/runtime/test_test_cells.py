@@ -1,4 +1,4 @@
-"""The report of test cells (core §4.3)."""
+"""The report that test cells print."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`every` and `after`: the schedule as plain decisions, and the loop in virtual time."""
+"""`every` and `after`: the I/O-free schedule, and the timer loop in virtual time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How bugs are planted in the production code, each a patch of one function."""
+"""Injects bugs into the production code, each by patching one function."""
 
 from __future__ import annotations
 

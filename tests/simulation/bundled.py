@@ -1,4 +1,4 @@
-"""What clients of the programs in the folder `cells` have in common."""
+"""Shared code for the workloads of the programs in `cells`."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The paper's number: fifty production nodes of the pricing example, in virtual time.
+"""The paper's scenario: fifty production nodes run the pricing example in virtual time.
 
-With 24 of them dead trades are booked and confirmed; with 25 dead every write is refused, and
-surely has not happened; healed they go on, and every node has every trade that was acknowledged.
+With 24 nodes dead, trades are booked and confirmed. With 25 dead, every write fails with a definite
+error. After healing, the cluster resumes and every node has every acknowledged trade.
 """
 
 from __future__ import annotations

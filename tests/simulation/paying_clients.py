@@ -1,4 +1,4 @@
-"""Orders that somebody outside is paid for: none is forgotten, and none is charged twice."""
+"""A workload of orders charged through an external provider: none is lost or charged twice."""
 
 from __future__ import annotations
 

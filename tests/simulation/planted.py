@@ -1,6 +1,6 @@
-"""Bugs to be planted in the production code: each breaks one thing that simulations must notice.
+"""Bugs to inject into the production code, each of which simulations must detect.
 
-A mutant patches one function, most of them by one word of what it does.
+A mutant patches one function, usually with a minimal change.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Bugs in how stored calls are carried out."""
+"""Bugs to inject into job execution."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Planted bugs that show when disks go back to older copies (decision 017)."""
+"""Injected bugs that appear when disks are restored from older copies (decision 017)."""
 
 from __future__ import annotations
 

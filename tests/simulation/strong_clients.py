@@ -1,4 +1,4 @@
-"""Clients of strong cells: what they were told is judged as a history, whole."""
+"""Workloads for strong cells, whose responses are checked as a complete history."""
 
 from __future__ import annotations
 

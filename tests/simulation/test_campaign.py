@@ -1,7 +1,7 @@
 """A hundred seeds, and thousands in `make soak`: 3 to 7 nodes, ten virtual minutes of faults each.
 
-When one fails, `python tests/soak/simulate_campaign.py 1 SEED` tells what happened, made small;
-each failure names the command that replays it.
+Each failure prints the command that replays it, and `python tests/soak/simulate_campaign.py 1 SEED`
+shows a minimized trace.
 """
 
 from __future__ import annotations

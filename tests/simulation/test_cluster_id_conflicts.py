@@ -1,4 +1,4 @@
-"""Two clusters of one program on one network, and addresses that pass from hand to hand."""
+"""Two clusters of one program on one network, with addresses that are reassigned."""
 
 from __future__ import annotations
 

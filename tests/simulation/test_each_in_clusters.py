@@ -1,5 +1,7 @@
-"""Simulated clusters under faults: a step of an `each` happens once and whole, or not at all, and
-an error says truly how many items are stored."""
+"""In clusters under faults, each step of an `each` is atomic and happens at most once.
+
+An error reports accurately how many items were stored.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""The histories of entities in clusters whose nodes crash, fill their disks, and miss what a log or
-a journal has forgotten: in the end each node has every step."""
+"""Entity histories converge on all nodes despite crashes, full disks and truncated logs."""
 
 from functools import partial
 from random import Random

@@ -1,4 +1,4 @@
-"""Whom simulated programs ask: no request leaves the process, whichever builtin sends it."""
+"""The simulated HTTP service: no request leaves the process, whichever builtin sends it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Fifty nodes of the pricing example go on with 24 dead, and refuse with 25."""
+"""Fifty nodes of the pricing example stay available with 24 dead, and reject writes with 25."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Voters leave for good: those that stay go on, whoever led, and however few they are."""
+"""After voters are decommissioned, the rest stay available, however few and whichever led."""
 
 from __future__ import annotations
 

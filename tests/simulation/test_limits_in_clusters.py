@@ -1,4 +1,4 @@
-"""Stored calls of which only so many may run at a time, whichever nodes have stored them."""
+"""Job concurrency limits hold across a cluster, whichever nodes enqueued the jobs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The checker of transactions by cycles: each of Adya's anomalies by hand, and stores at work."""
+"""The serializability checker, on each of Adya's anomalies and on simulated stores."""
 
 from __future__ import annotations
 

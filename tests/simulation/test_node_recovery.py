@@ -1,4 +1,4 @@
-"""Production nodes after a fault of their disk: who halts, and when a replacement is ready."""
+"""Production nodes after a disk fault: which ones halt, and when a replacement is ready."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Transactions of strong cells that read a part of a slot: only changes of that part count."""
+"""A strong transaction that reads a range of a slot conflicts only with changes in that range."""
 
 from collections import Counter
 from random import Random

@@ -1,4 +1,4 @@
-"""`somac simulate`: its lines, its exit code, and the command that repeats a failure."""
+"""`soma simulate`: its output, its exit code, and the command that reproduces a failure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The simulator itself: repeatable to the byte, and it finds what is wrong with a toy."""
+"""The simulator is exactly reproducible, and finds the bugs in a toy replication protocol."""
 
 from __future__ import annotations
 

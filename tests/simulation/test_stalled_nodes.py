@@ -1,4 +1,4 @@
-"""A leader that long work has held up reads what the others have said before it gives up."""
+"""A leader that was stalled by long work reads its pending messages before stepping down."""
 
 from __future__ import annotations
 

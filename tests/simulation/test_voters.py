@@ -1,4 +1,4 @@
-"""Who votes in a group of production nodes: dead voters go by a committed change only."""
+"""Voters among production nodes: a dead voter is removed only by a committed change."""
 
 from __future__ import annotations
 

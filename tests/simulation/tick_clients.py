@@ -1,4 +1,4 @@
-"""What is promised of schedules in strong cells: one effect per due time, none lost for good."""
+"""Checks timers of strong cells: one effect per due time, and none permanently lost."""
 
 from __future__ import annotations
 

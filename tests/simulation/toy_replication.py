@@ -1,7 +1,7 @@
-"""A replication that fits on a page, to test the simulator with: registers, one outbox per peer.
+"""A minimal replication protocol for testing the simulator: registers and one outbox per peer.
 
-Each write has a stamp; a node keeps what a peer has not acknowledged, sends it again when the link
-is up, and acknowledges what it has stored. `Toy` is right as long as disks are not lost; its
+Each write has a timestamp. A node keeps what a peer has not acknowledged, resends it when the link
+comes up, and acknowledges what it has stored. `Toy` is correct as long as no disk is lost; its
 subclasses in the tests are not.
 """
 

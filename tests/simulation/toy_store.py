@@ -1,5 +1,4 @@
-"""A store that carries out calls one after the other, each at a moment within its time; or that
-has one of several faults."""
+"""A toy store that is linearizable, unless it is given one of several faults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Clients of the bundled programs, who know what their answers must be."""
+"""Workloads for the bundled programs, which check the responses that they get."""
 
 from __future__ import annotations
 

@@ -1,9 +1,8 @@
-"""Mutated frames against the bus: `python tests/soak/fuzz_bus.py SECONDS [SEED]`.
+"""Fuzz the bus with mutated frames: `python tests/soak/fuzz_bus.py SECONDS [SEED]`.
 
-Strangers send broken handshakes; peers that have proved themselves send well-sealed nonsense.
-Whatever comes in: no private handler runs, what is said is said in a bounded number of lines, no
-fault of the node shows, nothing is left behind, and the next program is served as if nothing had
-been.
+Unauthenticated peers send broken handshakes, and authenticated ones send correctly sealed garbage.
+Whatever the input, no private handler may run, log output must be bounded, no internal error may
+occur, nothing may leak, and the next program must be served normally.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Fuzz checker, code generator and runtime: `python tests/soak/fuzz_compiler.py SECONDS [SEED]`.
 
-Programs of the corpora are mutated token by token, so that most still parse. Whatever parses must
-check without a fault, must become Python that compiles, and its handlers must end with a value or
-an error of the language, never with one of ours.
+Corpus programs are mutated token by token, so that most still parse. Any program that parses must
+be checked without a crash and generate Python that compiles. Its handlers must return a value or
+raise a Soma error, never an internal one.
 """
 
 from __future__ import annotations

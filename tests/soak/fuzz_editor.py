@@ -1,9 +1,9 @@
-"""Random edits in one session with `soma lsp`: each request has an answer, and nothing is logged.
+"""Random edits in one `soma lsp` session: every request gets a response, and nothing is logged.
 
     python tests/soak/fuzz_editor.py [EDITS] [SEED]
 
-Completion and hover are asked after each edit. The other requests wait until the text has been
-studied, so they come after every 25th.
+Completion and hover are requested after each edit. The other requests wait for analysis, so they
+are sent after every 25th edit.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Programs that are derived from the grammar, formatted: `fuzz_formatter.py [COUNT] [SEED]`.
+"""Fuzz the formatter with programs derived from the grammar: `fuzz_formatter.py [COUNT] [SEED]`.
 
-Each must stay the same program with the same comments, and stay as it is the second time. The first
-that does not is printed, and the assertion raised.
+Formatting must preserve the program and its comments, and be idempotent. The first program that
+fails is printed, and the assertion is raised.
 """
 
 from __future__ import annotations

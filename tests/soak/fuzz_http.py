@@ -1,7 +1,7 @@
-"""Mutated requests against the HTTP driver: `python tests/soak/fuzz_http.py SECONDS [SEED]`.
+"""Fuzz the HTTP driver with mutated requests: `python tests/soak/fuzz_http.py SECONDS [SEED]`.
 
-Whatever comes in: every byte that goes out belongs to a well-formed response, a refusal is the last
-one of its connection, nothing is left behind, and the next client is served as if nothing had been.
+Whatever the input, all output must be well-formed responses, a rejection must be the last response
+on its connection, nothing may leak, and the next client must be served normally.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""SIGKILL under load, again and again: `python tests/soak/kill_campaign.py KILLS [SEED]`.
+"""Repeated SIGKILL under load: `python tests/soak/kill_campaign.py KILLS [SEED]`.
 
-Eight clients, each on a keep-alive connection of its own, change the state of a built package
-until it is killed. After every restart on the same data, all that was acknowledged must be there,
-and no handler may have left half of its changes. Prints the figures of the campaign.
+Eight clients, each with its own keep-alive connection, write to a built package until it is killed.
+After every restart on the same data, all acknowledged writes must be present, and no handler may be
+partly applied. Prints the campaign's statistics.
 """
 
 from __future__ import annotations

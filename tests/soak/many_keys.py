@@ -1,11 +1,10 @@
-"""Three real nodes with many keys, and a fourth joins: what moves, and whether all is served.
+"""A fourth node joins three real nodes with many keys: measures data movement and availability.
 
     python tests/soak/many_keys.py [keys]
 
-Clients read keys and write others on every node all the while. Prints the figures; ends with 1 when
-more or less than a fourth (15 % either way) has moved, when a client was refused otherwise than
-with `"definite": true`, when an acknowledged write is missing, or when a node keeps what is not
-its own.
+Clients read and write on every node throughout. Prints the measurements. Exits with 1 if the share
+of keys that moved is not a quarter (±15%), a client got an error without `"definite": true`, an
+acknowledged write is missing, or a node keeps keys that it does not own.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""A node with many keys in an eventual cell starts again: how long that takes, and how much memory.
+"""Measures the time and memory needed to restart a node with many keys in an eventual cell.
 
     python tests/soak/many_versions.py [keys]
 
-Prints the figures; ends with 1 when the node has forgotten a key.
+Prints the measurements, and exits with 1 if the node has lost a key.
 """
 
 from __future__ import annotations

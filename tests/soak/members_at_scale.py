@@ -1,9 +1,9 @@
-"""How the cluster grows: `python tests/soak/members_at_scale.py [SIZE …]`.
+"""Measures how a cluster scales: `python tests/soak/members_at_scale.py [SIZE …]`.
 
-Memberships of the given sizes (3 to 200) form over one seed, rest, lose a node, have one stopped,
-are cut in half and heal; then whole nodes with data rest and write. All in virtual time and from
-one seed. Prints the tables of docs/reference/benchmarks.md, and fails when a node sends more the
-more there are.
+Clusters of the given sizes (3 to 200) form through one seed node, idle, lose a node, have one
+suspended, and are partitioned in half and healed. Then complete nodes with data idle and write.
+Everything runs in virtual time from one random seed. Prints the tables of
+docs/reference/benchmarks.md, and fails if traffic per node grows with the cluster.
 """
 
 from __future__ import annotations

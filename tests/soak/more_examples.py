@@ -1,4 +1,4 @@
-"""A pytest plugin for `make soak`: only the tests of laws, with many times their examples.
+"""A pytest plugin for `make soak` that runs only the property tests, with more examples.
 
 `pytest -p more_examples --examples-factor 20` runs every Hypothesis test with twenty times its own
 `max_examples`.

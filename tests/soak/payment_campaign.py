@@ -1,8 +1,8 @@
 """A thousand payments while nodes are killed: `payment_campaign.py [ORDERS] [SEED]`.
 
-The provider is slow, loses three answers of ten, and counts by key whom it has charged. Each order
-has to end as paid or refused, and nobody may pay twice: on one node, and on three, strong ones and
-eventual ones. Ends with 1 when one does not.
+The provider is slow, loses three responses in ten, and counts charges by idempotency key. Every
+order must end as paid or declined, and none may be charged twice, on one node and on three with
+strong or eventual consistency. Exits with 1 otherwise.
 """
 
 from __future__ import annotations

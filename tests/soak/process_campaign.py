@@ -1,13 +1,12 @@
 """Five real nodes under random faults for minutes: `process_campaign.py MINUTES [SEED]`.
 
-Clients work all the time. Nodes are killed, stopped, cut off, muted, left without room on their
-disks, given wrong wall clocks, one or two at a time, the leader above all; now and then all are
-killed at once. After a few faults all is read on every node, and the histories are judged as in
-`tests/cluster`; then new ones begin. Prints the figures. When something has no explanation, or
-nobody answers although a majority is there, it ends with 1, and leaves histories and logs in a
-folder.
+Clients run throughout. One or two nodes at a time, especially the leader, are killed, suspended,
+partitioned, muted, or given a full disk or a wrong clock; occasionally all are killed at once.
+After every few faults, all data is read on every node, the histories are checked as in
+`tests/cluster`, and new ones begin. Prints statistics. If a check fails, or no node responds
+although a majority is up, it saves the histories and logs in a directory and exits with 1.
 
-Networks and disks need root, clocks libfaketime: without them it does without these faults.
+Network and disk faults need root, and clock faults need libfaketime; they are skipped otherwise.
 """
 
 from __future__ import annotations

@@ -1,10 +1,9 @@
-"""Many seeds of consensus under faults: `python tests/soak/raft_campaign.py SEEDS [FIRST]`.
+"""Consensus under faults, for many seeds: `python tests/soak/raft_campaign.py SEEDS [FIRST]`.
 
-Each seed is a group of three to seven members with clients; their histories are judged as in
-`tests/raft`. Then all nodes of a group lose power at once, half as often as there were seeds,
-with real databases on a disk that forgets what was not synced. Prints the seeds that fail, whose
-histories it leaves as files, and the figures of the campaign. With 0 seeds only power is lost, 500
-times.
+Each seed runs three to seven members with clients, whose histories are checked as in `tests/raft`.
+Then all nodes of a group lose power at once, SEEDS / 2 times, with real databases on a disk that
+loses unsynced writes. Prints statistics and the failing seeds, and saves their histories to files.
+With 0 seeds, it only runs 500 power losses.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
-"""Rules on random programs, explored and run: `python tests/soak/rules_campaign.py COUNT [SEED]`.
+"""Check the rule explorer on random programs: `python tests/soak/rules_campaign.py COUNT [SEED]`.
 
-Each program is small enough for all sequences of a few calls to be carried out on the real App,
-with commits, from the beginning each time. What the explorer says must be what these runs show:
-whether the rule breaks, after how many calls, and, where nothing is left out, how many states there
-are.
+Each program is small enough to run every sequence of a few calls on the real App, with commits,
+from the initial state. The explorer must agree with these runs on whether the rule is violated,
+after how many calls, and, if the search is exhaustive, on the number of states.
 """
 
 from __future__ import annotations

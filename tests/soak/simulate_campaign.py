@@ -1,12 +1,12 @@
-"""Simulated clusters by the thousand, and every planted bug (`make soak`).
+"""Runs thousands of cluster simulations, and every injected bug (`make soak`).
 
     simulate_campaign.py [mixed|ring|strong|ticks|payments] SEEDS [FIRST]   from seed FIRST (0) on
-    simulate_campaign.py mutants [SEEDS]             each planted bug, until it is found
-    simulate_campaign.py fifty [SEEDS]               the paper's number, on fifty nodes
-    simulate_campaign.py replay PROGRAM --seed S …   one run again, as its failure says
+    simulate_campaign.py mutants [SEEDS]             each injected bug, until it is found
+    simulate_campaign.py fifty [SEEDS]               the paper's scenario with fifty nodes
+    simulate_campaign.py replay PROGRAM --seed S …   reproduce one failed run
 
-A failing seed of the first is made small and shown, with the command that replays it; the exit code
-is 1 when there is one of any.
+In the first form, a failing seed is minimized and shown with the command that replays it. Every
+form exits with 1 on failure.
 """
 
 from __future__ import annotations

@@ -1,13 +1,12 @@
-"""Three real nodes with much strong memory: one joins, one is killed and comes back.
+"""Three real nodes with a lot of strong memory: one joins, and one is killed and restarted.
 
     python tests/soak/strong_growth.py [megabytes]
 
-Clients of each node write and read all the while. Prints for each phase how long it took, how long
-requests have waited, and the most memory that each node has had. Ends with 1 when an acknowledged
-write is missing.
+Clients read and write on each node throughout. Prints each phase's duration, request latency and
+peak memory per node. Exits with 1 if an acknowledged write is missing.
 
-No write is quicker than the disk, and a disk that is shared with other machines stalls now and
-then. So a file beside the nodes' is synced all the while, and its longest wait is printed, too.
+Write latency depends on the disk, and a disk shared with other machines stalls occasionally. A file
+next to the nodes' data is therefore synced continuously, and its longest stall is printed too.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What was acknowledged survives kill -9 and full disks; no handler leaves half of its changes."""
+"""Acknowledged writes survive kill -9 and full disks, and no handler is partly applied."""
 
 from __future__ import annotations
 

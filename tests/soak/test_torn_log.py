@@ -1,4 +1,4 @@
-"""A machine that stops leaves a write-ahead log with a torn end: whole handlers, or nothing."""
+"""After a crash tears the write-ahead log, each handler is applied fully or not at all."""
 
 from __future__ import annotations
 
