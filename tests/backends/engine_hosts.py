@@ -91,7 +91,7 @@ class Calls:
         return await self.at(next(self._turn), handler, *args)
 
     async def at(self, index: int, handler: str, *args: Any) -> Any:
-        """A call to one node, repeated while nobody leads: such a call has done nothing."""
+        """Call one node, retrying while there is no leader, since such a call has no effect."""
         while True:
             try:
                 return await self.apps[index].invoke("Shop", handler, list(args))
@@ -101,12 +101,12 @@ class Calls:
             await trio.sleep(0.02)
 
     async def everywhere(self, handler: str, *args: Any) -> list[Any]:
-        """The same call to each node."""
+        """Make the same call on each node."""
         return [await self.at(index, handler, *args) for index in range(len(self.apps))]
 
 
 class Heard:
-    """What was emitted on a node."""
+    """The events emitted on a node."""
 
     def __init__(self, app: App) -> None:
         self.events: list[Event] = []

@@ -20,7 +20,7 @@ class _File(apsw.VFSFile):
         super().__init__("unix", name, flags)
 
     def xSync(self, flags: int) -> None:
-        """What was written stays in the page cache, and may reach the disk all the same."""
+        """A failed sync leaves the data in the page cache, and it may still reach the disk."""
         super().xSync(flags)
         self._disk.check("sync", self._path, 0)
 
@@ -47,7 +47,7 @@ class FailingDisk(apsw.VFS):
 
 @contextmanager
 def failing_disk() -> Iterator[FailingDisk]:
-    """All databases that are opened inside lie on it; they must be closed inside, too."""
+    """Put databases opened within the block on a failing disk. Close them within it, too."""
     disk = FailingDisk()
     try:
         yield disk

@@ -79,9 +79,7 @@ def test_concurrent_sales_do_not_oversell(host: Host, spec: ProgramSpec) -> None
                 clients.start_soon(sell)
         assert refused == 13
         assert await call.everywhere("get", "x") == [0] * len(call.apps)
-        assert (
-            sum(len(each.events) for each in heard) == 5
-        )  # a run that was in vain has told nothing
+        assert sum(len(each.events) for each in heard) == 5  # a discarded attempt emits nothing
 
     run(host, spec, test)
 

@@ -26,7 +26,7 @@ from somart.values import Value
 
 
 class Book(Cell):
-    """A durable slot, and a lifecycle."""
+    """A durable slot and a state machine."""
 
     soma_name = "Book"
     kept = SlotDecl("kept", "Map<String, Int>", (Prop("persistent"),))
@@ -66,7 +66,7 @@ def refused(app: App, key: str, value: int) -> SomaError:
 
 
 def after_a_kill(folder: Path, copy: Path) -> Value:
-    """What a node finds that is started on the files as they are now."""
+    """Return what a node would find if it started on the current files."""
     shutil.rmtree(copy, ignore_errors=True)
     shutil.copytree(folder, copy)
     with App(SPEC, StandaloneEngine(copy)) as app:

@@ -33,7 +33,7 @@ ROAMING = 0.1
 
 
 class Client:
-    """One client: a call at a time, on a connection that it keeps or makes anew each time."""
+    """A client that makes one call at a time, on a persistent or per-call connection."""
 
     def __init__(self, load: Load, number: int, node: Node) -> None:
         self._load = load
@@ -87,7 +87,7 @@ class Client:
             made = http.client.HTTPConnection(node.address, node.port, timeout=self._patience)
             made.connect()
             self._connection = made
-        elif self._connection.sock is None:  # the node has closed it after its last answer
+        elif self._connection.sock is None:  # the node closed it after its last response
             self._connection.connect()
         return self._connection
 
@@ -188,7 +188,7 @@ class Load:
     # --- afterwards ------------------------------------------------------------------------------
 
     def read_all(self) -> None:
-        """Reads everything on every node, until it answers."""
+        """Read everything on every node, retrying until it responds."""
         epochs = next(self.numbers) // EPOCH + 1
         wanted = list(self.operations.refetch_all(epochs))
         with ThreadPoolExecutor(len(self.nodes)) as pool:
@@ -201,7 +201,7 @@ class Load:
         client.close()
 
     def verdict(self, folder: Path) -> list[str]:
-        """What is wrong with what clients were told; then the histories are left in the folder."""
+        """Return the violations in the histories, and save the histories if there are any."""
         wrong = wrong_with(self.told)
         if wrong:
             keep(self.told, folder)

@@ -37,7 +37,7 @@ class Asked:
 
 @dataclass(frozen=True, slots=True)
 class Told:
-    """What came of it. `answer` is the JSON of a 200."""
+    """The outcome of a call. `answer` is the JSON body of a 200 response."""
 
     asked: Asked
     node: str
@@ -49,7 +49,7 @@ class Told:
 
     @property
     def result(self) -> Any:
-        """What the handler gave: what is no list or map comes in an object."""
+        """The handler's result. Values other than lists and maps arrive wrapped in an object."""
         answer = self.answer
         return freeze(answer.get("result") if isinstance(answer, dict) else answer)
 
@@ -144,7 +144,7 @@ class Operations:
 
 
 def histories_of(told: Iterable[Told]) -> dict[str, CallHistory]:
-    """All that clients were told, as histories, by names for their files."""
+    """Return the clients' calls as histories, keyed by file name."""
     calls: dict[str, list[Told]] = {kind: [] for kind in KINDS}
     for one in sorted(told, key=lambda one: one.began):
         calls[one.asked.kind].append(one)
@@ -194,8 +194,10 @@ def _balances(told: Told) -> HistoryCall:
 
 
 def _transfers(calls: Sequence[Told]) -> CallHistory:
-    """Accounts as registers that hold the number of the transfer that wrote them last. Accounts
-    tell what that transfer had read, also when its client was never told."""
+    """Model accounts as registers that hold the number of the last transfer that wrote them.
+
+    The accounts record what that transfer read, even if its client got no response.
+    """
     saw = {
         account["number"]: freeze(account["saw"])
         for one in calls
@@ -223,7 +225,7 @@ def _transfer(told: Told, saw: dict[int, tuple[int, ...]]) -> HistoryCall:
 
 
 def wrong_with(told: Sequence[Told]) -> list[str]:
-    """What nothing explains, in words; empty: all is well."""
+    """Return a message for each violation."""
     found = [
         f"{name}: {text}"
         for name, history in histories_of(told).items()

@@ -68,7 +68,7 @@ def _until_full() -> Iterator[None]:
 
 
 _SETTINGS = Path("/etc/netns")
-"""What lies here under the name of a namespace takes the place of the files in /etc."""
+"""Files under a namespace's name in this directory replace those in /etc."""
 
 _NAT = """table ip nat {
     chain coming { type nat hook prerouting priority -100; iifname != "home" dnat to 192.168.7.2; }
@@ -108,7 +108,7 @@ class Network:
         return space, address
 
     def machine_on_ipv6(self) -> tuple[str, str]:
-        """The same with an address of IPv6."""
+        """Create a machine with an IPv6 address."""
         prefix = f"fd00:{self._tag[1:4]}:{self._tag[4:]}:"
         run("ip", "addr", "replace", f"{prefix}:ffff/64", "dev", self._tag, "nodad")
         space, _ = self.machine()

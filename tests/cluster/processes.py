@@ -44,7 +44,7 @@ dial_most_ms = 300
 
 
 BELOW_EPHEMERAL = (12_000, 32_000)
-"""Ports that the system gives to nobody by itself: a node that restarts finds its own free."""
+"""Ports below the ephemeral range, so that a restarted node finds its port free."""
 
 
 def build(source: str, folder: Path, manifest: str = MANIFEST, runtime: str = "shared") -> Path:
@@ -103,9 +103,9 @@ class Node:
     environment: dict[str, str] = field(default_factory=dict)
     """Beside that of the test."""
     options: Sequence[str] = ()
-    """Of every start."""
+    """Options passed on every start."""
     patience: float = 10
-    """Seconds to wait for an answer."""
+    """The response timeout in seconds."""
     process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -135,7 +135,7 @@ class Node:
             )
 
     def request(self, method: str, path: str, body: Any = None, **headers: str) -> Answer:
-        """One request on a connection of its own. Raises OSError when nobody answers."""
+        """Send one request on a new connection. Raises OSError if there is no response."""
         connection = http.client.HTTPConnection(self.address, self.port, timeout=self.patience)
         try:
             data = None if body is None else json.dumps(body).encode()
@@ -170,7 +170,7 @@ class Node:
         until(self.ready, f"{self.name} is ready")
 
     def status(self) -> dict[str, Any]:
-        """What `/__soma/cluster` says."""
+        """Return the response of `/__soma/cluster`."""
         found: dict[str, Any] = self.get("/__soma/cluster")
         return found
 

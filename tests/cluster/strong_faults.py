@@ -113,7 +113,7 @@ def cut(network: Network, some: Sequence[Node], rest: Sequence[Node]) -> Iterato
 
 @contextmanager
 def muted(network: Network, some: Sequence[Node], rest: Sequence[Node]) -> Iterator[None]:
-    """What these nodes say does not reach the rest; they hear all."""
+    """Block the messages from these nodes to the rest, but not those to them."""
     for one in some:
         for other in rest:
             network.mute(one, other)

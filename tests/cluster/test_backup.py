@@ -238,7 +238,7 @@ def test_one_message_says_what_is_wrong(
 
 
 def test_a_backup_is_restored_into_a_new_volume(written: Path, tmp_path: Path) -> None:
-    """What is mounted cannot be replaced by another folder, only filled."""
+    """A mount point cannot be replaced by another directory, only filled."""
     volume = tmp_path / "volume"
     (volume / "lost+found").mkdir(parents=True)
     before = volume.stat()

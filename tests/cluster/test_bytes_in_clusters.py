@@ -23,7 +23,7 @@ LEVELS = {"Album": "eventual", "Diary": "causal", "Safe": "strong"}
 
 
 def ask(node: Node, path: str, body: bytes | None = None) -> bytes:
-    """What a node answers, as it is."""
+    """Return a node's raw response."""
     url = f"http://{node.address}:{node.port}{path}"
     request = urllib.request.Request(url, body, {"Content-Type": "image/png"})
     with urllib.request.urlopen(request, timeout=node.patience) as answer:

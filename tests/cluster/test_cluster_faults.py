@@ -74,7 +74,7 @@ def spread(nodes: Cluster, network: Network, tmp_path: Path) -> list[Node]:
 
 
 def status(node: Node, secret: Path) -> dict[str, Any]:
-    """As `somac cluster status` shows it: the page is for the node's own machine."""
+    """Return the output of `soma cluster status`; the dashboard is only served locally."""
     words = ["cluster", "status", node.bus, "--json", "--secret-file", str(secret)]
     command = [sys.executable, "-m", "somac", *words]
     done = subprocess.run(command, capture_output=True, text=True, timeout=30)

@@ -134,7 +134,7 @@ def test_a_bootstrap_node_that_lost_its_disk_finds_its_cluster(
 def test_a_wiped_bootstrap_node_with_strong_writes_explains_how_to_rejoin(
     cluster: MakeCluster,
 ) -> None:
-    """Nobody was there to miss it when it began anew, and strong memory cannot be merged."""
+    """No peer was up to recognize it when it restarted, and strong memory cannot be merged."""
     nodes = cluster("strong")
     one, two, three = nodes.of(3)
     until(lambda: len(two.status()["consensus"]["voters"]) == 3, "three voters")

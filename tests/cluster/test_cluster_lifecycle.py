@@ -130,7 +130,7 @@ def test_a_client_reads_its_writes_on_any_node_with_its_token(cluster: MakeClust
 
 
 def one_more(token: str) -> str:
-    """The token of somebody who has seen one more commit of each node."""
+    """Return the token of a client that has seen one more commit of each node."""
     from base64 import urlsafe_b64decode, urlsafe_b64encode
 
     import msgspec
@@ -155,7 +155,7 @@ def test_existing_data_is_merged_or_set_aside_only_on_request(cluster: MakeClust
         assert guest.process is not None
         assert guest.process.wait(timeout=60) == 1
         assert "brings data of its own, 1 entries (Notes.notes: 1): --merge" in guest.log
-        guest.start()  # the refusal has changed nothing
+        guest.start()  # the rejection changed nothing
         guest.wait_ready()
         assert look(guest, name) == 7
         guest.stop()

@@ -33,7 +33,7 @@ def three(cluster: MakeCluster) -> list[Node]:
 
 
 def test_three_become_two_and_one(cluster: MakeCluster) -> None:
-    """The leader leaves first, then a follower or a leader: whoever stays writes at once."""
+    """The leader leaves first, then either node. The remaining ones accept writes immediately."""
     nodes = three(cluster)
     for round_number in range(2):
         leader = nodes[0].status()["leader"]

@@ -32,7 +32,7 @@ def somac(line: str, **replaced: str) -> subprocess.CompletedProcess[str]:
 
 
 def options(line: str, *known: str) -> list[str]:
-    """What a `soma serve` of the page is given beside what all nodes of these tests get."""
+    """Return the options of a `soma serve` in the guide, beyond those that all test nodes get."""
     words = line.split()
     return [w for at, w in enumerate(words) if at > 2 and not {w, words[at - 1]} & set(known)]
 

@@ -81,11 +81,11 @@ class Store:
 
 
 Fault = Callable[[Store, Asked, int], tuple[str, Store]]
-"""What a client is told of a call, and the store that answers it."""
+"""Returns the outcome that a client sees for a call, and the store that responds."""
 
 
 def told_by(store: Store, fault: Fault, seed: int = 1) -> list[Told]:
-    """What one client after the other is told, until everything is read at the end."""
+    """Return the responses to sequential clients, ending with a read of everything."""
     operations, rng, told = Operations(), random.Random(seed), list[Told]()
 
     def note(asked: Asked, number: int, outcome: str, store: Store) -> None:
@@ -113,7 +113,7 @@ def none(store: Store, asked: Asked, number: int) -> tuple[str, Store]:
 
 
 def silence(store: Store, asked: Asked, number: int) -> tuple[str, Store]:
-    """Of a fifth of the writes nobody is told; half of these have happened."""
+    """A fifth of the writes get no response, and half of those take effect."""
     if not writes(asked) or number % 5:
         return OK, store
     if number % 2:

@@ -57,7 +57,7 @@ PURSE = ProgramSpec(name="purse", cells=(Purse,), manifest=ManifestSpec(name="pu
 
 
 class Clock:
-    """Stands still until told otherwise."""
+    """A clock that only moves manually."""
 
     now = 1_000_000
 
@@ -196,7 +196,7 @@ def leader_of(nodes: list[Node]) -> Node:
 
 
 def retried(node: Node, key: str, amount: int = 5) -> Answer:
-    """As a client does it: again, until there is an answer."""
+    """Retry until there is a response, as a client would."""
     answers: list[Answer] = []
 
     def answered() -> bool:

@@ -40,7 +40,7 @@ def nodes(tmp_path: Path) -> Iterator[list[Node]]:
 
 
 class Client(threading.Thread):
-    """Writes and reads on one node until told to stop; counts the answers."""
+    """Writes and reads on one node until stopped, and counts the responses."""
 
     def __init__(self, node: Node) -> None:
         super().__init__()

@@ -38,7 +38,7 @@ TOGETHER = ALONE.replace(
 
 
 def overwrite(node: Node) -> None:
-    """Writes garbage over a page with texts, as a disk may."""
+    """Overwrite a page that holds strings with garbage, as a faulty disk might."""
     file = node.data / "soma.db"
     content = file.read_bytes()
     at = content.index(b"fill pages, 250") // 4096 * 4096

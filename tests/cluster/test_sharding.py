@@ -110,7 +110,7 @@ def may_be_sent_again(answer: Answer) -> bool:
 
 
 def at_rest(node: Node) -> bool:
-    """Whether nothing is under way, and all that lies there is the node's own."""
+    """Return whether nothing is in flight and the node stores only keys that it owns."""
     status = node.status()
     rings = {member["ring"] for member in status["members"]}
     return rings == {"ready"} and not status["outbox"] and status["not_own"]["bytes"] == 0
@@ -141,8 +141,7 @@ def loses_nothing(nodes: Cluster, expected: dict[str, int]) -> None:
 
 
 def says_who_is_missing(nodes: Cluster, expected: dict[str, int]) -> None:
-    """Nobody else has the keys of the dead node: no answer is shorter, and those of the living are
-    there."""
+    """Only the dead node has its keys: no response is silently partial, and other keys work."""
     for node in nodes.nodes:
         if node.name == "n2":
             continue

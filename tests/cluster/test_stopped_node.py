@@ -26,7 +26,7 @@ cell Pages {
 USUAL = '[package]\nname = "nodes"\n'
 STOPPED_SECONDS, DEAD_SECONDS, PATIENCE = 20.0, 15.0, 90.0
 SLACK = 1.0
-"""A sign of life may have been under way when the node was stopped."""
+"""A heartbeat may have been in flight when the node was suspended."""
 
 
 def test_a_node_stopped_for_20_s_is_dead_returns_and_nothing_is_lost(tmp_path: Path) -> None:

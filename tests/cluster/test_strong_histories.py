@@ -49,7 +49,7 @@ def cluster(package: Path, tmp_path: Path) -> Iterator[Cluster]:
 
 @contextmanager
 def judged(nodes: Sequence[Node], folder: Path) -> Iterator[Load]:
-    """Clients work before the block, during it, and after it; then all is read, and judged."""
+    """Run clients before, during and after the block, then read everything and check it."""
     with Load(nodes) as load:
         load.go_on(ENOUGH, "before the fault")
         yield load
@@ -90,7 +90,7 @@ def test_a_leader_without_space_on_its_disk(
 
 
 def test_leaders_that_are_partitioned(cluster: Cluster, network: Network, tmp_path: Path) -> None:
-    """The first one in both directions; nobody hears the second one, which hears all."""
+    """The first is cut off in both directions; the second can receive but not send."""
     nodes = on_machines(cluster, network, 3, tmp_path)
     start_all(nodes)
     with judged(nodes, tmp_path) as load:

@@ -24,7 +24,7 @@ SECRET = b"the secret of these tests"
 
 
 class Memo:
-    """A core that keeps what it is told, and gives out what the test has put there."""
+    """A core that records its inputs, and outputs what the test has queued."""
 
     def __init__(self, dials: tuple[str, ...] = ()) -> None:
         self.hellos: dict[str, Hello] = {}

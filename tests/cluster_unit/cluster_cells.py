@@ -19,7 +19,7 @@ from somart.values import Value
 
 
 class ManualClock:
-    """Time that moves when told to."""
+    """A clock that only moves manually."""
 
     def __init__(self, now: int = 1_000_000) -> None:
         self.now = now
@@ -167,4 +167,4 @@ LEDGER = _part_of_shop(
     ScaleSpec(replicas=3, consistency="eventual"),
     ["stock", "notes", "put", "cut", "add", "fresh"],
 )
-"""All of it lies on all members."""
+"""Everything is stored on all members."""

@@ -49,7 +49,7 @@ class Clock:
 
 
 class Host:
-    """One node's life after life, on its disk."""
+    """The successive processes of one node, and their disk."""
 
     def __init__(self, net: CoreNetwork, id: str, seeds: Iterable[str]) -> None:
         self.net, self.id, self.seeds = net, id, tuple(seeds)
@@ -114,13 +114,13 @@ class Host:
         self.net.at(0, lambda: self.do(lambda core: None) if self.life == life else None)
 
     def call(self, handler: str, *args: Any) -> Any:
-        """Runs a handler on what lies here; durable when this returns."""
+        """Run a handler on local data. Its commit is durable on return."""
         result = self.app.call("Shop", handler, args)
         self.drain()
         return result
 
     def ask(self, action: Callable[[Callable[[Any], None]], None]) -> list[Any]:
-        """Puts a question to the core; the answer is in the list when it has come."""
+        """Send a query to the core. The response is appended to the list when it arrives."""
         answers: list[Any] = []
         action(answers.append)
         self.drain()
@@ -290,7 +290,7 @@ class CoreNetwork:
         )
 
     def same(self) -> bool:
-        """Whether all hold the same of what lies on all members, and owners of what is theirs."""
+        """Return whether all members agree on unsharded data, and owners on sharded data."""
         for table in self.living[0].engine.shared.replica.tables:
             segments: dict[int, dict[str, int]] = {}
             for host in self.living:

@@ -16,7 +16,7 @@ THREE = Prop("capacity", 3)
 
 
 class Shop(Cell):
-    """Two slots with room for three: one makes room, the other one refuses."""
+    """Two slots with a capacity of three: one evicts, and the other rejects."""
 
     soma_name = "Shop"
     soma_scale = ScaleSpec(replicas=3, consistency="eventual")
@@ -53,7 +53,7 @@ def test_what_a_node_evicts_is_deleted_for_all() -> None:
 
 
 def test_writes_accepted_by_two_nodes_both_stay() -> None:
-    """Neither was wrong when it answered its client, and no answer is taken back."""
+    """Each write was valid when it was acknowledged, and acknowledgements are never revoked."""
     net = cluster(3, spec=SPEC)
     one, two, _ = net.living
     net.cut(["n1"], ["n2", "n3"])

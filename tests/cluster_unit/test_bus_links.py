@@ -22,7 +22,7 @@ from somart.protocols.wire.transport_security import BusSecurity
 
 
 class Board(Cell):
-    """The served cell: it remembers, emits, and answers."""
+    """The served cell, which stores, emits and responds."""
 
     soma_name = "Board"
     heard: list[tuple[Value, ...]]
@@ -167,7 +167,7 @@ async def program(
 
 
 async def settled(*programs: Linked) -> None:
-    """Until what has been sent has been handled: nobody has said anything for a while."""
+    """Wait until all messages have been handled, as shown by a period of silence."""
     before = None
     while (now := [len(p.board.heard) for p in programs]) != before:
         before = now
@@ -365,7 +365,7 @@ def test_links_reconnect() -> None:
             await until(lambda: a.log)
             refused = f"[bus] cannot connect to 127.0.0.1:{port}: Connection refused (os error 111)"
             await until(lambda: f"{refused}; trying on" in a.log)
-            async with program("c") as c:  # somebody else; the address of b is for b's return
+            async with program("c") as c:  # a different program; b's address is kept for its return
                 with pytest.raises(LinkError, match=r"^Connection refused"):
                     await c.links.connect(f"127.0.0.1:{port}")
             async with program("b", port=port) as b:
@@ -417,7 +417,7 @@ def test_signals_are_answered_when_their_commits_are_durable(
             nursery.start_soon(channel.run, receive)
             for n in range(300):
                 channel.send(Signal("x", n, "keep", f'["k{n % 7}", {n}]'))
-            channel.send(Signal("x", 299, "keep", '["again", 0]'))  # a doublet
+            channel.send(Signal("x", 299, "keep", '["again", 0]'))  # a duplicate
             channel.send(Signal("x", 300, "wait", "[300]"))
             channel.send(Signal("x", 301, "bad", "[1]"))
             channel.send(Signal("x", 302, "keep", '["k", 302]'))

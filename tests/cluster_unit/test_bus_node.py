@@ -30,7 +30,7 @@ WAIT_SECONDS = 60
 
 
 STAMP = re.compile(r"^\S+Z \S+ info: ")
-"""What stands before the text in a node's log."""
+"""The prefix of a line in a node's log."""
 
 
 class Process:

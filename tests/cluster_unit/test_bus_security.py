@@ -43,7 +43,7 @@ from somart.protocols.wire.transport_security import (
 
 
 async def all_of(stream: trio.abc.ReceiveStream) -> bytes:
-    """What is sent until the other side closes."""
+    """Return everything received until the other side closes."""
     received = bytearray()
     try:
         while data := await stream.receive_some():
@@ -109,7 +109,7 @@ def test_a_man_in_the_middle_cannot_inject_messages() -> None:
         async with running_bus(core, secret=SECRET) as on_a:
             channel = await connect(on_a, hello("b"), SECRET)
             forged = FrameWriter(1000).frame(Heartbeat(1, []))
-            await channel._stream.send_all(forged)  # as somebody on the wire could
+            await channel._stream.send_all(forged)  # as an attacker on the network could
             await channel.run(ignore)
             await until(lambda: core.events == ["+b", "-b"])
             assert core.heard == []
@@ -298,7 +298,7 @@ def test_renewed_certificates_count_without_a_restart(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_a_secret_and_an_authority_are_replaced_while_all_nodes_run(tmp_path: Path) -> None:
-    """As docs/guides/cluster-security.md has it: three rounds, each on one node after the other."""
+    """Follows docs/guides/cluster-security.md: three rounds, each one node at a time."""
     old, new = Authority(tmp_path, "old"), Authority(tmp_path, "new")
     both = old.file.read_bytes() + new.file.read_bytes()
     before, after = b"the secret that was known", b"the secret that is to come"

@@ -103,8 +103,10 @@ def test_fully_replicated_tables_need_one_report() -> None:
 
 @dataclass
 class Member:
-    """Who has seen the batches of all up to a number each; it has what it holds, and of what it
-    does not hold those after `released`."""
+    """A member that has seen each origin's batches up to some number.
+
+    It has them for the segments that it holds, and for other segments only those after `released`.
+    """
 
     name: str
     holds: frozenset[int]

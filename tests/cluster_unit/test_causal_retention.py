@@ -21,7 +21,7 @@ def causal(size: int) -> CoreNetwork:
 
 
 def key_of(net: CoreNetwork, *owners: str) -> str:
-    """A key that lies on these two."""
+    """Return a key that these two nodes own."""
     context = net.hosts["n1"].core.context
     keys = (f"s{n}" for n in range(10_000))
     return next(key for key in keys if set(context.owners(STOCK, segment_of(key))) == {*owners})
@@ -66,7 +66,7 @@ def test_writes_held_for_other_owners_are_dropped_when_all_have_them() -> None:
     assert all(key in host.held("stock") for host in net.living)
     net.run(4_000)
     assert [host.id for host in net.living if key in host.held("stock")] == ["n3", "n4"]
-    assert net.sent["SyncSummary"] == before  # nobody had to be shown anything
+    assert net.sent["SyncSummary"] == before  # no summaries were needed
     assert net.sent["Everywhere"] == 3
     for host in net.living:
         assert host.core.retained_writes.earliest_timestamp() is None

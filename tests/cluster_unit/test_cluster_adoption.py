@@ -37,7 +37,7 @@ class DataInventory:
 
 
 def describe_local_data(shared: ReplicatedStore) -> DataInventory:
-    """What an opened data directory holds of the memory that its program shares."""
+    """Describe the replicated memory in an open data directory."""
     found = DataInventory()
     for name in shared.replica.tables:
         table = shared.replicated(name)

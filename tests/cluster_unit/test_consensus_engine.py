@@ -88,7 +88,7 @@ class Solo:
         while True:
             self.engine.log.drive(self.clock.monotonic())
             if self.engine.local.last_ticket:
-                with suppress(SomaError):  # of a full disk: whoever waits for the commit hears it
+                with suppress(SomaError):  # a full disk: reported to the commit's waiter
                     await self.engine.wait_durable(self.engine.local.last_ticket)
             self.engine.log.drive(self.clock.monotonic())
             await self.shell.woken.wait()
@@ -312,7 +312,7 @@ def test_a_node_outside_of_any_group_definitely_rejects() -> None:
 
 
 def test_a_bootstrap_node_begins_its_log_when_the_disk_is_free(tmp_path: Path, monkeypatch) -> None:
-    """Its first entry is stored at once, which cannot be while a group of commits is under way."""
+    """Its first entry is stored synchronously, which is impossible during a group write."""
 
     async def main() -> None:
         spec, clock, host = ProgramSpec("bank", (Bank,)), ManualClock(), Bystander()

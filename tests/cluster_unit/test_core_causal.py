@@ -60,8 +60,11 @@ def test_each_batch_states_only_what_is_new_to_its_stream() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_chains_of_causes_are_never_seen_broken(seed: int) -> None:
-    """Link n of a chain is written by a node that has seen link n - 1: whoever shows a link must
-    show all before it, at any time, under loss, cuts, crashes and a wipe."""
+    """Link n of a chain is written by a node that has seen link n - 1.
+
+    A node that shows a link must always show all earlier ones, despite loss, partitions, crashes
+    and a wipe.
+    """
     net = causal(4, seed, replace(ClusterConfig(), journal_batches=20 if seed % 2 else 10_000))
     net.loss, net.twice, net.late = 0.05, 0.1, 0.3
     rng = net.rng

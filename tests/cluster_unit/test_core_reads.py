@@ -100,7 +100,7 @@ def test_a_dead_owner_is_replaced_by_the_other_one() -> None:
 @pytest.mark.slow
 def test_a_silent_owner_is_replaced_within_the_timeout() -> None:
     net = stocked(4, 40)
-    net.watch = lambda one, other, message: one != "n2"  # takes all, answers nothing
+    net.watch = lambda one, other, message: one != "n2"  # receives but never responds
     assert keys(net, "n1") == sorted(f"item{n}" for n in range(40))
 
 
@@ -306,7 +306,7 @@ def test_an_unknown_slot_is_rejected() -> None:
 
 
 def unstored_deletion(net: CoreNetwork, host: Host, key: str) -> None:
-    """The node has deleted a key, and the disk is about to refuse it."""
+    """The node has deleted a key, and the disk write is about to fail."""
     host._flush_at = net.now + 1_000_000  # the test says when
     host.disk.full = True
     stamp = host.engine.shared.replica.tick()

@@ -31,7 +31,7 @@ def filled(count: int, slot: str = "notes", config: ClusterConfig = QUICK) -> Co
 
 
 def planted(count: int) -> CoreNetwork:
-    """The same at once, as if written long ago by somebody else."""
+    """Return a cluster with `count` keys, as if another node had written them long ago."""
     net = cluster(3, config=QUICK)
     writes = [
         Write(NOTES, f"k{n}", VersionWire((n + 1, 0, "x~1")), "string", TEXT) for n in range(count)
@@ -62,7 +62,7 @@ def forgotten(net: CoreNetwork, table: str, keys: list[str]) -> bool:
 
 
 def away_while_deleted(net: CoreNetwork, host: Host, key: str) -> None:
-    """A host leaves the ring, and a key is deleted for good."""
+    """A host leaves the ring, and a key is permanently deleted."""
     host.crash()
     net.hosts["n1"].call("cut", "notes", key)
     expel(net, host)
@@ -134,7 +134,7 @@ def test_under_causal_it_fetches_the_difference_from_everybody() -> None:
 
 @pytest.mark.slow
 def test_foreign_writes_that_no_member_still_has_are_dropped() -> None:
-    """It may have been deleted: nobody can tell."""
+    """There is no way to know whether it was deleted."""
     net = filled(10)
     two, three = net.hosts["n2"], net.hosts["n3"]
     net.cut(["n2", "n3"], ["n1"])
@@ -158,7 +158,7 @@ def test_foreign_writes_that_no_member_still_has_are_dropped() -> None:
 
 @pytest.mark.slow
 def test_the_last_writes_before_an_absence_may_be_deleted_permanently() -> None:
-    """Their batches lie in the journal until a commit follows, though all have them."""
+    """Their batches stay in the journal until the next commit, although all members have them."""
     net = filled(10)
     three = net.hosts["n3"]
     for n in range(3):
@@ -176,7 +176,7 @@ def test_the_last_writes_before_an_absence_may_be_deleted_permanently() -> None:
 def test_segments_whose_owners_were_all_taken_out_come_back_with_them(
     deleted_meanwhile: bool,
 ) -> None:
-    """Unless it cannot be told any more whether a key has been deleted."""
+    """The exception is when it is no longer known whether a key was deleted."""
     net = cluster(4, config=QUICK)
     one = net.hosts["n1"]
     key = next(f"k{n}" for n in range(99) if "n1" not in owners_of(net, f"k{n}"))

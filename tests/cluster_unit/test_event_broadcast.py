@@ -32,7 +32,7 @@ def test_an_event_goes_to_every_linked_node_with_its_arguments() -> None:
         with other.hub.subscribe() as feed:
             one.hub.deliver([Event("sold", ("T1", 5)), Event("shown", (None,), published=True)])
             assert [to for to, _ in one.sent] == ["b", "c", "b", "c"]
-            for _, signal in one.sent:  # each of them twice: doublets are passed over
+            for _, signal in one.sent:  # each twice: duplicates are ignored
                 other.feed.receive(signal)
             assert await feed.receive() == Event("sold", ("T1", 5), number=1)
             assert await feed.receive() == Event("shown", (None,), published=True, number=2)

@@ -188,7 +188,7 @@ def test_garbage_never_gets_in(bodies: list[bytes], dials: bool) -> None:
 
 @pytest.mark.parametrize("which", range(4))
 def test_any_changed_bit_is_noticed(which: int) -> None:
-    """Whoever sits in between cannot change what either side says without being noticed."""
+    """A man in the middle cannot change either side's messages undetected."""
 
     def tamper(bit: int, number: int, body: bytes) -> bytes:
         if number != which:

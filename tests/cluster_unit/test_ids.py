@@ -67,7 +67,7 @@ class Paper:
         self._end(False)
 
     def burn(self) -> None:
-        """A crash: nobody is told."""
+        """Crash without notifying any peer."""
         self.waiting.clear()
         self.told.clear()
 
@@ -79,7 +79,7 @@ class Paper:
 
 
 class Around:
-    """What the ids have of a node whose messages the test carries by hand."""
+    """The allocator's view of a node whose messages the test delivers by hand."""
 
     def __init__(self, me: str) -> None:
         self.me = me
@@ -176,7 +176,7 @@ class Net:
             self.peers[to].ids.receive(sender, message)
 
     def settle(self) -> None:
-        """Until nobody has anything to say."""
+        """Deliver messages until none is left."""
         while True:
             for peer in self.peers.values():
                 peer.paper.flush()
@@ -323,7 +323,7 @@ def test_a_running_handler_continues_after_its_allocated_ids() -> None:
     b = net.peers["b"]
     taken = [b.next_id(), b.next_id()]
     last = b.last
-    for _ in range(30):  # through the block into the region, then the frontier answers
+    for _ in range(30):  # through the block into the region, then the frontier responds
         last = b.ids.after(COUNTER, last)
         taken.append(last)
         if last >= REGION_FIRST:

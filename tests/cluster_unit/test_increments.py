@@ -83,7 +83,7 @@ def two_nodes(spec: ProgramSpec) -> tuple[list[ClusterEngine], list[App]]:
 
 
 def met(engines: list[ClusterEngine], *keys: str) -> list[dict[str, Any]]:
-    """What both have after each has told the other."""
+    """Return what both nodes hold after exchanging their writes."""
     for engine, other in ((engines[0], engines[1]), (engines[1], engines[0])):
         other.shared.replica.merge(engine.shared.replica.writes_of("Tally.counts", list(keys)))
     return [

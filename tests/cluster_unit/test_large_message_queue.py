@@ -40,7 +40,7 @@ def handshakes(pieces: bool) -> tuple[Handshake, Handshake]:
 
 
 def talk(sent: list[Message], pieces: bool, config: ClusterConfig) -> tuple[list[Message], str]:
-    """What arrives of messages that are posted at once, and why the link has ended."""
+    """Post the messages at once. Return those that arrive, and why the link closed."""
     found: list[Message] = []
 
     async def run() -> str:

@@ -80,7 +80,7 @@ def test_an_after_timer_waits_until_this_node_leads() -> None:
 
 
 def test_a_new_schedule_begins_with_a_tick_that_runs_nothing() -> None:
-    """Whoever leads when the first due time comes knows by it that this one counts."""
+    """That tick shows the leader at the first due time that this due time counts."""
     node = Node()
     block = timer("every", "strong", 60_000)
     node.clock.now += 320
@@ -172,7 +172,7 @@ def test_a_fenced_after_timer_runs_once_for_all_live_nodes() -> None:
 
 
 def test_a_late_joiner_does_not_repeat_an_after_timer() -> None:
-    """Not even when it leads one day; once all were stopped the block runs anew."""
+    """Not even if it becomes leader. After all nodes have stopped, the block runs again."""
     first, block = Node(), timer("after", "strong")
     verdict = first.gate.judge(block)
     first.gate.finished(block)

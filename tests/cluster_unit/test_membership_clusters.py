@@ -300,7 +300,7 @@ def test_the_dead_are_forgotten_where_most_are_alive_and_join_again() -> None:
     net.run(1_000)
     assert all(_members(place) == ("n1", "n2", "n3") for place in net.running)
     assert victim.record is not None
-    assert victim.record.ring == "joining"  # it was ready in its last life
+    assert victim.record.ring == "joining"  # it was ready in its previous epoch
 
 
 def test_time_until_removal_begins_again_with_each_absence() -> None:

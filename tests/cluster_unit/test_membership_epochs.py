@@ -44,7 +44,7 @@ def test_a_bootstrap_node_that_lost_its_data_is_given_them_by_those_who_dial_it(
     founder = net.places["n1:1"]
     net.run(5_000)
     net.kill(founder)
-    net.start("n1")  # a second life, so that the third is clearly the earlier one's junior
+    net.start("n1")  # a second start, so that the wiped process is clearly behind this one
     net.run(5_000)
     net.kill(founder)
     net.start("n1", wipe=True, founder=True)
@@ -101,7 +101,7 @@ def test_another_node_at_the_same_address_is_another_member() -> None:
     net.start("x1", seeds=["n1:1"], address="n3:1", wipe=True)
     expected = {"n1": "alive", "n2": "alive", "n3": "dead", "x1": "alive"}
     net.run(40_000, until=lambda: all(p.statuses() == expected for p in net.running))
-    assert "n3:1" not in net.places["n1:1"].dialling  # x1 lives there, and has a link
+    assert "n3:1" not in net.places["n1:1"].dialling  # x1 is there, and has a link
     assert net.places["n1:1"].node is not None
     assert net.places["n1:1"].node.ring.ids == ("n1", "n2", "n3", "x1")
 
@@ -171,7 +171,7 @@ def test_a_duplicate_is_rejected_by_the_node_itself() -> None:
 
 
 def test_a_restart_is_admitted_while_the_previous_epochs_link_is_up() -> None:
-    """Power failure: nobody closed the old connection."""
+    """After a power failure, the old connection is still open."""
     net = cluster(3)
     net.run(5_000)
     old = net.places["n2:1"]

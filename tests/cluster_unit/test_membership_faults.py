@@ -34,7 +34,7 @@ def _fault(net: TinyNetwork, places: list[Place]) -> None:
 
 
 def _check_stories(net: TinyNetwork) -> None:
-    """Changes are a story: rings follow each other, and end with the ring that there is."""
+    """Check that the reported ring changes are consecutive and end with the current ring."""
     for place in net.running:
         assert place.node is not None
         rings = [change for _, change in place.of(RingChanged)][-3:]
@@ -57,7 +57,7 @@ def test_membership_converges_after_faults(seed: int) -> None:
         net.run(net.rng.randrange(20_000))
     net.heal()
     net.loss = 0.0
-    net.run(30_000)  # whoever was about to stop has, whoever was paused runs
+    net.run(30_000)  # stopping nodes have stopped, and paused ones have resumed
     for place in places:
         if place.node is None:
             net.start(place.id, seeds=["n1:1"])

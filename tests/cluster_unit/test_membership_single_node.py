@@ -79,7 +79,7 @@ def test_an_indirect_probe_and_its_ack_are_relayed() -> None:
     [probe] = [m for m in _sent(node, "b") if isinstance(m, Heartbeat)]
     node.receive("b", Alive(probe.number, "b", []))
     assert _answers(node, "a") == [(5, "b")]
-    node.receive("b", Alive(probe.number, "b", []))  # a doublet
+    node.receive("b", Alive(probe.number, "b", []))  # a duplicate
     assert _sent(node, "a") == []
 
 
@@ -92,7 +92,7 @@ def test_indirect_probes_are_bounded() -> None:
 
 def test_a_member_presumed_dead_is_told_its_status_and_ours() -> None:
     node, clock = _alone(_other("a", "dead"))
-    clock.now += ClusterConfig().gossip_ms  # it was told when it said its name
+    clock.now += ClusterConfig().gossip_ms  # it was informed when it introduced itself
     node.receive("a", Gossip([]))
     assert _sent(node, "a") == [Gossip([node.members["a"].state, node.me])]
     node.receive("a", Heartbeat(1, []))
@@ -128,7 +128,7 @@ def test_a_removed_member_rejoins() -> None:
 
 def test_a_paused_node_suspects_no_member_for_missed_heartbeats() -> None:
     node, clock = _alone(_other("a"), _other("b"))
-    _run(node, clock, 3_100)  # a probe is under way
+    _run(node, clock, 3_100)  # a probe is in flight
     node.take()
     clock.now += 60_000
     node.tick()
@@ -153,7 +153,7 @@ def test_a_node_that_slept_gives_suspects_their_time() -> None:
 
 
 def test_a_member_that_sends_traffic_is_not_suspected_without_acks() -> None:
-    """The path to it is cut, the path back is not, and there is nobody to ask."""
+    """Only the path to it is cut, and there is no member for an indirect probe."""
     node, clock = _alone(_other("a"))
     for _ in range(60):
         _run(node, clock, 1_000)

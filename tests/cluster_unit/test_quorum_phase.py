@@ -12,7 +12,7 @@ from somart.protocols.raft.service import ConsensusFailure
 
 
 class Group:
-    """One node of a group, and whom it hears; reads are answered by hand."""
+    """One node of a group and the peers that it hears. The test completes its reads."""
 
     def __init__(self, *voters: str) -> None:
         self.now = 0

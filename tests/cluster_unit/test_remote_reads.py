@@ -24,7 +24,7 @@ STOCK = "Shop.stock"
 
 
 class Owners:
-    """Stands for the core: all keys lie on one other node."""
+    """A stand-in for the core, with all keys on one other node."""
 
     def __init__(self, owner: Node) -> None:
         self.owner = owner

@@ -132,7 +132,7 @@ def test_many_keys_are_dropped_in_chunks(monkeypatch: pytest.MonkeyPatch) -> Non
 
 @pytest.mark.slow
 def test_a_node_with_nothing_left_to_hand_off_sends_no_request() -> None:
-    """What the owner holds of the segment would come back whole, to be shown again."""
+    """Otherwise the owner would send the whole segment back, to be handed off again."""
     net = stocked(4, 60)
     one = net.hosts["n1"]
     context, replica = one.core.context, one.engine.shared.replica

@@ -15,7 +15,7 @@ Copy = dict[str, dict[Any, Any]]
 
 
 def copy_of(host: Host) -> Copy:
-    """What lies on a node's disk now."""
+    """Return a copy of a node's disk."""
     host.engine.flush()
     host.drain()
     return deepcopy(host.disk.tables)
@@ -38,7 +38,7 @@ def well(net: CoreNetwork) -> bool:
 
 @pytest.mark.parametrize("alone", [False, True])
 def test_increments_before_and_after_a_restore_both_count(alone: bool) -> None:
-    """Also when the node is alone at first, and answers all the same."""
+    """This holds even if the node is isolated at first and serves requests anyway."""
     net = cluster(3, spec=LEDGER)
     two = net.hosts["n2"]
     two.call("add", "stock", "k", 1)
@@ -69,7 +69,7 @@ def test_later_deletions_stay_and_unique_data_is_kept() -> None:
     one.call("cut", "notes", "gone")
     table = one.engine.shared.replicated("Shop.notes")
     assert table is not None
-    net.until(lambda: table[1].get("gone") is None, 400_000)  # nobody remembers the deletion
+    net.until(lambda: table[1].get("gone") is None, 400_000)  # the tombstone is gone
     net.cut(["n2"], ["n1", "n3"])
     go_back(two, copy)
     two.call("put", "notes", "own", "y")
@@ -96,7 +96,7 @@ def test_a_restart_continues_under_the_same_name_and_says_nothing() -> None:
 @pytest.mark.parametrize("name", ["n1", "n2"])
 @pytest.mark.parametrize("alone", [False, True])
 def test_ids_of_an_older_copy_do_not_come_again(name: str, alone: bool) -> None:
-    """Of the node that hands them out, and of another one."""
+    """Tested for the allocator and for another node."""
     net = cluster(3, spec=LEDGER)
     net.run(3_000)
     host = net.hosts[name]
@@ -137,7 +137,7 @@ def test_a_bootstrap_node_without_its_disk_hands_out_ids_where_it_had_left_off(s
 
 
 def test_writes_of_a_new_node_before_it_joins_are_kept() -> None:
-    """Its disk was wiped, so it has to join anew once it hears of its former lives."""
+    """Its disk was wiped, so it must rejoin once it learns of its earlier epochs."""
     net = cluster(3, spec=LEDGER)
     three = net.hosts["n3"]
     copy = copy_of(three)
@@ -189,7 +189,7 @@ def test_no_node_waits_for_batches_lost_with_a_disk(seed: int) -> None:
     ("talks_until", "founds_at"), [(0, 1_500), (3_000, 3_000), (99_000, 5_000)]
 )
 def test_a_bootstrap_node_waits_for_pending_handshakes(talks_until: int, founds_at: int) -> None:
-    """It may be a member of its earlier cluster; but nobody keeps it waiting for ever."""
+    """The peer may belong to its earlier cluster, but the wait is bounded."""
     net = CoreNetwork(spec=LEDGER)
     one = net.add("n1")
     beginning = one.core.beginning

@@ -69,7 +69,7 @@ def write(table: str, key: str, time: int, value: str | None = "v", expires: int
 
 
 class Twins(RuleBasedStateMachine):
-    """Two nodes live the same life. One has room for a few versions, the other for all."""
+    """Two nodes with the same inputs. One has memory for a few versions, the other for all."""
 
     @initialize(room=st.sampled_from([0, 2, 6, 12]))
     def begin(self, room: int) -> None:
@@ -90,7 +90,7 @@ class Twins(RuleBasedStateMachine):
         age=st.integers(0, 3),
     )
     def merge(self, table: str, writes: dict[str, bool], age: int) -> None:
-        """These commits stay in the queue, so that several are under way at once."""
+        """These commits stay queued, so that several are in flight at once."""
         self.clock.now += 1
         now = self.clock.now
         ends = now + 5_000 if table == BRIEF else 0
@@ -124,7 +124,7 @@ class Twins(RuleBasedStateMachine):
 
     @rule(full=st.booleans(), most=st.integers(1, 3))
     def store(self, full: bool, most: int) -> None:
-        """The oldest commits are stored, or the disk refuses them and all are lost."""
+        """Store the oldest commits, or fail the write and lose all of them."""
         for node, disk in zip(self.nodes, self.disks, strict=True):
             commits = node.engine.local.commits
             if commits.waiting:
@@ -183,7 +183,7 @@ STORIES = {
         [merging("a", False), STORE, merging("a", False), ("collect", 0)],
     ),
 }
-"""Orders of events that a few dozen random lives seldom have."""
+"""Event orders that a few dozen random runs rarely produce."""
 
 
 @pytest.mark.parametrize("story", STORIES)
@@ -271,7 +271,7 @@ def test_a_copy_that_fails_halfway_is_made_at_the_next_start(
 
     with monkeypatch.context() as patch:
         patch.setattr(VersionsOnDisk, "stored", fail)
-        if killed:  # then nobody clears away the first page
+        if killed:  # then the first page is not cleaned up
             patch.setattr(Database, "rewrite", fail)
         with closing(Node("n", tmp_path, cache=SMALL)) as node:
             assert not on_disk(node)

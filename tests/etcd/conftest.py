@@ -19,7 +19,7 @@ def spec(tmp_path_factory: pytest.TempPathFactory) -> ProgramSpec:
 
 @pytest.fixture(scope="module")
 def member(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Members]:
-    """One member, that nobody ends but the fixture."""
+    """One etcd member, which only the fixture may stop."""
     found = Members(tmp_path_factory.mktemp("etcd"), 1)
     yield found
     found.close()

@@ -97,7 +97,7 @@ def run(test: Callable[[], Awaitable[None]], seconds: float = 60) -> None:
 
 
 async def until(condition: Callable[[], bool]) -> None:
-    """Waits for a condition; whoever calls sets the bound."""
+    """Wait for a condition. The caller sets the timeout."""
     while True:
         if condition():
             return
@@ -113,11 +113,11 @@ class Node:
     killed: bool = False
 
     def stop(self) -> None:
-        """As if the process had ended: nothing goes out any more, except the end of the lease."""
+        """Simulate a clean exit: nothing more is sent, except to revoke the lease."""
         self.scope.cancel()
 
     def kill(self) -> None:
-        """As if the process had been killed: its lease runs out by itself."""
+        """Simulate a kill: the lease expires by itself."""
         self.killed = True
         self.etcd.session.lost(self.etcd.session.lease)
         self.scope.cancel()

@@ -36,7 +36,7 @@ class Asked:
     handler: str
     args: list[Any]
     shown: Callable[[Any], Any] = freeze
-    """What of the handler's result the model speaks of."""
+    """Extracts the part of the handler's result that the model uses."""
 
 
 def _read(key: str) -> Asked:
@@ -88,7 +88,7 @@ class Clients:
             self._give.send_nowait(None)
 
     async def run(self, home: int) -> None:
-        """One client after the other, at one node as long as that lives."""
+        """Run clients one after another against one node, for as long as it is up."""
         process = next(self._processes)
         async for _ in self._take:
             node = self.nodes[home % len(self.nodes)]
@@ -136,7 +136,7 @@ class Clients:
                 outcome = FAIL
             elif error.kind != NOBODY_KNOWS:
                 raise
-        if node.killed:  # its answer has reached nobody
+        if node.killed:  # its response never reached the client
             outcome, result = UNKNOWN, None
         if outcome == OK:
             self._note(asked.operation, result)
@@ -173,7 +173,7 @@ class Clients:
         return {each: ends.count(each) for each in (OK, FAIL, UNKNOWN)}
 
     def judge(self) -> None:
-        """Raises AssertionError when no order explains what the clients were told."""
+        """Check the clients' histories. Raises AssertionError on a violation."""
         for model, calls in self.calls.items():
             ordered = tuple(sorted(calls, key=lambda call: call.began))
             wrong = find_history_violations(CallHistory(model, ordered, INITIAL[model]))

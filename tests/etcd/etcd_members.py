@@ -28,7 +28,7 @@ needs_etcd = pytest.mark.skipif(
 
 
 BELOW_EPHEMERAL = (12_000, 32_000)
-"""Ports that the system gives to nobody by itself: a member that restarts finds its own free."""
+"""Ports below the ephemeral range, so that a restarted member finds its port free."""
 
 
 def _free_ports(number: int) -> list[int]:
@@ -171,7 +171,7 @@ class Members:
                 _PAUSE.wait(0.02)
 
     def _healthy(self, index: int) -> bool:
-        if self._tls:  # whoever calls has the certificates, and asks until it answers
+        if self._tls:  # the caller has the certificates, and polls until it responds
             return True
         connection = http.client.HTTPConnection("127.0.0.1", self._clients[index], timeout=1)
         try:

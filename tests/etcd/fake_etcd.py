@@ -10,8 +10,11 @@ Json = dict[str, Any]
 
 
 class FakeEtcd:
-    """Keys with revisions. Keys are the gateway's texts, which sort otherwise than etcd's: ranges
-    are not offered."""
+    """Keys with revisions.
+
+    Keys are in the gateway's encoding, which sorts differently from etcd, so ranges are
+    unsupported.
+    """
 
     def __init__(self) -> None:
         self.revision = 1
@@ -19,7 +22,7 @@ class FakeEtcd:
         self.watchers: list[Callable[[list[Json]], None]] = []
 
     def transact(self, message: Json) -> Json:
-        """The answer of `kv/txn`; watchers hear of the events at once."""
+        """Return the response to `kv/txn`, and notify watchers immediately."""
         holds = all(self._holds(compare) for compare in message["compare"])
         events: list[Json] = []
         responses: list[Json] = []

@@ -217,7 +217,7 @@ def test_a_node_needs_rights_for_its_own_keys_only(
             member.start(0)
             await trio.to_thread.run_sync(member.wait)
             await put(3)
-            # Who loses its rights is told so, not kept waiting.
+            # A client that loses its permissions gets an error instead of waiting.
             first, last = to_wire(PREFIX), to_wire(PREFIX[:-1] + "0")
             await root.call("auth/role/revoke", {"role": "soma", "key": first, "range_end": last})
             with pytest.raises(SomaError, match="permission denied") as refused:

@@ -23,7 +23,7 @@ def answered(body: bytes, status: bytes = b"200 OK") -> bytes:
 
 
 class Member:
-    """A made-up member: answers what it is told to, one per request."""
+    """A fake member that sends scripted responses, one per request."""
 
     def __init__(self, answers: list[bytes | None]) -> None:
         self.answers = answers
@@ -91,7 +91,7 @@ def test_connections_are_reused() -> None:
 
 
 def test_a_connection_that_was_closed_at_rest_is_not_used_again() -> None:
-    first = Member([answered(b"{}")])  # closes after its only answer
+    first = Member([answered(b"{}")])  # closes after its only response
 
     async def test(client: EtcdClient) -> None:
         await client.call("kv/range", {})

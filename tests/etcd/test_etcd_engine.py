@@ -214,7 +214,8 @@ def test_without_etcd_reads_and_writes_are_rejected_in_time(
                 on_its_way = first and error.value.kind == UNKNOWN
                 assert error.value.kind == NO_QUORUM or on_its_way
 
-            # It may go out over a connection whose end nobody has heard of yet: then nobody knows.
+            # It may be sent on a connection not yet known to be closed; then its outcome is
+            # unknown.
             await refused("put", "x", 2, first=True)
             async with trio.open_nursery() as clients:
                 clients.start_soon(refused, "get", "x")

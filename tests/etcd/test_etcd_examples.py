@@ -78,7 +78,7 @@ def example_of(name: str, folder: Path) -> ProgramSpec:
 
 
 async def answer(app: App, name: str, handler: str, args: list[Any]) -> str:
-    """What a call gives, in words; repeated while etcd cannot be reached, which does nothing."""
+    """Return a call's result as a string. Retry while etcd is unreachable, which has no effect."""
     while True:
         try:
             found = await app.invoke(CELLS[name], handler, args)
@@ -91,7 +91,7 @@ async def answer(app: App, name: str, handler: str, args: list[Any]) -> str:
 
 
 async def alone(spec: ProgramSpec, name: str) -> list[str]:
-    """What a session gives on one node without etcd."""
+    """Return the results of a session on a single node without etcd."""
     with App(spec, StandaloneEngine()) as app:
         return [await answer(app, name, *each) for each in SESSIONS[name]]
 
@@ -160,7 +160,7 @@ def test_an_example_passes_its_own_tests(three: Members, example: str, tmp_path:
     async def test() -> None:
         out = io.StringIO()
         async with nodes(spec, three.endpoints, NODES[example]) as found:
-            # the prices of the one are on the node that was told them
+            # pricing keeps its prices on the node that received them
             apps = [node.app for node in found[: 1 if example == "pricing" else None]]
             runner = NodesRunner(apps, out)
             for cell in apps[0].tests:

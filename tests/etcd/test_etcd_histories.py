@@ -62,7 +62,7 @@ def test_histories_are_linearizable_while_an_etcd_member_and_a_node_fail(
 
 
 async def under_way(clients: Clients) -> None:
-    """Returns when some calls have been answered and others are to meet what comes."""
+    """Wait until some calls have completed and others are still to meet the next fault."""
     clients.allow(CALLS)
     await until(lambda: clients.answered >= clients.allowed - 2 * CLIENTS)
 

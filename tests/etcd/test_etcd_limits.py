@@ -40,7 +40,7 @@ Test = Callable[[Node, EtcdClient], Awaitable[None]]
 
 
 async def refused(node: Node, why: str, handler: str, *args: Any) -> None:
-    """A call that etcd refuses, at once and for good."""
+    """Make a call that etcd rejects immediately and definitely."""
     began = trio.current_time()
     with pytest.raises(SomaError, match=f"etcd refuses the transaction: .*{why}") as found:
         await node.app.invoke("Bank", handler, list(args))

@@ -43,7 +43,7 @@ def proposal(
 
 @dataclass
 class Member:
-    """A node's mirror, which hears of events when it is told to."""
+    """A node's mirror, which receives events only when the test delivers them."""
 
     etcd: FakeEtcd
     name: str = "n"

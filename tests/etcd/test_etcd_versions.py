@@ -38,7 +38,7 @@ def program(request: pytest.FixtureRequest) -> str:
 def test_concurrent_writes_are_not_mistaken_for_a_restore(
     spec: ProgramSpec, tmp_path: Path, program: str
 ) -> None:
-    """An answer may be older than what the watch has brought meanwhile."""
+    """A response may be older than what the watch has delivered in the meantime."""
     member = Members(tmp_path, 1, program=program)
 
     async def test() -> None:
@@ -116,7 +116,7 @@ class Gate:
 def test_rows_of_many_megabytes_are_loaded_and_followed(
     spec: ProgramSpec, tmp_path: Path, program: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """etcd counts pages in rows and watches in revisions: either may be longer than any answer."""
+    """etcd limits pages by rows and watches by revisions, so either can be too large."""
     monkeypatch.setattr(connection, "MAX_ANSWER", 6_000_000)
     member = Members(tmp_path, 1, program=program)
     prefix, rows, size = fresh_prefix(), 12, 1_000_000
@@ -162,7 +162,7 @@ def test_a_learner_among_the_endpoints_does_not_block(
     async def test() -> None:
         client = EtcdClient(EtcdOptions((parse_endpoint(endpoint),)))
         said = ""
-        while "learner" not in said:  # it has joined, and refuses
+        while "learner" not in said:  # it has joined, and rejects requests
             try:
                 await client.call("kv/range", {"key": to_wire("a")})
             except EtcdError as error:
@@ -184,7 +184,7 @@ def test_a_learner_among_the_endpoints_does_not_block(
 def test_a_write_rejected_for_lack_of_space_is_absent(
     spec: ProgramSpec, tmp_path: Path, program: str
 ) -> None:
-    """etcd carries out what was under way when its quota was reached, and says that it has not."""
+    """etcd applies requests that were in flight when it hit its quota, but reports failure."""
     quota = ("--quota-backend-bytes", "8000000")
     member = Members(tmp_path, 1, quota, program=program)
     acknowledged: set[str] = set()

@@ -82,7 +82,7 @@ def _strand(world: World) -> None:
 
 
 def _one_way(world: World, name: str) -> None:
-    """A node hears nobody, or nobody hears it."""
+    """Block all messages to a node, or all messages from it."""
     others = [other for other in world.nodes if other != name]
     pairs = [(name, other) for other in others]
     world.cut.update(pairs if world.rng.random() < 0.5 else [(b, a) for a, b in pairs])

@@ -25,7 +25,7 @@ Operation = tuple[Any, ...]
 
 @dataclass(slots=True)
 class View:
-    """What a transaction reads and writes."""
+    """The reads and writes of a transaction."""
 
     node: Node
     keys: dict[tuple[str, Key], None] = field(default_factory=dict)
@@ -147,7 +147,7 @@ class Clients:
     )
     waiting: dict[int, Callable[[], None]] = field(default_factory=dict)
     tried: dict[int, Any] = field(default_factory=dict)
-    """What the proposal under way has read."""
+    """The reads of the proposal in flight."""
     number: int = 0
     answered: int = 0
 
@@ -263,7 +263,7 @@ class Clients:
         self.world.later(self.world.rng.randrange(1, 30), again)
 
     def _confirm(self, node: Node, kind: str, operation: Operation, end: Ending, left: int) -> None:
-        """What wrote nothing answers from a state that is surely recent."""
+        """Confirm that a read-only transaction saw an up-to-date state."""
 
         def ready(failure: ConsensusFailure | None) -> None:
             if failure is not None:
@@ -280,7 +280,7 @@ class Clients:
         node.drive()
 
     def finish(self) -> None:
-        """Whatever has no answer now is unknown."""
+        """Mark all calls without a response as unknown."""
         for give_up in list(self.waiting.values()):
             give_up()
 
@@ -295,7 +295,7 @@ class Clients:
         return found
 
     def judge(self) -> None:
-        """Raises AssertionError when no order explains what the clients were told."""
+        """Check the clients' histories. Raises AssertionError on a violation."""
         for history in self.histories():
             wrong = find_history_violations(history)
             assert not wrong, f"{history.model}: {wrong[0]}"
@@ -305,7 +305,7 @@ class Clients:
 
 
 def _with_values(call: HistoryCall) -> HistoryCall:
-    """What a transfer has written, as follows from what it had read."""
+    """Derive a transfer's writes from its reads."""
     steps = []
     read = {
         step[1]: given

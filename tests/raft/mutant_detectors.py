@@ -111,7 +111,7 @@ def member(
 
 
 def turn(service: ConsensusService, now: int = 0) -> list[Any]:
-    """What it sends until it has nothing to do; writes are stored at once."""
+    """Return the messages that it sends until it is idle. Writes are stored immediately."""
     sends: list[Any] = []
     while True:
         this = service.poll(now)
@@ -190,7 +190,7 @@ def the_disk_keeps_promises() -> None:
 
 
 def what_was_refused_is_nowhere() -> None:
-    """An attempt is refused or it may be in a log, never both; each counts by itself."""
+    """Each individual attempt is either rejected or possibly in a log, never both."""
     service = member()
     follow(service)
     answers: list[CommandOutcome | ConsensusFailure] = []
@@ -219,7 +219,7 @@ def what_was_refused_is_nowhere() -> None:
 
 
 def definite_means_that_it_was_nowhere() -> None:
-    """All attempts refused, or none made: definite. One without an answer: not."""
+    """An error is definite only if every attempt was rejected, or none was made."""
     for refused in (True, False):
         service = member()
         follow(service)
@@ -279,7 +279,7 @@ def reads_wait() -> None:
 
 
 def reads_give_up() -> None:
-    """Also those that come while the disk takes nothing, when nobody polls."""
+    """This includes reads that arrive while the disk is stalled and nothing polls."""
     service = member()
     follow(service)
     service.receive(Append(1, "b", 1, 0, 0, 0, (Entry(2, 1, "noop"),)), 0)
@@ -347,7 +347,7 @@ def a_snapshot_beside_entries() -> None:
 
 
 def a_snapshot_that_is_late() -> None:
-    """What this member has acknowledged beyond it stays."""
+    """Entries that this member has acknowledged beyond the snapshot are kept."""
     service = member()
     entries = tuple(Entry(index, 2, "noop") for index in range(2, 9))
     service.receive(Append(3, "c", 1, 0, 1, 0, entries), 0)

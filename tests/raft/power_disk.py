@@ -69,7 +69,7 @@ class File:
         self.pending = []
 
     def after_cut(self, rng: Random) -> File | None:
-        """What is found when power is back."""
+        """Return the contents found after power returns."""
         if self.kept is None and rng.random() < 0.5:
             return None
         left, share = bytearray(self.kept or b""), rng.choice((0.0, 0.5, 0.9, 1.0))
@@ -185,14 +185,14 @@ class Handle:
 
 
 class PowerRows:
-    """What `DiskRows` is, by a real database on such a disk; and a note of what was promised."""
+    """Like `DiskRows`, but a real database on a power-loss disk. Records acknowledged writes."""
 
     def __init__(self, disk: PowerDisk, folder: Path) -> None:
         self._disk, self._folder = disk, folder
         self._database: Database | None = None
         self._promised: Tables = {}
         self._unfinished: Changes = {}
-        """What was being written when power went, and may be there."""
+        """The changes being written at the power loss, which may have survived."""
         self.opens = 0
         self.cut = self.kept = 0
         """Commits that a cut has interrupted, and those of them that were there all the same."""
@@ -263,7 +263,7 @@ class PowerRows:
         self._database = None
 
     def _check(self) -> None:
-        """What was promised is there; what was being written is, as a whole, or is not."""
+        """Check that acknowledged writes survived, and that the interrupted one was atomic."""
         found, promised = _full(self.tables), _full(self._promised)
         if found != promised:
             carry_out(self._promised, self._unfinished)

@@ -22,7 +22,7 @@ from somart.protocols.raft.state_machine import ReplicatedState
 
 @dataclass
 class Replay:
-    """What the committed entries make of nothing, as far as a disk says that it has come."""
+    """The state from replaying committed entries, up to a disk's applied index."""
 
     tables: MemoryTables = field(default_factory=MemoryTables)
     index: int = 0
@@ -69,7 +69,7 @@ def _into_writes(world: World, clients: Clients) -> None:
 
 @dataclass
 class Losses:
-    """What a run has seen."""
+    """The statistics of a run."""
 
     answered: int
     cut: int

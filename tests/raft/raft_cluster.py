@@ -18,7 +18,7 @@ CHUNK = 40  # bytes per chunk of a snapshot
 
 @dataclass
 class Disk:
-    """What survives a crash."""
+    """The state that survives a crash."""
 
     state: HardState = field(default_factory=HardState)
     entries: list[Entry] = field(default_factory=list)
@@ -79,7 +79,7 @@ class Cluster:
             self.members[name] = Member(name, disk, self.config, self.rng, 0)
 
     def add(self, name: str) -> Member:
-        """A member that knows nothing; it campaigns for nobody until it is in a configuration."""
+        """Add an empty member, which does not campaign until it is in a configuration."""
         member = self.members[name] = Member(name, Disk(), self.config, self.rng, self.now)
         return member
 
@@ -237,7 +237,7 @@ class Cluster:
         return found
 
     def propose(self, data: bytes) -> int | None:
-        """By way of the present leader, if there is one."""
+        """Propose through the current leader, if there is one."""
         member = self.leader()
         if member is None:
             return None

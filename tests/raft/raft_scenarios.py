@@ -344,7 +344,7 @@ def _describe(message: RaftMessage) -> str:
 
 
 def retrace(text: str) -> str:
-    """A scenario file with its traces written anew. Lines of commands begin with `> `."""
+    """Return a scenario with its traces regenerated. Command lines start with `> `."""
     scenario = Scenario()
     lines: list[str] = []
     for line in text.splitlines():

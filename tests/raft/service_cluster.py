@@ -79,19 +79,19 @@ class MemoryTables:
 
 
 class DiskRows:
-    """What survives a crash."""
+    """The state that survives a crash."""
 
     def __init__(self) -> None:
         self.tables: Rows = {}
         self.opens = 0
 
     def open(self, rng: Random) -> int:
-        """The number of this life."""
+        """Return the number of this start."""
         self.opens += 1
         return self.opens
 
     def crash(self, unfinished: Changes | None, rng: Random) -> None:
-        """What was being written is there or not, as a whole."""
+        """Keep or lose the write in progress, as a whole."""
         if unfinished is not None and rng.random() < 0.5:
             self.write(unfinished)
 
@@ -197,7 +197,7 @@ class World:
         self.disk_ms = 4
         self.committed: dict[int, Entry] = {}
         self.votes: dict[tuple[int, str], str] = {}
-        """Who has voted for whom, by term and voter."""
+        """The vote cast, by term and voter."""
         self.leaders: dict[int, str] = {}
         self.forked: set[str] = set()
         """Nodes that a test has given another history than the rest."""
@@ -239,7 +239,7 @@ class World:
     # --- faults ----------------------------------------------------------------------------------
 
     def crash(self, name: str) -> None:
-        """Loses what was not stored; a write under way may have come through or not."""
+        """Lose what was not stored. A write in progress may or may not survive."""
         node = self.nodes[name]
         if not node.up:
             return

@@ -17,7 +17,7 @@ TABLES = ("t", "u")
 
 
 class Reference:
-    """No windows: every change of every key, and every id, for ever."""
+    """A model without windows, which keeps every change of every key and every id forever."""
 
     def __init__(self, window: int) -> None:
         self.window = window

@@ -58,7 +58,7 @@ def decide(
         (("a", "b"), "a", {}, None),  # away: what it has is not known to be current
         (("a b c", "d"), "a b c d", {"replicas": 3}, None),
         (("a b c", "d"), "a b c d e", {"replicas": 3}, ("a b c", "d e")),
-        # removed for good: one at a time, voters and learners, and then a learner takes its place
+        # permanent removal: one voter or learner at a time, and then a learner replaces it
         (("a b c", ""), "a b", {"gone": "c"}, ("a b", "")),
         (("a b c d e", ""), "a b c", {"gone": "d e"}, ("a b c e", "")),
         (("a b c", "d"), "a b c", {"gone": "d"}, ("a b c", "")),

@@ -10,7 +10,7 @@ from mutants import MUTANTS
 @pytest.mark.parametrize("name", HUNTS)
 @pytest.mark.slow
 def test_without_a_defect_nothing_is_found(name: str) -> None:
-    """The same examinations, with the same seeds: what they find is the mutant's."""
+    """The control: with the same checks and seeds, unmutated code passes."""
     HUNTS[name]()
 
 

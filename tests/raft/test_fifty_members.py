@@ -15,7 +15,7 @@ NAMES = tuple(f"n{number:02}" for number in range(50))
 
 
 def outcomes(clients: Clients, since: int) -> list[str]:
-    """What became of the calls that began since."""
+    """Return the outcomes of the calls that began after a given time."""
     return [
         call.outcome for calls in clients.calls.values() for call in calls if call.began >= since
     ]

@@ -18,7 +18,7 @@ CONFIG = ServiceConfig(entry_bytes=10_000, light_bytes=1_000, command_bytes=50_0
 
 
 def propose(world: World, name: str, size: int) -> list[Any]:
-    """Proposes a row of that size; gives where the answer will be."""
+    """Propose a row of the given size, and return the container for its result."""
     answers: list[Any] = []
     node = world.nodes[name]
 
@@ -68,7 +68,7 @@ def test_heartbeats_do_not_wait_for_the_disk_unless_their_term_does() -> None:
     world.run(500)
     service = leader.service
     propose(world, leader.name, 10)
-    service.poll(world.now)  # the write is under way
+    service.poll(world.now)  # the write is in progress
     service.tick(world.now + world.raft.heartbeat_ms)
     said = service.take_heartbeats()
     assert {to for to, _ in said} == world.nodes.keys() - {leader.name}

@@ -17,7 +17,7 @@ that some transactions happen after they were given up."""
 
 
 class Listeners:
-    """What each node was told, and what became of each proposal for the one who waits for it."""
+    """The events delivered to each node, and each proposal's outcome as its waiter saw it."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -47,7 +47,7 @@ class Listeners:
 
         def done(answer: CommandOutcome | ConsensusFailure) -> None:
             self.answers[event] = answer
-            if isinstance(answer, CommandOutcome):  # whoever waits tells of it
+            if isinstance(answer, CommandOutcome):  # the waiter delivers the events
                 self.heard[name][event] += 1
 
         node.service.propose(make, done, self.world.now)
@@ -65,8 +65,7 @@ def test_members_that_stay_up_hear_of_each_transaction_once() -> None:
 
 
 def given_up_and_told(seed: int) -> int:
-    """Checks a run under faults; gives the number of transactions that nobody waited for any more
-    when they happened."""
+    """Check a run under faults. Return how many transactions committed after their waiter left."""
     world = World(("a", "b", "c"), seed, WHOLE_LOG)
     listeners = Listeners(world)
     world.until(lambda: world.leader() is not None)

@@ -93,7 +93,7 @@ def test_a_member_that_loads_gets_one_snapshot_whatever_is_written_meanwhile() -
 
 
 def test_a_chunk_that_is_asked_for_twice_asks_for_no_others() -> None:
-    """A member that answers before the first piece has been read seems to have lost it."""
+    """A member that responds before the first chunk has been read appears to have lost it."""
     service = member()
     lead(service)
     for number in range(500):
@@ -120,7 +120,7 @@ def times_of_pieces(reading: bool) -> list[int]:
     for number in range(500):
         service.tables.write("t", f"k{number}", ("v" * 100, "string", 0, 0), 1)
     if reading:
-        service.read(lambda _: None, begin)  # nobody answers
+        service.read(lambda _: None, begin)  # gets no response
     other = next(name for name in world.nodes if name != service.node)
     service.raft.progress[other].send_snapshot(0)
     service.raft._send_entries(other)

@@ -23,7 +23,7 @@ from somart import (
 
 
 class Clock:
-    """Milliseconds that pass only when told."""
+    """A clock in ms that only moves manually."""
 
     def __init__(self) -> None:
         self.now = 1_700_000_000_000

@@ -41,6 +41,6 @@ class Machine:
             self.now = app.clock.now
 
     def run(self, spec: ProgramSpec, **span: float) -> None:
-        """A process that lives for so long."""
+        """Run a process for the given time."""
         with self.process(spec) as app:
             app.clock.move(**span)

@@ -24,7 +24,7 @@ cell Shop {
     on fill(n: Int) { each 2 i in range(0, n) { stock.set("{i}", i) } }
 }
 """
-"""`put` works; `take` refuses what it does not know, and fails for all else."""
+"""`put` succeeds; `take` rejects unknown keys, and fails for all others."""
 
 
 @pytest.fixture

@@ -65,7 +65,7 @@ DEEDS = st.tuples(
 @settings(max_examples=80, deadline=None)
 @given(st.lists(DEEDS, min_size=8, max_size=40), st.sampled_from([0, 2_000]))
 def test_the_numbers_are_those_of_the_rows(actions: list[tuple[str, str]], cache: int) -> None:
-    """Whatever happens while they are being counted."""
+    """This holds whatever changes during the count."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(limits, "ROWS_PER_PAGE", 2)
         node, there = Node(cache), dict[str, tuple[str, int]]()

@@ -122,7 +122,7 @@ cell Reports {
 def test_a_time_of_the_day_has_one_run_when_clocks_change(
     machine: Machine, begin: str, wanted: list[str]
 ) -> None:
-    """A process lives for 25 minutes, and the node is down for one minute between two."""
+    """Each process runs for 25 minutes, with one minute of downtime in between."""
     spec = compiled(NIGHTLY)
     machine.now = datetime.fromisoformat(f"{begin}+00:00")
     end = machine.now + timedelta(days=3)

@@ -32,7 +32,7 @@ class Undone(Exception):
 
 
 class Model:
-    """The same with lists that are gone through from end to end."""
+    """A reference implementation that scans plain lists."""
 
     def __init__(self, policy: str, retain: int, clock: Clock) -> None:
         self.policy, self.retain, self.clock = policy, retain, clock

@@ -79,7 +79,7 @@ def test_each_transition_is_kept_with_its_handler_and_survives_a_restart(
     with opened() as app:
         app.call("Lamps", "turn", ["a", "dark"])
         with pytest.raises(SomaError):
-            app.call("Lamps", "turn", ["a", "broken"])  # what is undone is not told
+            app.call("Lamps", "turn", ["a", "broken"])  # rolled-back transitions are not recorded
         assert history(app, "a") == [
             HistoryRecord(2_000, "lit", "turn", "ann", ""),
             HistoryRecord(3_000, "dark", "turn", "Python", ""),

@@ -255,7 +255,7 @@ def trees(indexes: TableIndexes) -> dict[Any, list[Any]]:
 
 
 def anew(indexes: TableIndexes) -> dict[Any, list[Any]]:
-    """What would be in them if they were made now."""
+    """Return what the indexes would contain if they were rebuilt now."""
     table = indexes.table
     made = TableIndexes(table, indexes._trees, indexes.machine, "queued")
     table.indexes = indexes
@@ -264,7 +264,7 @@ def anew(indexes: TableIndexes) -> dict[Any, list[Any]]:
 
 
 def killed(app: App, folder: str) -> str:
-    """The data of a process that is killed now, with commits under way that are not on disk."""
+    """Return the data as if the process were killed now, with commits not yet on disk."""
     left = f"{folder}+"
     engine, indexes = app.engine, app.cells["Shop"].orders._reader.indexes  # type: ignore
     flush = engine.flush
@@ -481,7 +481,7 @@ def test_a_query_is_planned_once() -> None:
 @pytest.mark.slow
 @pytest.mark.usefixtures("few")
 def test_indexes_stay_whole_when_rows_and_states_go_to_disk(tmp_path: Path) -> None:
-    """To make them anew takes minutes for a large slot, in which each question reads all of it."""
+    """Rebuilding takes minutes for a large slot, during which every query scans all of it."""
     with App(STORED, StandaloneEngine(tmp_path, cache=40_000)) as app:
         indexes = fill(app, 5)
         assert indexes.machine is not None
@@ -654,7 +654,7 @@ BOB = {"customer": "bob", "total": 1, "due": 5}
 AMONG_OTHERS = [
     ("of", ("ann",), ("put", "k4", BOB), True),
     ("of", ("ann",), ("put", "k8", BOB), True),
-    ("of", ("ann",), ("put", "k9", ANN), False),  # nobody may appear
+    ("of", ("ann",), ("put", "k9", ANN), False),  # no row may appear
     ("of", ("ann",), ("put", "k1", BOB), False),
     ("of", ("ann",), ("put", "k1", ANN | {"total": 9}), False),
     ("of", ("ann",), ("drop", "k3"), False),
@@ -694,7 +694,7 @@ def test_only_rows_that_were_read_conflict(
 
 
 def disturbed(app: App, spans: list[RangeRead], key: str) -> bool:
-    """Whether the log would refuse what has read these spans, now that a key was written."""
+    """Return whether the log would reject a reader of these ranges after a key was written."""
 
     def entry(name: str) -> Any:
         return app.engine.known(name).entry(key) if name else None

@@ -98,7 +98,7 @@ class WallClock:
 
 
 class Provider:
-    """What is outside: notes what it is asked, takes its time, and answers in turn."""
+    """A slow external service that records requests and returns scripted responses."""
 
     def __init__(self) -> None:
         self.asked: list[Any] = []
@@ -145,7 +145,7 @@ class Alone:
 
 
 class Shop:
-    """An app whose stored calls run, in a time that passes when all wait."""
+    """An app with running jobs, on a clock that advances when all tasks wait."""
 
     def __init__(self, app: App, job_owner: JobOwnership | None) -> None:
         self.app = app
@@ -166,7 +166,7 @@ class Shop:
         await trio.sleep_until(self.began + seconds)
 
     def waiting(self) -> list[dict[str, Any]]:
-        """What lies in the outbox."""
+        """Return the jobs in the outbox."""
         (outbox,) = self.app.outboxes.values()
         outbox.ready()
         return [entry.value for _, entry in outbox.scan()]
@@ -226,7 +226,7 @@ def test_a_job_does_not_start_before_it_is_durable(
 
 
 def test_a_busy_server_is_retried(provider: Provider) -> None:
-    """The whole answer of `http_request` says so by its status."""
+    """The full response of `http_request` signals this by its status."""
     answer = {"headers": {}, "url": "http://pay.example/", "body": "later"}
     provider.answers = [
         {"status": 503, **answer},
@@ -586,7 +586,7 @@ def test_a_cancelled_job_never_starts(provider: Provider) -> None:
 def test_a_running_attempt_delivers_its_result_despite_cancellation(
     provider: Provider, answers: list[Any]
 ) -> None:
-    """Nobody is asked again: what has come of it is told."""
+    """The request is not repeated; its result is delivered."""
     provider.answers = answers.copy()
 
     async def body(shop: Shop) -> None:

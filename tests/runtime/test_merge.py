@@ -92,7 +92,7 @@ def test_causal_delivery_respects_what_the_sender_had_seen(data: st.DataObject) 
         delivered = join_vectors(delivered, vector)
         arrived.append(vector)
         waiting.remove(ready[0])
-    assert len(arrived) == len(messages)  # each once, none for ever kept back
+    assert len(arrived) == len(messages)  # each once, and none held back forever
     for sender, vector in messages:
         assert not deliverable(delivered, sender, vector)
 

@@ -53,7 +53,7 @@ cell Shop {{
 
 
 class Shop:
-    """A program that has been started anew on its rows, none of which fit into its memory."""
+    """A program restarted on existing rows, none of which fit in its cache."""
 
     def __init__(self, folder: Path, rules: str = "", invariant: str = "") -> None:
         self.spec = compiled(PROGRAM.format(rules=rules, invariant=invariant))

@@ -126,7 +126,7 @@ def test_ttl(opened: Open, clock: Clock, base: Prop) -> None:
     assert do(app, lambda s: (s.len(), s.get("a"), s.list())) == (3, 1, ["x"])
     clock.now += 400
     assert do(app, lambda s: (s.get("a"), s.has("a"), s.keys(), s.len())) == (None, False, ["b"], 1)
-    do(app, lambda s: s.set("b", 3))  # a new life
+    do(app, lambda s: s.set("b", 3))  # restarts the entry's lifetime
     clock.now += 999
     assert do(app, lambda s: s.get("b")) == 3
     clock.now += 1

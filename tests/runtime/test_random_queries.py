@@ -102,8 +102,10 @@ def under_way(app: App, own: list[Change]) -> Iterator[Transaction]:
 def take_turn(
     app: App, count: int, args: tuple[Any, ...], own: list[Change], other: Change
 ) -> None:
-    """All questions are asked, each in a transaction; then another one commits. Those that may
-    still commit would get the same answer now."""
+    """Run each query in its own transaction, then commit another transaction.
+
+    Those that can still commit must get the same result afterwards.
+    """
     shop = app.cells["Shop"]
 
     def plainly(number: int) -> str:

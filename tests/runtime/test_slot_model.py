@@ -126,7 +126,7 @@ class SlotModel(RuleBasedStateMachine):
 
 
 class PersistentModel(SlotModel):
-    """The same on SQLite, with restarts."""
+    """The slot model on SQLite, with restarts."""
 
     property_name = "persistent"
 

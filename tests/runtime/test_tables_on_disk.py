@@ -100,7 +100,7 @@ class Node:
         return found
 
     def live(self, what: str, operations: list[Any]) -> Iterator[Any]:
-        """What one sees of a step."""
+        """Return the observable result of a step."""
         if what == "later":
             self.clock.now += 400
         elif what == "sweep":
@@ -129,7 +129,7 @@ class Node:
 
 
 def outcome(action: Callable[[], Any]) -> Any:
-    """What it gives, or how it fails."""
+    """Return the result or the error."""
     try:
         return action()
     except SomaError as error:
@@ -277,7 +277,7 @@ def test_a_full_scan_of_large_rows_uses_bounded_memory(size, most, monkeypatch) 
 
 
 def revision(table: DiskTable, key: str) -> int:
-    """What `Table.revision` gives."""
+    """Return the value of `Table.revision`."""
     entry = table.entry(key)
     return 0 if entry is None else entry.revision
 
@@ -388,7 +388,7 @@ def test_rows_that_were_not_kept_are_read_once_and_never_stale() -> None:
 def test_startup_reads_little_of_a_large_table(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rows: dict[str, int], in_memory: set[str]
 ) -> None:
-    """Of a slot that does not fit it reads the first rows at most, and beside it few states."""
+    """It reads at most the first rows of a slot that does not fit, and only a few states."""
     parts = {name: SlotDecl(name, "Map", (PERSISTENT,)) for name in ("short", "long")}
     parts["life"] = MachineDecl("life", "new", (Arrow("new", "old"),))
     spec = ProgramSpec("p", (type("C", (Cell,), {"soma_name": "C", **parts}),))

@@ -39,7 +39,7 @@ class Bundled(ClusterWorkload):
         self.figures: Figures = Counter()
 
     def member(self, birth: ProcessContext) -> SimulatedMember:
-        """A life of a node."""
+        """Create a process for a node."""
         return SimulatedMember(birth, self.spec, service=self.service)
 
     def results(self, handler: str, *, status: str = OK) -> list[ClientOperation]:
@@ -51,15 +51,17 @@ class Bundled(ClusterWorkload):
 
 
 class Asking(Bundled):
-    """Adds last questions, asked of every node once all is well, until each has answered."""
+    """Adds final queries, which are sent to every node after healing until each has responded."""
 
     def read_actions(self) -> Iterable[tuple[str, tuple[Value, ...]]]:
         """Handlers and arguments."""
         return ()
 
     def last_answers(self) -> list[str]:
-        """What is missing or refused: what has just been handed over, or a leader just elected,
-        may not serve yet, and a client asks again."""
+        """Report the final queries that are missing or were rejected.
+
+        They are retried, because a new owner or a newly elected leader may not be serving yet.
+        """
         asked = [o for o in self.operations if o.number < 0]
         refused = [f"last read: {o}" for o in asked if o.status != OK]
         if refused:

@@ -24,7 +24,7 @@ REFUSED = "refused"
 
 
 def what(operation: ClientOperation) -> str:
-    """How a call ended: ok, unknown (504), or refused for certain for want of a quorum (503)."""
+    """Classify a call as ok, unknown (504), or definitely rejected for lack of a quorum (503)."""
     refused = operation.status == ERROR and str(operation.result).startswith("no quorum")
     return REFUSED if refused else operation.status
 
@@ -66,7 +66,7 @@ class Desk:
         return Counter(map(what, calls))
 
     def owed(self, blotter: Sequence[dict[str, Any]]) -> None:
-        """What a node shows must be what the clients were told."""
+        """Check a node's data against the responses that clients received."""
         shown = {trade["id"]: trade["status"] for trade in blotter}
         for trade, call in self.bookings.items():
             assert what(call) == UNKNOWN or (trade in shown) == (what(call) == OK), trade
@@ -76,7 +76,7 @@ class Desk:
 
 
 def fifty(seed: int) -> Counter[str]:
-    """The whole story; gives how the calls ended while the last of the dead was not noticed."""
+    """Run the scenario. Return the outcomes of calls made before the last death was detected."""
     told: Counter[str] = Counter()
 
     async def script(stage: Stage) -> None:

@@ -14,8 +14,10 @@ from somart.sim.cluster_node import SimulatedMember
 
 
 class Payments(Bundled):
-    """Each order that was taken ends paid or refused on all nodes. Nobody is charged for it under
-    two keys, whoever was killed, and nobody for an order that has been refused."""
+    """Checks that each accepted order ends as paid or declined on all nodes.
+
+    Despite crashes, no order is charged under two keys, and no declined order is charged.
+    """
 
     name = "payments"
 
@@ -70,7 +72,7 @@ class CausalPayments(Payments):
 
 
 class StrongPayments(Payments):
-    """In one log, an outcome is told exactly once."""
+    """With a single log, each outcome is delivered exactly once."""
 
     name = "strong_payments"
     service = SHORT_LOG

@@ -40,7 +40,7 @@ from somart.protocols.wire.messages import Batch, GetReply, IdBlock
 from somart.protocols.wire.timer_owner import TimerOwnership
 
 CUT_OFF = ("join", "depart", "partition", "crash", "oneway", "partial")
-"""What keeps nodes from hearing of those that leave."""
+"""Faults that keep nodes from learning of departures."""
 
 
 def _no_anti_entropy(patch: Patch) -> None:
@@ -96,7 +96,7 @@ def skips_gaps(patch: Patch) -> None:
 
 @mutant("registers logs")
 def never_sends_again(patch: Patch) -> None:
-    """What was lost on the way is not repeated, and there is no anti-entropy."""
+    """Lost messages are not resent, and there is no anti-entropy."""
     patch.setattr(BatchOutbox, "_arm_timer", lambda self, stream: None)
     _no_anti_entropy(patch)
     patch.setattr(BatchInbox, "ask", lambda self, origin: None)
@@ -186,7 +186,7 @@ def additions_overwrite(patch: Patch) -> None:
 
 @mutant("counters")
 def additions_count_twice(patch: Patch) -> None:
-    """The same additions, come again, are added again."""
+    """Redelivered increments are applied again."""
 
     def merge(mine: Any, other: Any) -> Any:
         found = plain(mine, other)
@@ -244,7 +244,7 @@ def wall_clock_stamps(patch: Patch) -> None:
 
 @mutant("registers", quick=False)
 def forgets_the_clock(patch: Patch) -> None:
-    """What the node has seen of others' clocks does not count for its own writes."""
+    """A node's timestamps ignore the clocks that it has observed from others."""
     patch.setattr(replica_state.Replica, "observe", lambda self, stamp: True)
 
     def tick(self: Any, after: HlcTimestamp = BEGINNING) -> HlcTimestamp:
@@ -294,7 +294,7 @@ def drops_one_acknowledged_batch(patch: Patch) -> None:
 
 @mutant("registers sharded")
 def newcomers_fetch_nothing(patch: Patch) -> None:
-    """Who joins says at once that it has all; no anti-entropy."""
+    """A joining node reports ready immediately, and there is no anti-entropy."""
 
     def everything(self: SegmentFetcher) -> None:
         self._under_way = True  # the next step finds nothing to be done
@@ -312,7 +312,7 @@ def keeps_what_is_not_its_own(patch: Patch) -> None:
 
 @mutant("sharded")
 def drops_before_others_have_it(patch: Patch) -> None:
-    """What belongs to others goes at once."""
+    """Segments that belong to other nodes are dropped immediately."""
 
     def unconfirmed(self: Any, table: str, segment: int, confirmed: Any) -> list[str]:
         self._context.replica.forget(table, self._context.replica.keys_of(table, segment))
@@ -325,7 +325,7 @@ def drops_before_others_have_it(patch: Patch) -> None:
 
 @mutant("sharded")
 def reads_trust_anybody(patch: Patch) -> None:
-    """Whoever is asked answers for any segment: absent keys and short lists."""
+    """Any node responds for any segment, which yields missing keys and short lists."""
     patch.setattr(ReadCoordinator, "serves", lambda self, table, segment: True)
     patch.setattr(ReadCoordinator, "served_segments", lambda self, table: range(4096))
 
@@ -353,8 +353,7 @@ def sends_keys_to_their_former_owner(patch: Patch) -> None:
 
 @mutant("ring", **{**RING, "faults": CUT_OFF})
 def leaves_with_what_others_lack(patch: Patch) -> None:
-    """A node leaves for good when those who are there have its own commits (found by this
-    simulator)."""
+    """A node leaves once the reachable members have its own commits (found by this simulator)."""
 
     def waiting_for(self: DepartureDrain) -> list[str]:
         streams = self._core.outbox.streams
@@ -367,7 +366,7 @@ def leaves_with_what_others_lack(patch: Patch) -> None:
 
 @mutant("ring", **RING)
 def hand_over_does_not_wait(patch: Patch) -> None:
-    """When somebody has joined, what is his now is shown to him and goes, whatever he says."""
+    """A joining node's segments are offered to it and then dropped, whatever it replies."""
 
     def unconfirmed(self: SegmentHandoff, table: str, segment: int, confirmed: Any) -> list[str]:
         self._context.replica.forget(table, self._context.replica.keys_of(table, segment))
@@ -381,13 +380,13 @@ def hand_over_does_not_wait(patch: Patch) -> None:
 
 @mutant("ring", **{**RING, "nodes": 3, "minutes": 12, "calls": 500, "faults": ("expel",)})
 def the_expelled_keep_what_they_had(patch: Patch) -> None:
-    """Who was taken out of the ring comes back with what others have deleted and forgotten."""
+    """An expelled node returns with keys that others have deleted and forgotten."""
     patch.setattr(ClusterCore, "_put_aside", lambda self: None)
 
 
 @mutant("ring counters logs", **RING)
 def the_expelled_lose_what_they_wrote(patch: Patch) -> None:
-    """Who was taken out of the ring drops also what it alone has."""
+    """An expelled node also drops the data of which it has the only copy."""
 
     def discard(self: ClusterCore) -> None:
         self.journal.batches.clear()
@@ -402,7 +401,7 @@ def the_expelled_lose_what_they_wrote(patch: Patch) -> None:
 
 @mutant("counters logs lifecycle")
 def the_frontier_of_ids_goes_back(patch: Patch) -> None:
-    """The keeper of the ids begins again at one when it restarts, and asks nobody."""
+    """The id allocator restarts at one, without consulting its peers."""
     plain = IdAllocator.restore
 
     def restore(self: IdAllocator, *args: Any) -> None:
@@ -447,7 +446,7 @@ def every_node_leads(patch: Patch) -> None:
 
 @mutant("registers sharded", quick=False)
 def nobody_answers_reads(patch: Patch) -> None:
-    """Answers to single keys always say that nobody knows them."""
+    """Single-key reads always report that the key is unknown."""
     plain = ReplicationContext.send
 
     def send(self: ReplicationContext, to: str, message: Any, lost: Any = None) -> None:
@@ -469,7 +468,7 @@ def strong_reads_ask_nobody(patch: Patch) -> None:
 
 @mutant("strong")
 def strong_writes_are_not_validated(patch: Patch) -> None:
-    """What a transaction has read may have changed."""
+    """A transaction commits even if its reads have changed."""
     patch.setattr(ReplicatedState, "_find_conflict", lambda self, proposal: "")
 
 

@@ -50,7 +50,7 @@ def vouches_for_what_it_has_dropped(patch: Patch) -> None:
 
 @mutant("walls", first=60, **RING)
 def keeps_nothing_for_others(patch: Patch) -> None:
-    """What a node has seen of segments that it does not hold is dropped at once."""
+    """A node immediately drops the writes it has seen for segments that it does not own."""
 
     def keep(self: RetainedWrites, batch: Batch) -> None:
         foreign = [
@@ -64,8 +64,7 @@ def keeps_nothing_for_others(patch: Patch) -> None:
 
 @mutant("ring", quick=False, **RING)
 def drops_what_nobody_else_has(patch: Patch) -> None:
-    """Who was taken out of the ring does not ask after what others hold now (found by this
-    simulator)."""
+    """An expelled node does not check what the others now hold (found by this simulator)."""
 
     def begin(self: OrphanSegments) -> None:
         for table in self._context.replica.tables:

@@ -34,5 +34,5 @@ def tells_what_has_been_told(patch: Patch) -> None:
 
 @mutant("payments", **{**PAYMENTS, "faults": ("depart", "crash")})
 def nobody_minds_the_calls_of_others(patch: Patch) -> None:
-    """What a node has stored that is gone for good is forgotten."""
+    """The jobs of a node that has left permanently are forgotten."""
     patch.setattr(ClusterJobOwnership, "owns_job", lambda self, owner, node: node == self.me)

@@ -22,7 +22,7 @@ def program(name: str) -> tuple[ProgramSpec, tuple[EntryPoint, ...]]:
 
 @cache
 def compiled(path: Path) -> tuple[ProgramSpec, tuple[EntryPoint, ...]]:
-    """The same for any program."""
+    """Compile an arbitrary program."""
     loaded = load(str(path))
     assert loaded.program is not None, loaded.diagnostics
     manifest, _ = load_manifest(str(path))

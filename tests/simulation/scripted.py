@@ -69,7 +69,7 @@ class Stage(Simulation):
         return operation
 
     async def ask(self, machine: Machine, handler: str, *args: Any) -> ClientOperation:
-        """A client's call, answered."""
+        """Make a client call and wait for its response."""
         operation = self.call(machine, handler, *args)
         await self.until(lambda: operation.ended >= 0)
         return operation
@@ -81,12 +81,11 @@ class Stage(Simulation):
         return [machine for machine in self.machines if machine.process is not None]
 
     def member(self, machine: Machine) -> Any:
-        """The node that lives on a machine."""
+        """Return the node that is running on a machine."""
         return machine.process
 
     def voters(self, machine: Machine) -> tuple[str, ...]:
-        """Those that a node knows to vote; nobody while a change is under way, or before its log
-        has begun."""
+        """Return the voters known to a node; none during a change or before its log has started."""
         service = self.member(machine).engine.log.service
         if service is None:
             return ()
@@ -96,7 +95,7 @@ class Stage(Simulation):
         return tuple(sorted(configuration.voters)) if settled else ()
 
     def leader(self) -> Machine | None:
-        """Who leads in the latest term, as far as it knows."""
+        """Return the node that believes it leads in the latest term."""
         services = {m.name: self.member(m).engine.log.service for m in self.up}
         leading = [m for m in self.up if (service := services[m.name]) and service.leads]
         return max(leading, key=lambda m: services[m.name].raft.term, default=None)

@@ -39,7 +39,7 @@ class StrongClients(Asking):
         self._judged = False
 
     def judgement(self) -> Iterable[str]:
-        """What is wrong with what clients were told, known once all have been answered."""
+        """Return the violations in the history, once all calls have completed."""
         return ()
 
     def verdict(self) -> Sequence[str]:
@@ -112,7 +112,7 @@ class Strong(StrongClients):
                 yield call_of(o, (name, *o.args), None if o.handler == "write" else o.result)
 
     def _records(self) -> list[str]:
-        """Every acknowledged record is there once, and whoever looked saw a beginning of it all."""
+        """Check that each acknowledged record appears once, and that every read saw a prefix."""
         kept = next(o.result for o in reversed(self.operations) if o.handler == "notes")
         promised = {o.args[0] for o in self.results("note")}
         wrong = [f"lost record: {number}" for number in sorted(promised - set(kept))]

@@ -49,8 +49,10 @@ def test_seeds(first: int) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("first", range(0, 100, CHUNK))
 def test_strong_histories(first: int) -> None:
-    """Registers, transfers, lists, lifecycles and key sets, while members come, go and lose their
-    disks, and logs are cut: the soak run has a thousand seeds, of more than twice the time."""
+    """Registers, transfers, lists, state machines and key sets, under churn, wipes and compaction.
+
+    The soak run uses a thousand seeds, each more than twice as long.
+    """
     figures = judge("strong", range(first, first + CHUNK), minutes=3, calls=100)
     assert figures["join"] + figures["left for good"] + figures["wipe"] > 0
     assert figures["pieces of snapshots"] > 3 * CHUNK
@@ -61,7 +63,7 @@ def test_strong_histories(first: int) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("first", range(0, 40, CHUNK))
 def test_rings_that_change(first: int) -> None:
-    """Nodes come, leave for good, and are taken out and come back."""
+    """Nodes join, are decommissioned, and are expelled and return."""
     figures = judge("ring", range(first, first + CHUNK))
     assert figures["join"] + figures["left for good"] > 5
     assert figures["expelled and back"] > 0
@@ -79,7 +81,7 @@ def test_every_due_time_has_one_effect(first: int) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("first", range(0, 30, CHUNK))
 def test_every_order_is_paid_once(first: int) -> None:
-    """By stored calls, whoever is killed: the soak run has a thousand seeds."""
+    """Jobs make the payments, despite crashes. The soak run uses a thousand seeds."""
     figures = judge("payments", range(first, first + CHUNK))
     assert figures["orders"] > 40 * CHUNK
     assert figures["asked again"] > figures["orders"] / 10
@@ -92,7 +94,7 @@ def test_without_faults_every_call_is_answered(name: str) -> None:
     outcome = run(name, settings_of(7, nodes=5, minutes=3, faults=()))
     assert outcome.passed, failures(name, outcome)
     assert outcome.calls["unknown"] == outcome.calls["refused"] == 0
-    if name != "lifecycle":  # where most moves are refused, rightly
+    if name != "lifecycle":  # there, most transitions are correctly rejected
         assert outcome.calls["error"] == 0
 
 

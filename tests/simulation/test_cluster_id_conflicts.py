@@ -47,7 +47,7 @@ def sees(stage: Stage, machine: Machine) -> set[str]:
 
 
 def formed(stage: Stage, *clusters: Sequence[Machine]) -> Callable[[], bool]:
-    """Whether the nodes of each cluster know each other and nobody else, under one name."""
+    """Return whether each cluster's nodes know exactly each other, under one cluster id."""
 
     def check() -> bool:
         return all(

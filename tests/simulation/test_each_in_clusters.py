@@ -38,7 +38,7 @@ Call = dict[str, Any]
 def calls_of(
     folder: Path, consistency: str, seed: int, faults: str = "all"
 ) -> tuple[list[Call], list[Call]]:
-    """What `load` and `look` gave in a run, which must pass."""
+    """Return the results of `load` and `look` in a run, which must pass."""
     program, history = folder / f"{consistency}.cell", folder / "calls.jsonl"
     program.write_text(PROGRAM.format(consistency=consistency), encoding="utf-8")
     words = f"--nodes 3 --minutes 2 --calls 60 --faults {faults} --seed {seed} --history {history}"
@@ -79,7 +79,7 @@ def test_under_strong_consistency_the_count_is_exact(tmp_path: Path) -> None:
 
 
 def test_eventual_replicas_see_whole_steps(tmp_path: Path) -> None:
-    """As long as all reach each other: who was away gets what it missed row by row."""
+    """This holds only while all are connected: a node that was away catches up row by row."""
     for seed in range(1, 4):
         _, looks = calls_of(tmp_path, "eventual", seed, "none")
         seen = [look["result"] for look in looks if look["outcome"] == "ok"]

@@ -65,7 +65,7 @@ def test_two_of_three_leave_at_once(seed: int) -> None:
 
 
 def test_nobody_leaves_while_the_others_have_no_majority() -> None:
-    """One of three has just died, and nobody has noticed: the vote of the second is needed."""
+    """One of three has just died undetected, so the second one's vote is needed."""
 
     async def script(stage: Stage) -> None:
         await all_vote(stage)

@@ -20,7 +20,7 @@ ORDERS = 24
 
 @contextmanager
 def counted(outside: FakeHttpService) -> Iterator[list[int]]:
-    """How many were asked for at once, at each request. A request ends with whoever has sent it."""
+    """Record the concurrency at each request. A request ends when its sender does."""
     running: list[object] = []
     found: list[int] = []
     plain = outside._ask

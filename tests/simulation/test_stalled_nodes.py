@@ -21,7 +21,7 @@ def test_long_work_costs_no_election(seed: int) -> None:
         term = stage.member(leader).engine.log.service.raft.term
         service = stage.member(leader).engine.log.service
         for _ in range(5):
-            leader.pause()  # long work on its event loop, which says now and then that it lives
+            leader.pause()  # long work on its event loop, with occasional keepalives
             for _ in range(20):
                 for to, sign in service.keepalive_messages(leader.clock.monotonic()):
                     stage.network.send(leader, member_of(to), sign)

@@ -147,7 +147,7 @@ def test_a_wiped_voter_returns_as_another() -> None:
 
 
 def test_of_two_voters_one_loses_its_disk() -> None:
-    """The other one cannot know that this is for good: a person says so."""
+    """The other cannot know that the loss is permanent, so an operator must say so."""
 
     async def script(stage: Stage) -> None:
         left, wiped = stage.machines

@@ -44,8 +44,9 @@ class Beat(NamedTuple):
 
 
 class Pulse(StrongClients):
-    """While things go wrong, no due time has two effects, and all lie on one grid, in order. No
-    gap is wider than what the leader after it was to make up; in the end the ticks are up to date.
+    """Checks that, under faults, each due time has at most one effect, in order and on one grid.
+
+    No gap is wider than the next leader had to make up, and the ticks are up to date at the end.
     """
 
     name = "pulse"
@@ -137,7 +138,7 @@ def _records(member: SimulatedMember, table: str) -> dict[int, Any]:
 
 
 def _odd(known: Mapping[int, Beat], key: int, beat: Beat, interval: int) -> list[str]:
-    """What a beat breaks that nobody has seen before."""
+    """Check a beat that has not been seen before."""
     wrong = [
         f"double effect: {other} and {beat}" for other in known.values() if other.due == beat.due
     ]

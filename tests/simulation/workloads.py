@@ -65,7 +65,7 @@ class Counters(Bundled):
         return super().verdict() or self._sums()
 
     def _sums(self) -> list[str]:
-        """Acknowledged additions count exactly; one without an answer counts or does not."""
+        """Acknowledged increments count exactly once; those without a response may or may not."""
         certain: Counter[Value] = Counter()
         open_: dict[Value, list[int]] = {}
         for operation in self.results("add"):
@@ -147,7 +147,7 @@ class Sharded(Asking):
         return super().verdict() or self.last_answers() or self._differing()
 
     def _differing(self) -> list[str]:
-        """Asked once all is well, every node gives the same full answer."""
+        """After healing, every node must return the same complete result."""
         answers: dict[str, set[str]] = {}
         for operation in self.operations:
             if operation.number < 0:
@@ -157,8 +157,10 @@ class Sharded(Asking):
 
 
 class Causal(Bundled):
-    """Nobody may see an answer without its post; a client sees what it has written, wherever it
-    goes with its token."""
+    """Checks that no reply is visible without its post.
+
+    A client that carries its token must also see its own writes on any node.
+    """
 
     name = "causal"
     sessions = 7
@@ -167,7 +169,7 @@ class Causal(Bundled):
         super().__init__()
         self.tokens: dict[int, tuple[str, frozenset[str]]] = {}
         self.lives: dict[str, SimulatedMember] = {}
-        """The last life of each node, over or not."""
+        """The latest process of each node, running or not."""
         self.joining_at: dict[str, int] = {}
 
     def _born(self, machine: Machine) -> None:
@@ -256,7 +258,7 @@ class Causal(Bundled):
 
 
 def _both(token: str, other: str) -> str:
-    """What a client carries that has had two answers at once: neither token has the other's."""
+    """Combine the tokens of two concurrent responses, neither of which covers the other."""
     if not token or not other:
         return token or other
     both = join_vectors(Causality.read_token(token), Causality.read_token(other))
@@ -264,7 +266,7 @@ def _both(token: str, other: str) -> str:
 
 
 class Walls(Causal):
-    """The same, with posts that only their owners have."""
+    """The causal workload with sharded posts."""
 
     name = "walls"
 
@@ -277,7 +279,7 @@ class Walls(Causal):
 
 
 class Ring(Sharded):
-    """The same, with keys that are old when they are asked for or dropped."""
+    """A variant in which keys are old by the time they are read or deleted."""
 
     name = "ring"
     cell = "sharded"
@@ -405,7 +407,7 @@ def campaign(
 
 
 def _count(figures: Figures, outcome: SimulationResult) -> None:
-    """What has happened, for a campaign to add up and to be measured by."""
+    """Count the events of a run, for a campaign's statistics."""
     figures.update({f"{status} calls": count for status, count in outcome.calls.items()})
     for fault in outcome.faults:
         figures[fault.kind] += 1
@@ -419,7 +421,7 @@ def _count(figures: Figures, outcome: SimulationResult) -> None:
 
 
 def replay_command(name: str, settings: SimulationSettings) -> str:
-    """What runs exactly this again, from the root of the repository."""
+    """Return the command that reproduces this run from the repository root."""
     words = [
         f"python tests/soak/simulate_campaign.py replay {name} --seed {settings.seed}",
         f"--nodes {settings.nodes} --minutes {settings.minutes:g} --calls {settings.calls}",
@@ -430,7 +432,7 @@ def replay_command(name: str, settings: SimulationSettings) -> str:
 
 
 def failures(name: str, outcome: SimulationResult) -> str:
-    """What to print, with the command that repeats it."""
+    """Return the failures to print, with the command that reproduces them."""
     settings = outcome.settings
     told = "\n".join(map(str, outcome.failures))
     return (

@@ -32,7 +32,7 @@ SECRET = b"the secret of the fuzzer"
 CONFIG = ClusterConfig(handshake_ms=50, frame_bytes=65_536)
 PATIENCE_SECONDS = 10.0
 LINES_MAX = 4
-"""What one attack may add to the log: a signal that fails adds a line, too."""
+"""The most log lines that one attack may cause. A failing signal adds one, too."""
 
 
 class Target(Cell):
@@ -86,7 +86,7 @@ def mutate(data: bytes, source: random.Random) -> bytes:
 
 
 def framed(body: bytes, source: random.Random) -> bytes:
-    """A frame, its length a lie at times."""
+    """Return a frame, sometimes with a false length."""
     length = len(body)
     if source.random() < 0.1:
         length = source.choice([0, 1, length + 1, 70_000, 2**31, 2**32 - 1])
@@ -95,7 +95,7 @@ def framed(body: bytes, source: random.Random) -> bytes:
 
 @dataclass
 class Tally:
-    """What a campaign has seen."""
+    """The statistics of a campaign."""
 
     attacks: int = 0
     strangers: int = 0

@@ -70,7 +70,7 @@ class TooSlow(BaseException):
 
 @dataclass
 class Tally:
-    """What a campaign has seen."""
+    """The statistics of a campaign."""
 
     programs: int = 0
     compiled: int = 0

@@ -20,7 +20,7 @@ COMMENTS = (0.0, 0.03, 0.3)
 
 
 def run(count: int, seed: int) -> int:
-    """Tries texts until so many of them were programs; the number of texts."""
+    """Try inputs until enough of them were valid programs. Return the number tried."""
     tried = programs = 0
     while programs < count:
         text = program(random.Random(f"{seed} {tried}"), COMMENTS[tried % len(COMMENTS)])

@@ -20,7 +20,7 @@ SLOWEST_SECONDS = 20.0
 
 
 def run(seconds: float, seed: int) -> int:
-    """Mutate programs until the time is over; the number of texts tried."""
+    """Mutate programs until time runs out. Return the number tried."""
     rng = random.Random(seed)
     programs, tried, stop = seeds(), 0, time.monotonic() + seconds
     while time.monotonic() < stop:

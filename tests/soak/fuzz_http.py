@@ -97,7 +97,7 @@ def check_answers(data: bytes, requests: bytes) -> list[int]:
 
 @dataclass
 class Tally:
-    """What a campaign has seen."""
+    """The statistics of a campaign."""
 
     connections: int = 0
     answers: int = 0

@@ -32,12 +32,12 @@ ENOUGH = 40  # acknowledgements before a kill: the load is on
 
 @dataclass
 class Tally:
-    """What a campaign has seen."""
+    """The statistics of a campaign."""
 
     kills: int = 0
     acknowledged: int = 0
-    cut: int = 0  # requests whose answer never came
-    stored_unheard: int = 0  # of these, found stored: on disk, but the kill came before the answer
+    cut: int = 0  # requests that got no response
+    stored_unheard: int = 0  # those of them that were stored before the kill
     refused: int = 0  # handlers that failed after writing
     slowest_restart: float = 0.0
 
@@ -50,7 +50,7 @@ class Client:
         self._connection = http.client.HTTPConnection(host, timeout=60)
 
     def post(self, path: str, body: Any) -> tuple[int, Any]:
-        """The status and the JSON answer. Raises OSError or HTTPException when there is none."""
+        """Return the status and JSON body. Raises OSError or HTTPException if there is none."""
         self._connection.request("POST", path, json.dumps(body).encode())
         answer = self._connection.getresponse()
         return answer.status, json.loads(answer.read())
@@ -61,7 +61,7 @@ class Client:
 
 @dataclass
 class Life:
-    """One life of the server: what clients were promised, and what they never heard of."""
+    """One run of the server: its acknowledged requests, and those that got no response."""
 
     number: int
     promised: list[tuple[str, str]] = field(default_factory=list)
@@ -87,7 +87,7 @@ def build(source: Path, folder: Path) -> list[str]:
 
 
 def work(life: Life, server: Server, name: str, step: Work) -> None:
-    """A client's life: one step after the other until the server is gone."""
+    """Send requests one after another until the server is gone."""
     client = Client(server)
     number = 0
     while True:
@@ -195,7 +195,7 @@ def entry(life: Life, client: Client, key: str, number: int) -> None:
 
 
 def audit_ledger(server: Server) -> dict[str, str]:
-    """Debits, credits, journal, states, totals and ids all tell the same story."""
+    """Check that debits, credits, journal, states, totals and ids are consistent."""
     found = server.call("/audit")
     debits, states = dict(found["debits"]), dict(found["states"])
     assert dict(found["credits"]) == debits, "credits are not the debits"

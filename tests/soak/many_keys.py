@@ -70,7 +70,7 @@ class Line:
         self._connection = http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_SECONDS)
 
     def ask(self, path: str, body: Any = None) -> tuple[int, Any]:
-        """Status and JSON of the answer. Raises OSError."""
+        """Return the response's status and JSON body. Raises OSError."""
         data = None if body is None else json.dumps(body).encode()
         try:
             self._connection.request("GET" if data is None else "POST", path, data)
@@ -142,7 +142,7 @@ def until(condition: Callable[[], bool], what: str) -> None:
 
 
 class Client(threading.Thread, ABC):
-    """Asks one node after the other, at random, until it is told to stop."""
+    """Sends requests to random nodes until it is stopped."""
 
     def __init__(self, nodes: list[Node], seed: int) -> None:
         super().__init__(daemon=True)
@@ -234,7 +234,7 @@ def fill(nodes: list[Node], keys: int) -> float:
 
 
 def moved(nodes: list[Node]) -> bool:
-    """Whether the ring has come to rest, and nobody holds more for others than writes under way."""
+    """Return whether the ring is stable and nodes hold only in-flight writes for others."""
     for one in (node.status() for node in nodes):
         rings = [member["ring"] for member in one["members"]]
         if (
@@ -247,8 +247,10 @@ def moved(nodes: list[Node]) -> bool:
 
 
 def settled(nodes: list[Node]) -> bool:
-    """Three times in a row, since news takes a moment to get around: nothing is under way either,
-    and nobody holds a byte that is not its own."""
+    """Check that nothing is in flight and that nodes hold only their own data.
+
+    This must hold three times in a row, because updates take a moment to spread.
+    """
     pause = threading.Event()
     for _ in range(3):
         found = [node.status() for node in nodes] if moved(nodes) else []

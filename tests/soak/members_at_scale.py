@@ -155,7 +155,7 @@ def main(sizes: list[int]) -> None:
 
 
 def moves(size: int) -> list[str]:
-    """What one more node takes over from that many, in parts of its fair share of all segments."""
+    """Return the segments that one more node takes over, as a fraction of its fair share."""
     taken, spread = [], []
     for trial in range(20):
         ids = [f"t{trial}-n{number}:8082" for number in range(size + 1)]

@@ -28,7 +28,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def _where(item: pytest.Item) -> tuple[Any, str]:
-    """What holds the settings of a test: its function, or the class of a state machine."""
+    """Return the holder of a test's settings: its function, or its state machine class."""
     of_class = getattr(item, "cls", None)
     if of_class is not None and hasattr(of_class, "settings"):
         return of_class, "settings"

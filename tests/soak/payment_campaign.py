@@ -36,19 +36,19 @@ RUNS = (("strong", 1), ("strong", 3), ("eventual", 3))
 
 
 class Forgetful(Provider):
-    """Loses three answers of ten, half of them after it has charged."""
+    """A provider that loses three responses in ten, half of them after charging."""
 
     rng = random.Random(0)
 
     def charge(self, order: dict[str, str]) -> dict[str, object] | None:
-        """The answer, or None."""
+        """Return the response, or None if it is lost."""
         fate = self.rng.random()
         answer = None if fate < LOST / 2 else super().charge(order)
         return None if fate < LOST else answer
 
 
 def pay(node: Node, orders: Sequence[str]) -> None:
-    """Has a node take each order. It is asked until it answers: 409 says that it has it already."""
+    """Submit each order to a node, retrying until it responds. 409 means that it already has it."""
     for order in orders:
         while status_of(node, order) not in (200, 409):
             _PAUSE.wait(PACE)
@@ -56,7 +56,7 @@ def pay(node: Node, orders: Sequence[str]) -> None:
 
 
 def status_of(node: Node, order: str) -> int:
-    """The answer to one try; 0 while the node is down."""
+    """Return the status of one attempt, or 0 while the node is down."""
     try:
         return node.request("POST", f"/pay/{order}").status
     except OSError:

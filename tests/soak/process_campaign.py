@@ -66,7 +66,7 @@ class Group:
     befell: Counter[str] = field(default_factory=Counter)
 
     def faults(self) -> dict[str, Fault]:
-        """By name, what can befall some of the nodes."""
+        """Return the available faults by name."""
         found: dict[str, Fault] = {
             "kill": lambda some: killed(*some),
             "stop": lambda some: stopped(*some),
@@ -160,7 +160,7 @@ def end(nodes: Sequence[Node]) -> None:
 
 @dataclass
 class Tally:
-    """What a campaign has seen."""
+    """The statistics of a campaign."""
 
     rounds: int = 0
     calls: Counter[str] = field(default_factory=Counter)

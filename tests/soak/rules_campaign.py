@@ -29,7 +29,7 @@ Call = tuple[str, tuple[object, ...]]
 
 
 class Writer:
-    """Writes random programs of one cell with two slots and a lifecycle."""
+    """Generates random programs of one cell with two slots and a state machine."""
 
     def __init__(self, seed: int) -> None:
         self._rng = random.Random(seed)
@@ -147,8 +147,10 @@ class Runs:
 
 
 def disagreement(seed: int) -> str | None:
-    """What the explorer and the runs say differently of a random program; empty if nothing, None
-    when the program is too large."""
+    """Describe how the explorer and the real runs differ on a random program.
+
+    The result is empty if they agree, and None if the program is too large.
+    """
     text = Writer(seed).program()
     program = load_text(text).program
     assert program is not None, text

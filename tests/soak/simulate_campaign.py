@@ -126,7 +126,7 @@ def run_mutants(seeds: int) -> int:
 
 
 def story(seed: int) -> tuple[Counter[str], str]:
-    """What clients heard before a lost quorum was noticed, and what went wrong, if anything."""
+    """Return the outcomes of calls made before the quorum loss was detected, and any failure."""
     from fifty_nodes import fifty
 
     try:

@@ -100,7 +100,7 @@ class Client(threading.Thread):
         self.node, self.size = node, size
         self.written: dict[str, str] = {}
         self.waits: list[Wait] = []
-        """Of each request: a write, a read, a write …"""
+        """The latency of each request, alternating between writes and reads."""
         self.refused: Counter[int] = Counter()
         self.over = threading.Event()
 
@@ -155,7 +155,7 @@ def ms(seconds: float) -> str:
 
 @contextmanager
 def phase(what: str, nodes: list[Node], size: int) -> Iterator[None]:
-    """Clients are at work meanwhile; then it is told how they fared."""
+    """Run clients during the block, then print their results."""
     clients = [Client(node, size) for node in nodes]
     probe = Probe(nodes[0].folder.parent)
     threads = [*clients, probe]

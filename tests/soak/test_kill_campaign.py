@@ -37,7 +37,7 @@ def test_three_kills(program: str, tmp_path: Path) -> None:
 
 
 def fill(client: Client, pads: int) -> tuple[int, str]:
-    """Writes until the disk refuses: how many writes were acknowledged so far, and the error."""
+    """Write until the disk is full. Return the number of acknowledged writes and the error."""
     for number in range(pads, pads + 10_000):
         status, answer = client.post("/pad", {"id": str(number), "text": PAD})
         if status != 200:
@@ -82,7 +82,7 @@ def test_a_file_that_must_not_grow(tmp_path: Path) -> None:
 
 
 def until_full(life: Life, client: Client, key: str, number: int) -> None:
-    """Books entries until the disk refuses one."""
+    """Book entries until a disk write fails."""
     how = "book_slowly" if number % 2 else "book"
     status, answer = client.post(f"/{how}/{key}/{number}", {})
     if status != 200:

@@ -53,7 +53,7 @@ def ledger() -> ProgramSpec:
 
 @pytest.fixture(scope="module")
 def crashed(ledger: ProgramSpec, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """What lies on the disk after 150 calls, before anything is folded into the database."""
+    """Return the files on disk after 150 calls, before any checkpoint."""
     folder = tmp_path_factory.mktemp("crashed")
     with App(ledger, StandaloneEngine(folder / "live")) as app:
         for number in range(50):
