@@ -302,7 +302,7 @@ def test_an_unknown_slot_is_rejected() -> None:
     assert reply.refused == "no such slot"
 
 
-# --- what the disk refuses -----------------------------------------------------------------------
+# --- failed disk writes --------------------------------------------------------------------------
 
 
 def unstored_deletion(net: CoreNetwork, host: Host, key: str) -> None:

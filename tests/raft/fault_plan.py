@@ -43,7 +43,7 @@ def group(seed: int, raft: RaftConfig | None = None) -> Clients:
 
 
 def one_fault(world: World) -> None:
-    """Something goes wrong, or is mended."""
+    """Inject or heal a fault."""
     rng, names = world.rng, list(world.nodes)
     faults: tuple[tuple[int, Callable[[], object]], ...] = (
         (8, lambda: world.isolate(*rng.sample(names, rng.randint(1, len(names) - 1)))),

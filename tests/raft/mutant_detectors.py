@@ -237,7 +237,7 @@ def definite_means_that_it_was_nowhere() -> None:
 
 
 def an_earlier_life_is_another_one() -> None:
-    """Refusals, outcomes and read indexes of an earlier session are not for this one."""
+    """Rejections, outcomes and read indexes of an earlier session are ignored."""
     service = member(session=2)
     follow(service)
     answers: list[CommandOutcome | ConsensusFailure] = []

@@ -181,7 +181,7 @@ def lives(draw: st.DrawFn) -> list[tuple[str, tuple[Any, ...]]]:
 
 
 def outcome(call: Callable[..., Any], args: tuple[Any, ...]) -> str:
-    """The result or the error, as a text that tells 1 from 1.0 and True."""
+    """Return the result or error as a string that distinguishes 1, 1.0 and True."""
     try:
         return repr(call(*args))
     except SomaError as error:

@@ -477,7 +477,7 @@ def test_a_clock_set_back_does_not_extend_the_backoff(provider: Provider) -> Non
 
 
 def test_backoff_holds_under_load(provider: Provider) -> None:
-    """A person has many calls tried again, which wait for the end of the pause."""
+    """An operator retries many jobs, which wait for the pause to end."""
     provider.answers = [{"error": "busy"}] * 30
 
     async def body(shop: Shop) -> None:

@@ -37,7 +37,7 @@ PAIR = """
 
 
 def joined(*parts: Any) -> st.SearchStrategy[str]:
-    """Texts one after the other: each is given, or one of a list, or drawn."""
+    """Concatenate strings, each of which is literal, chosen from a list, or drawn."""
     drawn = [st.just(p) if isinstance(p, str) else p for p in parts]
     return st.tuples(*(st.sampled_from(p) if isinstance(p, list) else p for p in drawn)).map(
         "".join
@@ -79,7 +79,7 @@ turns = st.tuples(st.tuples(numbers, texts), st.lists(changes, max_size=1), chan
 
 
 def outcome(call: Callable[..., Any], *args: Any) -> str:
-    """The result or the error, as a text that tells 1 from 1.0 and True."""
+    """Return the result or error as a string that distinguishes 1, 1.0 and True."""
     try:
         return repr(call(*args))
     except SomaError as error:

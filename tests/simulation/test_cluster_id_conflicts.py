@@ -42,7 +42,7 @@ def name_of(stage: Stage, machine: Machine) -> str:
 
 
 def sees(stage: Stage, machine: Machine) -> set[str]:
-    """The members that a node knows, itself included, and not only by hearsay of their end."""
+    """Return the members a node knows, itself included, except those only reported as gone."""
     return set(stage.member(machine).membership.ring.ids)
 
 
