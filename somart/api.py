@@ -41,8 +41,8 @@ from .model.program_spec import (
 from .ops import fail, failed, succeeded
 from .std import native
 from .txn.async_slot import SharedSlot
+from .txn.entity_state_machine import Machine, MachineDecl
 from .txn.slot import Slot, SlotDecl
-from .txn.state_machine import Machine, MachineDecl
 from .txn.transaction import Mark, current_app
 from .values import Lambda, Value, Variant
 

@@ -18,8 +18,8 @@ AHEAD = 8
 """The number of chunk requests kept in flight."""
 
 
-def back_up(door: NodeEndpoint, output: str) -> int:
-    """Atomically write a backup of the node at `door` to `output`. Return the exit code."""
+def back_up(endpoint: NodeEndpoint, output: str) -> int:
+    """Atomically write a backup of the node at `endpoint` to `output`. Return the exit code."""
     from somart.base.atomic_files import private_opener, sync_folder
     from somart.cluster.backup import BackupError, verify
 
@@ -28,11 +28,11 @@ def back_up(door: NodeEndpoint, output: str) -> int:
     try:
         partial.unlink(missing_ok=True)
         with open(partial, "wb", opener=private_opener) as file:
-            writer = _BackupWriter(file.fileno(), door.address)
-            code = with_bus(door, "admin", writer.use)
+            writer = _BackupWriter(file.fileno(), endpoint.address)
+            code = with_bus(endpoint, "admin", writer.use)
             os.fsync(file.fileno())
         if not code and writer.refused:
-            print_error(f"no backup of {door.address}: {writer.refused}")
+            print_error(f"no backup of {endpoint.address}: {writer.refused}")
             code = 1
         if code:
             partial.unlink()
@@ -42,7 +42,7 @@ def back_up(door: NodeEndpoint, output: str) -> int:
         sync_folder(target.parent)
     except (BackupError, OSError) as error:
         partial.unlink(missing_ok=True)
-        print_error(f"no backup of {door.address}: {_reason(error)}")
+        print_error(f"no backup of {endpoint.address}: {_reason(error)}")
         return 1
     size = target.stat().st_size
     of = f" of node '{found.node}'" if found.node else ""

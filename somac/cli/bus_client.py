@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 MISUSE = 2
 TLS_OPTIONS = "TLS needs all of --tls-cert, --tls-key and --tls-ca"
-_DEEDS = {"tail": "watch", "status": "ask", "admin": "command"}
+_ACTIONS = {"tail": "watch", "status": "ask", "admin": "command"}
 
 Tls = tuple[str | None, str | None, str | None]
 """The paths of the certificate, key and CA certificate, or three Nones."""
@@ -32,7 +32,7 @@ class NodeEndpoint:
     tls: Tls = (None, None, None)
 
 
-def with_bus(door: NodeEndpoint, role: Role, use: Callable[[Channel], Awaitable[None]]) -> int:
+def with_bus(endpoint: NodeEndpoint, role: Role, use: Callable[[Channel], Awaitable[None]]) -> int:
     """Connect to a node and run `use` until it returns or Ctrl-C. Return the exit code."""
     import trio
 
@@ -40,23 +40,23 @@ def with_bus(door: NodeEndpoint, role: Role, use: Callable[[Channel], Awaitable[
     from somart.protocols.wire.cluster_options import split_address
     from somart.protocols.wire.transport_security import BusSecurityError
 
-    if split_address(door.address) is None:
-        print_error(f"'{door.address}' is no address: HOST:PORT")
+    if split_address(endpoint.address) is None:
+        print_error(f"'{endpoint.address}' is no address: HOST:PORT")
         return MISUSE
-    if any(door.tls) and not all(door.tls):
+    if any(endpoint.tls) and not all(endpoint.tls):
         print_error(TLS_OPTIONS)
         return MISUSE
     try:
-        secret = None if door.secret_file is None else _secret(Path(door.secret_file))
+        secret = None if endpoint.secret_file is None else _secret(Path(endpoint.secret_file))
     except OSError as error:
         print_error(
-            f"--secret-file: cannot read '{door.secret_file}': {error.strerror}"
+            f"--secret-file: cannot read '{endpoint.secret_file}': {error.strerror}"
             " (give the file that the nodes have as --cluster-secret-file)"
         )
         return MISUSE
 
     async def body() -> None:
-        await use(await _dial(door.address, role, _protection(secret, door.tls)))
+        await use(await _dial(endpoint.address, role, _protection(secret, endpoint.tls)))
 
     code = 0
     try:
@@ -66,7 +66,7 @@ def with_bus(door: NodeEndpoint, role: Role, use: Callable[[Channel], Awaitable[
     except* BrokenPipeError:  # from stdout; socket errors are raised as LinkError
         code = broken_pipe_exit_code()
     except* (LinkError, BusSecurityError, OSError) as group:
-        print_error(f"cannot {_DEEDS[role]} {door.address}: {group.exceptions[0]}")
+        print_error(f"cannot {_ACTIONS[role]} {endpoint.address}: {group.exceptions[0]}")
         code = 1
     return code
 

@@ -26,8 +26,8 @@ STRONG_NOT_SHARDED = (
 _HEAD = ("node", "status", "bus", "ring", "share", "unsent", "lag", "last sync")
 
 
-def show_status(door: NodeEndpoint, as_json: bool) -> int:
-    """Print the cluster's status as seen by the node at `door`. Return the exit code."""
+def show_status(endpoint: NodeEndpoint, as_json: bool) -> int:
+    """Print the cluster's status as seen by the node at `endpoint`. Return the exit code."""
     from somart.protocols.wire.messages import Status
 
     answers: list[Status] = []
@@ -35,9 +35,9 @@ def show_status(door: NodeEndpoint, as_json: bool) -> int:
     async def use(channel: Channel) -> None:
         await send_request(channel, None, Status, answers)
 
-    code = with_bus(door, "status", use)
+    code = with_bus(endpoint, "status", use)
     if code or not answers:
-        return report_no_response(door, code)
+        return report_no_response(endpoint, code)
     if as_json:
         print_stdout(answers[0].json)
     else:
@@ -45,7 +45,7 @@ def show_status(door: NodeEndpoint, as_json: bool) -> int:
     return 0
 
 
-def run_admin_command(door: NodeEndpoint, name: str, member: str = "") -> int:
+def run_admin_command(endpoint: NodeEndpoint, name: str, member: str = "") -> int:
     """Run an operator command on a node and print its result. Return the exit code."""
     from somart.protocols.wire.messages import Command, Done
 
@@ -55,9 +55,9 @@ def run_admin_command(door: NodeEndpoint, name: str, member: str = "") -> int:
     async def use(channel: Channel) -> None:
         await send_request(channel, Command(name, member), Done, answers, seconds)
 
-    code = with_bus(door, "admin", use)
+    code = with_bus(endpoint, "admin", use)
     if code or not answers:
-        return report_no_response(door, code)
+        return report_no_response(endpoint, code)
     done = answers[0]
     if done.refused:
         print_error(done.text)
@@ -90,10 +90,10 @@ async def send_request(
         await channel.run(receive)
 
 
-def report_no_response(door: NodeEndpoint, code: int) -> int:
+def report_no_response(endpoint: NodeEndpoint, code: int) -> int:
     """Report a missing response, unless an error was already printed. Return the exit code."""
     if not code:
-        print_error(f"no answer from {door.address}")
+        print_error(f"no answer from {endpoint.address}")
     return code or 1
 
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from somart.cluster.bus.channel import Channel
 
 
-def show_jobs(door: NodeEndpoint, as_json: bool) -> int:
+def show_jobs(endpoint: NodeEndpoint, as_json: bool) -> int:
     """Print the jobs of a running node."""
     from somart.jobs.job_admin import LIST
     from somart.protocols.wire.messages import Command, Status
@@ -27,9 +27,9 @@ def show_jobs(door: NodeEndpoint, as_json: bool) -> int:
     async def use(channel: Channel) -> None:
         await send_request(channel, Command(LIST), Status, answers)
 
-    code = with_bus(door, "admin", use)
+    code = with_bus(endpoint, "admin", use)
     if code or not answers:
-        return report_no_response(door, code)
+        return report_no_response(endpoint, code)
     if as_json:
         print_stdout(answers[0].json)
         return 0
@@ -40,14 +40,14 @@ def show_jobs(door: NodeEndpoint, as_json: bool) -> int:
     return 0
 
 
-def retry_or_drop(door: NodeEndpoint, action: str, key: str | None, all_of_them: bool) -> int:
+def retry_or_drop(endpoint: NodeEndpoint, action: str, key: str | None, all_of_them: bool) -> int:
     """Retry or drop one job, or all jobs in the dead-letter queue."""
     from somart.jobs.job_admin import DROP, RETRY
 
     if (key is None) != all_of_them:
         print_error("name one KEY of `soma calls list`, or say --all")
         return MISUSE
-    return run_admin_command(door, RETRY if action == "retry" else DROP, key or "")
+    return run_admin_command(endpoint, RETRY if action == "retry" else DROP, key or "")
 
 
 def _print(call: Mapping[str, Any]) -> None:

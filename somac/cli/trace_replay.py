@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from somart.executor.app import App
     from somart.model.cell import Cell
     from somart.model.program_spec import ProgramSpec
-    from somart.txn.state_machine import Machine
+    from somart.txn.entity_state_machine import Machine
 
 Values = Sequence[Sequence[object]]  # candidate values for each parameter
 Takers = Sequence[tuple[str, Values]]

@@ -51,16 +51,16 @@ class Wanted(NamedTuple):
 class VerifyOutput(NamedTuple):
     """The cacheable result of a run.
 
-    `doubted` is true if something was inconclusive. `shown` is either the summary page or a list of
-    alternating stdout and stderr parts.
+    `is_inconclusive` is true if something was inconclusive. `shown` is either the summary page or a
+    list of alternating stdout and stderr parts.
     """
 
     failed: bool
-    doubted: bool
+    is_inconclusive: bool
     shown: Any
 
     def code(self, strict: bool) -> int:
-        return int(self.failed or (strict and self.doubted))
+        return int(self.failed or (strict and self.is_inconclusive))
 
 
 def verify_files(paths: Sequence[str], wanted: Wanted) -> int:
@@ -117,7 +117,7 @@ def _verify(
             paths[0],
             _key(form, wanted),
             run.sources,
-            [found.failed, found.doubted, found.shown],
+            [found.failed, found.is_inconclusive, found.shown],
             True,
         )
     code = _show(found, form, wanted)

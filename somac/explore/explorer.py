@@ -41,7 +41,7 @@ from .trace_runner import minimize_trace, replay_violation
 from .trace_step import RESTART, TraceEvent
 
 if TYPE_CHECKING:
-    from somart.txn.state_machine import Machine
+    from somart.txn.entity_state_machine import Machine
 
     from .replicas import ReplicaSearch
     from .write_coverage import CoverageBlock

@@ -32,7 +32,7 @@ from .input_values import TEXTS
 
 if TYPE_CHECKING:
     from somart.model.cell import Cell
-    from somart.txn.state_machine import Machine
+    from somart.txn.entity_state_machine import Machine
 
     from .program_state import ModelWorld
 

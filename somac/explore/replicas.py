@@ -16,7 +16,7 @@ from somart.protocols.conflict_resolution import HlcTimestamp, tick
 from somart.protocols.replica.key_versions import ABSENT, NEVER, Version, increment, merge
 from somart.protocols.replica.key_versions import KeyState as Kept
 from somart.storage.table import IncrementEntry, TableEntry
-from somart.txn.state_machine import SINCE
+from somart.txn.entity_state_machine import SINCE
 
 from .actions import ActionGenerator
 from .program_state import Action, ModelWorld, Place, State

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from somart.errors import FINAL
-from somart.txn.state_machine import Machine
+from somart.txn.entity_state_machine import Machine
 
 from ..verify.kripke import Kripke
 from .actions import ActionGenerator

@@ -206,7 +206,7 @@ def _of_lines(
     """Yield (kind, finding) for the failed or inconclusive checks, one finding per kind."""
     groups: dict[str, list[tuple[CheckResult, tuple[str, ...]]]] = {}
     for check, diagram in lines:
-        if check.status == "fail" or check.doubted:
+        if check.status == "fail" or check.is_inconclusive:
             kind = check.about.kind if check.about is not None else check.message
             groups.setdefault(kind, []).append((check, diagram))
     for kind, group in groups.items():

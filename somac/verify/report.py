@@ -44,7 +44,7 @@ class CheckResult(Frozen):
     about: CheckSubject | None = field(default=None, compare=False)
 
     @property
-    def doubted(self) -> bool:
+    def is_inconclusive(self) -> bool:
         """Whether the result is a warning about this program, as opposed to an advisory."""
         return self.status == "warning" and not (self.about is not None and self.about.aside)
 
@@ -177,7 +177,7 @@ class VerifyReport(Frozen):
         """Whether there is a warning about this program, which `--strict` rejects."""
         on_replicas = [check for machine in self.survivals for check, _ in machine.checks]
         return (
-            any(check.doubted for check in (*self.checks, *on_replicas))
+            any(check.is_inconclusive for check in (*self.checks, *on_replicas))
             or "warning" in map(status_of, self.verdicts)
             or any(finding.refused for finding in self.findings)
             or any(diagnostic.counted for diagnostic in self.diagnostics)

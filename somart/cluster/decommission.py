@@ -73,7 +73,7 @@ class Decommission:
 
     async def _resign_vote(self) -> str:
         voting = self._driver.voting
-        if voting is None or voting.elders:
+        if voting is None or voting.older_members:
             return ""  # older leaders wait for the departure announcement
         voting.resign()
         self._pump()

@@ -26,8 +26,8 @@ from ..protocols.raft.log_storage import (
     write_snapshot,
 )
 from ..protocols.raft.messages import Configuration, Here, ServiceMessage
+from ..protocols.raft.replicated_state import ReplicatedState
 from ..protocols.raft.service import ConsensusService, ServiceConfig
-from ..protocols.raft.state_machine import ReplicatedState
 from ..protocols.wire.clocks import Clock
 from ..protocols.wire.handshake import Hello
 from ..protocols.wire.io_actions import LogLine, Output, Send
@@ -122,7 +122,9 @@ class NodeDriver:
 
     def _start_consensus(self, founds: bool) -> None:
         engine, log, now = self.engine, self.log, self._clock.monotonic()
-        state = ReplicatedState(log.tables, breathe=log.breathe, on_many=log.tables.expect)
+        state = ReplicatedState(
+            log.tables, send_keepalives=log.send_keepalives, on_many=log.tables.expect
+        )
         loaded = RecoveredState(HardState(), RaftLog(), 0, fresh=True)
         if engine.local.database is not None:
             try:

@@ -46,7 +46,7 @@ class VoterManager:
         self._leavers: dict[str, None] = {}
         self.identities: dict[str, str] = {}
         """Per member, its Raft identity: the origin `{id}~{epoch}` of its data directory."""
-        self.elders: dict[str, None] = {}
+        self.older_members: dict[str, None] = {}
         """Connected members that run an older version, which as leaders ignore requests to resign.
         """
 
@@ -67,7 +67,7 @@ class VoterManager:
         self.identities[peer] = message.sender
         self._set_flag(self._service.spanning, message.sender, message.spans)
         self._set_flag(self._service.unscoped, message.sender, not message.scoped_keys)
-        self._set_flag(self.elders, peer, message.stays is None)
+        self._set_flag(self.older_members, peer, message.stays is None)
         self._set_flag(self._leavers, peer, message.stays is False)
 
     @staticmethod
@@ -80,7 +80,7 @@ class VoterManager:
     def lost(self, peer: str) -> None:
         """Forget a disconnected peer's intent, which it announces again on reconnecting."""
         self._leavers.pop(peer, None)
-        self.elders.pop(peer, None)
+        self.older_members.pop(peer, None)
 
     # --- resigning --------------------------------------------------------------------------------
 

@@ -25,12 +25,12 @@ from ..storage.table import Key, Table
 from ..txn.async_slot import SharedSlot
 from ..txn.call_context import CAUSE, PYTHON, CallContext, call_scope
 from ..txn.call_metrics import CallMetrics
+from ..txn.entity_state_machine import Machine
 from ..txn.event_hub import EventHub
 from ..txn.job_outbox import OUTBOX, FailedJobs
 from ..txn.sessions import SessionRegistry
 from ..txn.slot import drive
 from ..txn.slot_properties import SlotRules, rules_of
-from ..txn.state_machine import Machine
 from ..txn.transaction import (
     CURRENT,
     InlineTransaction,
@@ -370,7 +370,7 @@ class App:
         async with self._turns.of(owner), self._turns.together():
             return self._attempt(body, args)
 
-    async def aside(self, work: Callable[..., T], *args: object) -> T:
+    async def run_in_thread(self, work: Callable[..., T], *args: object) -> T:
         """Does for a handler, in a thread, what takes a while and touches no memory. Others of its
         cell run meanwhile; what it has read is validated at its commit, as ever."""
         import trio

@@ -174,7 +174,7 @@ class JobDispatcher:
 
     def _job_schedule(self, place: JobRef, call: Job) -> JobSchedule:
         wanted = _schedule_of(call, self._now())
-        if self._job_owner is None or wanted.lane is None:
+        if self._job_owner is None or wanted.concurrency_key is None:
             return wanted
         first = self._job_owner.limits_start_at(self._owners[place.table])
         return wanted._replace(due=max(wanted.due, first))
@@ -433,8 +433,10 @@ def _schedule_of(call: Job, now: int) -> JobSchedule:
         at_once = call.cancelled or not call.tried
         return JobSchedule(0 if at_once else due, priority=call.policy.priority)
     policy = call.policy
-    lane = call.by if policy.at_once or policy.rate else None
-    return JobSchedule(due, lane, policy.at_once, policy.rate, policy.per, policy.priority)
+    concurrency_key = call.by if policy.at_once or policy.rate else None
+    return JobSchedule(
+        due, concurrency_key, policy.at_once, policy.rate, policy.per, policy.priority
+    )
 
 
 def _is_cancelled(place: JobRef) -> bool:

@@ -17,13 +17,13 @@ _VOID = 1_000
 class JobSchedule(NamedTuple):
     """A job's due time in ms, its limits and its priority.
 
-    Of the jobs that share a concurrency key (`lane`), at most `at_once` run at a time and at most
-    `rate` start within `per` ms; 0 means no limit. Jobs start in order of descending `priority`,
-    then of due time.
+    Of the jobs that share a concurrency key (`concurrency_key`), at most `at_once` run at a time
+    and at most `rate` start within `per` ms; 0 means no limit. Jobs start in order of descending
+    `priority`, then of due time.
     """
 
     due: int
-    lane: Hashable = None
+    concurrency_key: Hashable = None
     at_once: int = 0
     rate: int = 0
     per: int = 0
@@ -72,7 +72,7 @@ class JobQueue(Generic[Place]):
     def __init__(self) -> None:
         self._wanted: dict[Place, tuple[JobSchedule, int]] = {}
         self._future: list[tuple[int, int, Place]] = []
-        self._lanes: dict[Hashable, _ConcurrencyGroup[Place]] = {}
+        self._concurrency_keys: dict[Hashable, _ConcurrencyGroup[Place]] = {}
         self._open: list[tuple[Rank, int, Hashable]] = []
         """A heap of the groups that may have a job to start, by the rank of their first job."""
         self._later: list[tuple[int, int, Hashable]] = []
@@ -103,12 +103,12 @@ class JobQueue(Generic[Place]):
         self._make_ready(now)
         found: list[Place] = []
         while self._open and len(self.running) < most:
-            rank, _, lane = heappop(self._open)
-            row = self._lanes.get(lane)
+            rank, _, concurrency_key = heappop(self._open)
+            row = self._concurrency_keys.get(concurrency_key)
             if row is None or row.offered != rank:
                 continue  # stale: the group was offered again
             row.offered = None
-            first = self._first(lane)
+            first = self._first(concurrency_key)
             if first is None:
                 continue
             wanted = self._wanted[first[1]][0]
@@ -116,9 +116,9 @@ class JobQueue(Generic[Place]):
             if free == now:
                 self._begin(first[1], row, wanted, now)
                 found.append(first[1])
-                self._offer(lane)
+                self._offer(concurrency_key)
             elif free is not None:
-                self._recheck_at(lane, free)
+                self._recheck_at(concurrency_key, free)
         return found
 
     def _begin(
@@ -127,27 +127,27 @@ class JobQueue(Generic[Place]):
         heappop(row.ready)
         del self._wanted[place]
         row.running += 1
-        self.running[place] = wanted.lane
+        self.running[place] = wanted.concurrency_key
         if wanted.rate:
             row.begun.append(now)
-            self._recheck_at(wanted.lane, now + row.per)
+            self._recheck_at(wanted.concurrency_key, now + row.per)
 
-    def _recheck_at(self, lane: Hashable, then: int) -> None:
+    def _recheck_at(self, concurrency_key: Hashable, then: int) -> None:
         self._count += 1
-        heappush(self._later, (then, self._count, lane))
+        heappush(self._later, (then, self._count, concurrency_key))
 
     def on_clock_rewind(self) -> None:
         """Recheck all groups now, since their recheck times came from the old clock."""
-        for lane in self._lanes:
-            self._recheck_at(lane, 0)
+        for concurrency_key in self._concurrency_keys:
+            self._recheck_at(concurrency_key, 0)
 
     def finished(self, place: Place) -> None:
         """Mark a job as no longer running, so that it can be queued again."""
-        lane = self.running.pop(place, None)
-        row = self._lanes.get(lane)
+        concurrency_key = self.running.pop(place, None)
+        row = self._concurrency_keys.get(concurrency_key)
         if row is not None:
             row.running -= 1
-            self._offer(lane)
+            self._offer(concurrency_key)
 
     def next_due(self) -> int | None:
         """Return the earliest time at which `take` may return a job, given free capacity."""
@@ -167,18 +167,21 @@ class JobQueue(Generic[Place]):
                 wanted = self._wanted[place][0]
                 rank = (-wanted.priority, due, count)
                 heappush(
-                    self._lanes.setdefault(wanted.lane, _ConcurrencyGroup()).ready, (rank, place)
+                    self._concurrency_keys.setdefault(
+                        wanted.concurrency_key, _ConcurrencyGroup()
+                    ).ready,
+                    (rank, place),
                 )
-                self._offer(wanted.lane)
+                self._offer(wanted.concurrency_key)
         while self._later and self._later[0][0] <= now:
-            lane = heappop(self._later)[2]
-            if lane in self._lanes:
-                self._lanes[lane].forget(now)
-                self._offer(lane)
+            concurrency_key = heappop(self._later)[2]
+            if concurrency_key in self._concurrency_keys:
+                self._concurrency_keys[concurrency_key].forget(now)
+                self._offer(concurrency_key)
 
-    def _first(self, lane: Hashable) -> tuple[Rank, Place] | None:
+    def _first(self, concurrency_key: Hashable) -> tuple[Rank, Place] | None:
         """Return a group's first due job. Delete the group if it has no jobs or recent starts."""
-        row = self._lanes.get(lane)
+        row = self._concurrency_keys.get(concurrency_key)
         if row is None:
             return None
         while row.ready and not self._is_current(row.ready[0][1], row.ready[0][0][2]):
@@ -186,15 +189,15 @@ class JobQueue(Generic[Place]):
         if row.ready:
             return row.ready[0]
         if not row.running and not row.begun:
-            del self._lanes[lane]
+            del self._concurrency_keys[concurrency_key]
         return None
 
-    def _offer(self, lane: Hashable) -> None:
-        first = self._first(lane)
-        if first is not None and self._lanes[lane].offered != first[0]:
-            self._lanes[lane].offered = first[0]
+    def _offer(self, concurrency_key: Hashable) -> None:
+        first = self._first(concurrency_key)
+        if first is not None and self._concurrency_keys[concurrency_key].offered != first[0]:
+            self._concurrency_keys[concurrency_key].offered = first[0]
             self._count += 1
-            heappush(self._open, (first[0], self._count, lane))
+            heappush(self._open, (first[0], self._count, concurrency_key))
 
     def _is_current(self, place: Place, count: int) -> bool:
         """Return whether a heap entry is still the job's latest schedule."""

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from ..executor.app import App
     from ..model.cell import Cell
     from ..model.program_spec import TimerInfo
-    from ..txn.state_machine import Machine
+    from ..txn.entity_state_machine import Machine
 
 Tell = Callable[[SomaError], None]
 

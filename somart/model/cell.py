@@ -17,10 +17,10 @@ from ..errors import FAILURES, as_soma_error, several_transactions, type_error
 from ..storage.table import TableEntry
 from ..storage.value_codec import storable
 from ..txn import trace_context
+from ..txn.entity_state_machine import Machine, MachineDecl
 from ..txn.event_hub import Event
 from ..txn.job_outbox import Job, cancel, due_at, enqueue_job
 from ..txn.slot import SlotDecl
-from ..txn.state_machine import Machine, MachineDecl
 from ..txn.transaction import CURRENT, Mark
 from ..values import Value, text
 from .calendar_schedule import Calendar

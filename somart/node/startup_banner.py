@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ..http.log_format import INFO, WARNING
-from ..txn.state_machine import volatile_machines
+from ..txn.entity_state_machine import volatile_machines
 
 if TYPE_CHECKING:
     from ..executor.app import App

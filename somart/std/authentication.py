@@ -71,7 +71,7 @@ async def _in_thread(work: Callable[..., T], *args: object) -> T:
     """Run slow work without blocking the event loop."""
     if passwords.QUICK.get():
         return work(*args)
-    return await current_app().aside(work, *args)
+    return await current_app().run_in_thread(work, *args)
 
 
 def _require_text(value: Value, call: str) -> None:

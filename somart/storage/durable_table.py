@@ -55,14 +55,14 @@ class StoredTable(Table):
         self._rows = rows
         self.load_lazily(loader)
 
-    def replace(self, rows: RowStore, revision: int, breathe: Callable[[], None]) -> None:
+    def replace(self, rows: RowStore, revision: int, send_keepalives: Callable[[], None]) -> None:
         """Replace all contents with `rows`, as of `revision`.
 
         A large table is left on disk, because loading it would block other work. If the rows must
-        be loaded, `breathe` is called periodically.
+        be loaded, `send_keepalives` is called periodically.
         """
         self._since = revision
-        self.load_from(rows, lambda: _all(rows, revision, breathe))
+        self.load_from(rows, lambda: _all(rows, revision, send_keepalives))
         if self.movable and rows.more_than(limits.ROWS_PER_TURN):
             self._move(rows, self._open(rows, {}, revision))
         else:
@@ -324,7 +324,7 @@ class StoredTable(Table):
 
 
 def _all(
-    rows: RowStore, revision: int, breathe: Callable[[], None]
+    rows: RowStore, revision: int, send_keepalives: Callable[[], None]
 ) -> Iterator[tuple[Key, TableEntry]]:
     last: Key | None = None
     while page := rows.page(last, limits.ROWS_PER_PAGE, False, 0):
@@ -332,4 +332,4 @@ def _all(
             entry.revision = revision
             yield key, entry
         last = page[-1][0]
-        breathe()
+        send_keepalives()

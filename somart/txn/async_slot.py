@@ -17,7 +17,7 @@ from .transaction import CURRENT
 
 if TYPE_CHECKING:
     from ..model.cell import Cell
-    from .state_machine import Machine
+    from .entity_state_machine import Machine
 
 
 class SharedSlot:

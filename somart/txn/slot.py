@@ -34,7 +34,7 @@ from .transaction import CURRENT, PendingWrites, Transaction
 if TYPE_CHECKING:
     from ..model.cell import Cell
     from .async_slot import SharedSlot
-    from .state_machine import Machine
+    from .entity_state_machine import Machine
 
 S = TypeVar("S", "Slot", "SharedSlot")
 Values = list[Any]

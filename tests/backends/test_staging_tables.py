@@ -39,7 +39,7 @@ class Node:
     def unknown(self, name, log):
         return None
 
-    def breathe(self):
+    def send_keepalives(self):
         return
 
     def add(self, name: str, log: bool) -> None:

@@ -10,7 +10,7 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.executor.app import App
-from somart.txn.state_machine import volatile_machines as forgotten_at_run_time
+from somart.txn.entity_state_machine import volatile_machines as forgotten_at_run_time
 
 MACHINE = "state m { initial: a a -> b }"
 

@@ -29,8 +29,8 @@ from somart.protocols.raft.core import HardState, Raft, RaftConfig
 from somart.protocols.raft.log import RaftLog
 from somart.protocols.raft.log_storage import load
 from somart.protocols.raft.messages import Configuration
+from somart.protocols.raft.replicated_state import ReplicatedState
 from somart.protocols.raft.service import ConsensusService
-from somart.protocols.raft.state_machine import ReplicatedState
 from somart.protocols.wire.cluster_config import ClusterConfig
 from somart.txn.event_hub import Event
 from somart.values import Value

@@ -299,7 +299,7 @@ def test_a_crash_during_quarantine_resurrects_nothing() -> None:
     away_while_deleted(net, three, "k7")
     net.watch = lambda one, other, message: not type(message).__name__.startswith("Sync")
     three.start()
-    three.core._put_aside = lambda: None  # type: ignore[method-assign]
+    three.core._move_to_quarantine = lambda: None  # type: ignore[method-assign]
     record = three.core.store.record
 
     def lost(rows: SystemRows) -> int:

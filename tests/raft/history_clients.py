@@ -9,8 +9,8 @@ from typing import Any
 from service_cluster import Node, World
 
 from somart.protocols.raft.proposal import Key, Proposal, Row, TransactionId
+from somart.protocols.raft.replicated_state import CommandOutcome
 from somart.protocols.raft.service import ConsensusFailure
-from somart.protocols.raft.state_machine import CommandOutcome
 from somart.sim.history_checker import find_history_violations
 from somart.sim.history_file import FAIL, OK, UNKNOWN, CallHistory, HistoryCall
 

@@ -13,7 +13,7 @@ from raft_scenarios import retrace
 from service_cluster import DiskRows, MemoryTables
 from state_reference import compare
 
-from somart.protocols.raft import state_machine as state_module
+from somart.protocols.raft import replicated_state as state_module
 from somart.protocols.raft.core import HardState, Raft, RaftOutput, bootstrap
 from somart.protocols.raft.log import RaftLog
 from somart.protocols.raft.log_storage import load, write_output
@@ -31,8 +31,8 @@ from somart.protocols.raft.messages import (
     VoteRequest,
 )
 from somart.protocols.raft.proposal import Proposal, TransactionId, pack
+from somart.protocols.raft.replicated_state import CommandOutcome, ReplicatedState
 from somart.protocols.raft.service import ConsensusFailure, ConsensusService, ServiceConfig
-from somart.protocols.raft.state_machine import CommandOutcome, ReplicatedState
 
 SCENARIOS = sorted((Path(__file__).parent / "scenarios").glob("*.txt"))
 NAMES = ("a", "b", "c")

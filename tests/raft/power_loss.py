@@ -17,7 +17,7 @@ from service_cluster import MemoryTables, Node, World
 from somart.protocols.raft.log_storage import load
 from somart.protocols.raft.messages import Entry
 from somart.protocols.raft.proposal import unpack
-from somart.protocols.raft.state_machine import ReplicatedState
+from somart.protocols.raft.replicated_state import ReplicatedState
 
 
 @dataclass

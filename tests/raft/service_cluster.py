@@ -13,9 +13,9 @@ from somart.protocols.raft.core import Raft, RaftConfig, RaftOutput, RaftRole, b
 from somart.protocols.raft.log_storage import Changes, load, write_output
 from somart.protocols.raft.messages import Entry, ServiceMessage, VoteReply, VoteRequest
 from somart.protocols.raft.proposal import Key, Proposal, Row, TransactionId
+from somart.protocols.raft.replicated_state import CommandOutcome, ReplicatedState
 from somart.protocols.raft.service import ConsensusFailure, ConsensusService, ServiceConfig
 from somart.protocols.raft.snapshot_chunks import Placed
-from somart.protocols.raft.state_machine import CommandOutcome, ReplicatedState
 from somart.storage.table import Table
 
 CODEC = msgspec.msgpack.Decoder(ServiceMessage)

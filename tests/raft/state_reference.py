@@ -8,9 +8,9 @@ from random import Random
 from service_cluster import MemoryTables
 
 from somart.jobs.timers import Tick
-from somart.protocols.raft import state_machine as module
+from somart.protocols.raft import replicated_state as module
 from somart.protocols.raft.proposal import Command, IdRange, Key, Proposal, Row, TransactionId
-from somart.protocols.raft.state_machine import ReplicatedState
+from somart.protocols.raft.replicated_state import ReplicatedState
 
 NAMES: tuple[Key, ...] = ("k", "l", "m")
 TABLES = ("t", "u")

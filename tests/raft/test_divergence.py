@@ -9,8 +9,8 @@ from service_cluster import Node, World
 
 from somart.protocols.raft.errors import ConsensusFailure
 from somart.protocols.raft.log_storage import CHANGES, LOG, META, DamagedLog
+from somart.protocols.raft.replicated_state import CommandOutcome
 from somart.protocols.raft.service import ServiceConfig
-from somart.protocols.raft.state_machine import CommandOutcome
 
 NAMES = ("a", "b", "c")
 LONG_LOG = ServiceConfig()

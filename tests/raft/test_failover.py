@@ -10,8 +10,8 @@ from service_cluster import World
 
 from somac.manifest import PROFILES
 from somart.cluster.node_assembly import raft_config
+from somart.protocols.raft.replicated_state import CommandOutcome
 from somart.protocols.raft.service import ConsensusFailure, ServiceConfig
-from somart.protocols.raft.state_machine import CommandOutcome
 from somart.protocols.wire.cluster_config import ClusterConfig
 
 NAMES = ("a", "b", "c", "d", "e")

@@ -17,10 +17,10 @@ from somart.protocols.raft.messages import (
     SnapshotChunk,
     SnapshotReply,
 )
+from somart.protocols.raft.replicated_state import RevisionChange
 from somart.protocols.raft.service import ConsensusService
 from somart.protocols.raft.snapshot_chunks import IncomingSnapshot, OutgoingSnapshot
 from somart.protocols.raft.snapshot_transfer import YIELD_MS, SnapshotTransfers
-from somart.protocols.raft.state_machine import RevisionChange
 
 texts = st.text(max_size=40) | st.sampled_from(["x" * size for size in (31, 32, 255, 256)])
 keys = st.text(max_size=40) | st.integers(1, 1 << 40)

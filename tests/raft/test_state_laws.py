@@ -6,9 +6,9 @@ import pytest
 from state_reference import compare
 
 from somart.backends.strong.tables import StrongTables
-from somart.protocols.raft import state_machine
+from somart.protocols.raft import replicated_state
 from somart.protocols.raft.proposal import APPENDED, Key, Proposal, Row, TransactionId
-from somart.protocols.raft.state_machine import ReplicatedState
+from somart.protocols.raft.replicated_state import ReplicatedState
 from somart.storage.table import Table
 
 
@@ -16,7 +16,7 @@ from somart.storage.table import Table
 def test_it_decides_like_a_reference_that_forgets_nothing(
     window: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(state_machine, "WINDOW", window)
+    monkeypatch.setattr(replicated_state, "WINDOW", window)
     for seed in range(12):
         compare(seed)
 

@@ -16,7 +16,7 @@ from somart import App, SomaError, StandaloneEngine
 from somart.base import limits
 from somart.executor.admin.node_overview import state_of
 from somart.sim.disk import SimulatedDisk
-from somart.txn.state_machine import Machine
+from somart.txn.entity_state_machine import Machine
 
 SPEC = compiled("""
 cell Lamps {

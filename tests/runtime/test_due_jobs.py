@@ -27,7 +27,7 @@ def test_due_jobs_run_in_order_within_the_concurrency_limit() -> None:
 def test_one_at_a_time_for_each_customer() -> None:
     agenda: JobQueue[str] = JobQueue()
     for name in ("ann 1", "ann 2", "bob 1"):
-        agenda.note(name, JobSchedule(0, lane=name[:3], at_once=1))
+        agenda.note(name, JobSchedule(0, concurrency_key=name[:3], at_once=1))
     assert agenda.take(0, 9) == ["ann 1", "bob 1"]
     assert agenda.next_due() is None
     agenda.finished("bob 1")
@@ -39,7 +39,7 @@ def test_one_at_a_time_for_each_customer() -> None:
 def test_a_rate_counts_what_has_begun() -> None:
     agenda: JobQueue[int] = JobQueue()
     for number in range(5):
-        agenda.note(number, JobSchedule(0, lane="pay", rate=2, per=100))
+        agenda.note(number, JobSchedule(0, concurrency_key="pay", rate=2, per=100))
     begun = []
     now = 0
     while (due := agenda.next_due()) is not None:
@@ -48,7 +48,7 @@ def test_a_rate_counts_what_has_begun() -> None:
             begun.append((place, now))
             agenda.finished(place)
     assert begun == [(0, 0), (1, 0), (2, 100), (3, 100), (4, 200)]
-    assert not agenda._lanes, "nobody needs to know any more"
+    assert not agenda._concurrency_keys, "nobody needs to know any more"
 
 
 def test_priority_comes_before_age() -> None:
@@ -94,9 +94,9 @@ def test_it_does_what_a_reference_model_does(steps: list[tuple[str, int, int, in
     now = 0
 
     def may_begin(place: int) -> bool:
-        lane, at_once, rate, per = LANES[place % 4]
-        used = sum(LANES[other % 4][0] == lane for other in running)
-        recent = [time for time in begun[lane] if time > now - per]
+        concurrency_key, at_once, rate, per = LANES[place % 4]
+        used = sum(LANES[other % 4][0] == concurrency_key for other in running)
+        recent = [time for time in begun[concurrency_key] if time > now - per]
         full = (at_once and used >= at_once) or (rate and len(recent) >= rate)
         return wanted[place].due <= now and not full
 
@@ -129,8 +129,11 @@ def test_the_longer_of_two_rates_that_are_counted_together_holds() -> None:
     agenda: JobQueue[str] = JobQueue()
     begun: list[int] = []
     for second in range(50):
-        agenda.note(f"slow {second}", JobSchedule(0, lane="mail", rate=3, per=20_000))
-        agenda.note(f"quick {second}", JobSchedule(0, lane="mail", rate=9, per=1_000, priority=-1))
+        agenda.note(f"slow {second}", JobSchedule(0, concurrency_key="mail", rate=3, per=20_000))
+        agenda.note(
+            f"quick {second}",
+            JobSchedule(0, concurrency_key="mail", rate=9, per=1_000, priority=-1),
+        )
         for place in agenda.take(second * 1_000, 9):
             begun.append(second)
             if place.startswith("slow"):
@@ -142,7 +145,7 @@ def test_the_longer_of_two_rates_that_are_counted_together_holds() -> None:
 def test_a_clock_set_back_does_not_stall_a_rate_limit() -> None:
     agenda: JobQueue[int] = JobQueue()
     for number in range(4):
-        agenda.note(number, JobSchedule(0, lane="pay", rate=2, per=100))
+        agenda.note(number, JobSchedule(0, concurrency_key="pay", rate=2, per=100))
     assert agenda.take(5_000_000, 9) == [0, 1]
     assert agenda.take(0, 9) == []
     agenda.on_clock_rewind()

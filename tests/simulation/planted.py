@@ -30,8 +30,8 @@ from somart.cluster.replication.ring_segment_fetch import SegmentFetcher
 from somart.cluster.replication.segment_handoff import SegmentHandoff
 from somart.protocols.conflict_resolution import BEGINNING, HlcTimestamp
 from somart.protocols.raft.proposal import TransactionId
+from somart.protocols.raft.replicated_state import CommandOutcome, ReplicatedState
 from somart.protocols.raft.service import ConsensusService
-from somart.protocols.raft.state_machine import CommandOutcome, ReplicatedState
 from somart.protocols.replica import disk_versions, key_versions, replica_state, version_table
 from somart.protocols.replica.id_allocator import IdAllocator
 from somart.protocols.replica.version_table import VersionChange, VersionInfo
@@ -381,7 +381,7 @@ def hand_over_does_not_wait(patch: Patch) -> None:
 @mutant("ring", **{**RING, "nodes": 3, "minutes": 12, "calls": 500, "faults": ("expel",)})
 def the_expelled_keep_what_they_had(patch: Patch) -> None:
     """An expelled node returns with keys that others have deleted and forgotten."""
-    patch.setattr(ClusterCore, "_put_aside", lambda self: None)
+    patch.setattr(ClusterCore, "_move_to_quarantine", lambda self: None)
 
 
 @mutant("ring counters logs", **RING)
@@ -392,8 +392,8 @@ def the_expelled_lose_what_they_wrote(patch: Patch) -> None:
         self.journal.batches.clear()
         plain(self)
 
-    plain = ClusterCore._put_aside
-    patch.setattr(ClusterCore, "_put_aside", discard)
+    plain = ClusterCore._move_to_quarantine
+    patch.setattr(ClusterCore, "_move_to_quarantine", discard)
 
 
 # --- ids and members -----------------------------------------------------------------------------

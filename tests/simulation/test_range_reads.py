@@ -9,7 +9,7 @@ from scripted import Stage
 
 from somart.backends.strong.transactions import StrongCommitter
 from somart.base import limits
-from somart.protocols.raft import state_machine as state
+from somart.protocols.raft import replicated_state as state
 from somart.sim.client_operations import OK
 from somart.storage.range_reads import RangeRead
 

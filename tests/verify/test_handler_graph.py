@@ -27,7 +27,7 @@ from somac.verify.state_graph import state_names
 from somart import App, SomaError
 from somart.backends.sqlite.engine import StandaloneEngine
 from somart.protocols.capabilities import delivers
-from somart.txn.state_machine import Machine
+from somart.txn.entity_state_machine import Machine
 
 HOLD = 'on hold(id: String) { transition(id, "held") }'
 ROOM = "initial: free free -> held -> free"

@@ -28,7 +28,7 @@ from somac.verify.text_report import replica_lines, text_report
 from somart.cluster.replication import batch_inbox, version_vector
 from somart.protocols import conflict_resolution
 from somart.protocols.raft import proposal
-from somart.protocols.raft import state_machine as state
+from somart.protocols.raft import replicated_state as state
 from somart.protocols.replica import key_versions, replica_state
 
 USERS: dict[str, Any] = {

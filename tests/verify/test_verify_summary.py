@@ -126,7 +126,7 @@ def test_a_machine_without_a_final_state_gets_a_hint_and_passes() -> None:
         on leave(id: String) { transition(id, "free") }"""
     report = report_on(machine("initial: free free -> held -> free", handlers))
     assert report.passed
-    assert not any(check.doubted for check in report.checks)
+    assert not any(check.is_inconclusive for check in report.checks)
     assert 'final = ["free"]' in " ".join(summarize_report(report).hints)
 
 

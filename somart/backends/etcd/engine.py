@@ -144,7 +144,7 @@ class EtcdBackend:
         """The node that leads deletes what has expired."""
         return self.mirror.overdue(table.name, self._clock())[:SWEPT] if self.session.leads else []
 
-    def breathe(self) -> None:
+    def send_keepalives(self) -> None:
         """Nobody is elected by signs of life here."""
 
     # --- ids, which come in blocks ---------------------------------------------------------------

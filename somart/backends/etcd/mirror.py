@@ -26,7 +26,7 @@ import msgspec
 from ...base.timer_ticks import Tick
 from ...errors import SomaError
 from ...protocols.raft.proposal import APPENDED, Key, Proposal, Row
-from ...protocols.raft.state_machine import DEPOSED
+from ...protocols.raft.replicated_state import DEPOSED
 from ..strong.tables import StrongTables
 from .client import Json, from_wire, to_wire
 
@@ -260,33 +260,35 @@ class EtcdMirror:
         at = self._marks.get(name, 0) if revision is None else revision
         return _same_revision(self.wire(name), at)
 
-    def message(self, plan: TxnPlan, lane: TxnChannel, number: int) -> Json:
+    def message(self, plan: TxnPlan, concurrency_key: TxnChannel, number: int) -> Json:
         """The request for a plan on a lane."""
-        wire = self.wire(lane.name)
+        wire = self.wire(concurrency_key.name)
         failure = [_get(wire), _get(self.wire(_CLOCK))]
         if plan.due is not None:
             failure += [_get(self.wire(LEADER)), _get(self.wire(_TICK + plan.due.schedule))]
-        own = [_put(wire, to_wire(str(number)), lane.lease), _put(self.wire(_CLOCK), "")]
+        own = [_put(wire, to_wire(str(number)), concurrency_key.lease), _put(self.wire(_CLOCK), "")]
         return {
-            "compare": [_same_revision(wire, lane.revision), *plan.compares],
+            "compare": [_same_revision(wire, concurrency_key.revision), *plan.compares],
             "success": own + plan.operations,
             "failure": [{"request_range": each} for each in failure],
         }
 
-    def verdict(self, plan: TxnPlan, lane: TxnChannel, number: int, answer: Json) -> TxnResult:
+    def verdict(
+        self, plan: TxnPlan, concurrency_key: TxnChannel, number: int, answer: Json
+    ) -> TxnResult:
         """What an answer means, and where the lane is now."""
         if answer.get("succeeded"):
-            lane.revision = int(answer["header"]["revision"])
-            return TxnResult(applied=True, revision=lane.revision)
+            concurrency_key.revision = int(answer["header"]["revision"])
+            return TxnResult(applied=True, revision=concurrency_key.revision)
         ranges = [each["response_range"].get("kvs", []) for each in answer["responses"]]
         seen = ranges[0][0] if ranges[0] else None
         at = 0 if seen is None else int(seen["mod_revision"])
         last = "" if seen is None else from_wire(seen["value"])
         if last == str(number):
-            lane.revision = at
+            concurrency_key.revision = at
             return TxnResult(applied=True, revision=at)
-        if at != lane.revision:
-            lost, lane.revision = at == 0, at
+        if at != concurrency_key.revision:
+            lost, concurrency_key.revision = at == 0, at
             return TxnResult(again=not lost, lost=lost, seen=last)
         clock = int(ranges[1][0]["mod_revision"]) if ranges[1] else 0
         refused = "conflict"

@@ -16,8 +16,8 @@ from itertools import count
 import trio
 
 from ...protocols.raft.proposal import Proposal, TransactionId
+from ...protocols.raft.replicated_state import DEPOSED, CommandOutcome
 from ...protocols.raft.service import ConsensusFailure, Done, Ready
-from ...protocols.raft.state_machine import DEPOSED, CommandOutcome
 from .client import (
     DENIED,
     EXHAUSTED,
@@ -341,46 +341,46 @@ class EtcdSequencer:
             return CommandOutcome(TransactionId("", 0, 0), 0, "conflict")
         if pending.plan.deposed:
             return CommandOutcome(TransactionId("", 0, 0), 0, DEPOSED)
-        lane = await self._take.receive()
+        concurrency_key = await self._take.receive()
         try:
-            return await self._submit_on_channel(pending, lane)
+            return await self._submit_on_channel(pending, concurrency_key)
         finally:
-            self._give.send_nowait(lane)
+            self._give.send_nowait(concurrency_key)
 
     async def _submit_on_channel(
-        self, pending: _PendingTxn, lane: TxnChannel
+        self, pending: _PendingTxn, concurrency_key: TxnChannel
     ) -> CommandOutcome | ConsensusFailure:
         number = int(pending.record.rpartition(".")[2])
         given = TransactionId("", 0, number)
         while True:
-            if await self._renew_channel_lease(lane) and pending.sent:
+            if await self._renew_channel_lease(concurrency_key) and pending.sent:
                 return _timeout_failure(pending)  # the old lane, which would tell, has gone
             before = pending.sent
-            message = self._mirror.message(pending.plan, lane, number)
+            message = self._mirror.message(pending.plan, concurrency_key, number)
             try:
                 answer = await self._client.call("kv/txn", message, sending=pending.mark_sent)
             except EtcdError as error:
                 if NO_SPACE in str(error):
-                    return await self._resolve_no_space(lane, number, before)
+                    return await self._resolve_no_space(concurrency_key, number, before)
                 pending.sent = before or error.sent
-                failure = self._judge(error, lane, pending)
+                failure = self._judge(error, concurrency_key, pending)
                 if failure is not None:
                     return failure
                 await trio.sleep(PAUSE_SECONDS)
                 continue
-            verdict = self._mirror.verdict(pending.plan, lane, number, answer)
+            verdict = self._mirror.verdict(pending.plan, concurrency_key, number, answer)
             if verdict.applied:
                 return CommandOutcome(given, verdict.revision)
             if verdict.lost and before:
                 return _timeout_failure(pending)
             pending.sent = before and not verdict.again
             if verdict.refused and before:  # an earlier attempt may still come
-                return await self._fence_channel(pending, lane, number, verdict)
+                return await self._fence_channel(pending, concurrency_key, number, verdict)
             if verdict.refused:
                 return CommandOutcome(given, verdict.revision, verdict.refused)
 
     async def _resolve_no_space(
-        self, lane: TxnChannel, number: int, before: bool
+        self, concurrency_key: TxnChannel, number: int, before: bool
     ) -> CommandOutcome | ConsensusFailure:
         """What has become of a transaction that etcd answered with "no space".
 
@@ -388,7 +388,7 @@ class EtcdSequencer:
         says that an earlier attempt has had no answer, and may come when there is space again.
         """
         deadline = trio.current_time() + self._times.give_up
-        message = {"key": self._mirror.wire(lane.name)}
+        message = {"key": self._mirror.wire(concurrency_key.name)}
         while trio.current_time() < deadline:
             try:
                 pairs = (await self._client.call("kv/range", message)).get("kvs", [])
@@ -396,9 +396,9 @@ class EtcdSequencer:
                 await trio.sleep(PAUSE_SECONDS)
                 continue
             if pairs and from_wire(pairs[0]["value"]) == str(number):
-                lane.revision = int(pairs[0]["mod_revision"])
-                return CommandOutcome(TransactionId("", 0, number), lane.revision)
-            if lane.revision and not pairs:
+                concurrency_key.revision = int(pairs[0]["mod_revision"])
+                return CommandOutcome(TransactionId("", 0, number), concurrency_key.revision)
+            if concurrency_key.revision and not pairs:
                 break  # the lane has vanished with its lease, and cannot tell
             return ConsensusFailure(
                 f"etcd refuses the transaction: {NO_SPACE}", definite=not before
@@ -406,7 +406,7 @@ class EtcdSequencer:
         return ConsensusFailure(f"{NO_SPACE} in etcd: the write may have happened", definite=False)
 
     async def _fence_channel(
-        self, pending: _PendingTxn, lane: TxnChannel, number: int, refused: TxnResult
+        self, pending: _PendingTxn, concurrency_key: TxnChannel, number: int, refused: TxnResult
     ) -> CommandOutcome | ConsensusFailure:
         """Moves a lane, so that nothing that was sent on it can be applied any more."""
         given, nothing = TransactionId("", 0, number), TxnPlan()
@@ -414,38 +414,44 @@ class EtcdSequencer:
         own = self._number
         while True:
             try:
-                answer = await self._client.call("kv/txn", self._mirror.message(nothing, lane, own))
+                answer = await self._client.call(
+                    "kv/txn", self._mirror.message(nothing, concurrency_key, own)
+                )
             except EtcdError as error:
                 if error.code == NOT_FOUND:  # nothing can be put under that lease any more
-                    self.session.lost(lane.lease)
+                    self.session.lost(concurrency_key.lease)
                     return _timeout_failure(pending)
                 await trio.sleep(PAUSE_SECONDS)
                 continue
-            verdict = self._mirror.verdict(nothing, lane, own, answer)
+            verdict = self._mirror.verdict(nothing, concurrency_key, own, answer)
             if verdict.applied:
                 pending.sent = False
                 return CommandOutcome(given, refused.revision, refused.refused)
             if verdict.seen == str(number):  # it has come
-                return CommandOutcome(given, lane.revision)
+                return CommandOutcome(given, concurrency_key.revision)
             if verdict.lost:
                 return _timeout_failure(pending)
 
-    async def _renew_channel_lease(self, lane: TxnChannel) -> bool:
+    async def _renew_channel_lease(self, concurrency_key: TxnChannel) -> bool:
         """Lets a lane live under the lease of now; whether it had another one."""
         await self.session.begun.wait()
         lease = self.session.lease
-        if lane.lease == lease:
+        if concurrency_key.lease == lease:
             return False
-        index = lane.name.rpartition("/")[2]
-        lane.name, lane.lease, lane.revision = f"!lane/{lease:x}/{index}", lease, 0
+        index = concurrency_key.name.rpartition("/")[2]
+        concurrency_key.name, concurrency_key.lease, concurrency_key.revision = (
+            f"!lane/{lease:x}/{index}",
+            lease,
+            0,
+        )
         return True
 
     def _judge(
-        self, error: EtcdError, lane: TxnChannel, pending: _PendingTxn
+        self, error: EtcdError, concurrency_key: TxnChannel, pending: _PendingTxn
     ) -> ConsensusFailure | None:
         """What an error means for a transaction; None: it may be sent again."""
         if error.code == NOT_FOUND:
-            self.session.lost(lane.lease)
+            self.session.lost(concurrency_key.lease)
         elif error.final and error.code in _REFUSALS and _BUSY not in str(error):
             return ConsensusFailure(
                 f"etcd refuses the transaction: {error}", definite=not pending.sent

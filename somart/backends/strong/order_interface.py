@@ -73,7 +73,7 @@ class Sequencer(Protocol):
     def overdue(self, table: Table) -> list[Key]:
         """Keys whose time is over, as many as this node is to delete in one transaction."""
 
-    def breathe(self) -> None:
+    def send_keepalives(self) -> None:
         """To be called now and then amid work that holds the event loop up."""
 
 

@@ -161,7 +161,7 @@ class RaftSequencer:
     def _check_row_limit(self, count: int) -> None:
         """A handler writes much: it ends here if it is too much, and not when all is done."""
         if count % PART == 0:
-            self.breathe()
+            self.send_keepalives()
         if count > limits.STRONG_ROWS:
             raise too_many_rows(f"{count:,} rows so far")
 
@@ -169,7 +169,7 @@ class RaftSequencer:
         """The data directory is open: it gets the tables of consensus."""
         if (database := self._local.database) is not None:
             database.prepare(system_tables())
-            database.on_wait = self.breathe
+            database.on_wait = self.send_keepalives
             self.stores = True
             self._register_tables(
                 {name: str(kind) for name, kind in self._shared.stored_rows(KEPT)}
@@ -237,7 +237,7 @@ class RaftSequencer:
         if turn.write is not None:
             self._store(turn.write)
 
-    def breathe(self) -> None:
+    def send_keepalives(self) -> None:
         """To be called now and then amid work that holds the event loop up: the others would else
         elect another leader, or count this node as gone."""
         if (service := self.service) and (

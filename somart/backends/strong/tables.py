@@ -39,7 +39,7 @@ class StrongTableStorage(Protocol):
         writes it, and this node must have its rows when it is upgraded, or sends them to others.
         None: they are passed over."""
 
-    def breathe(self) -> None:
+    def send_keepalives(self) -> None:
         """Called now and then while everything is replaced."""
 
 
@@ -70,7 +70,7 @@ class StrongTables:
 
     def _keepalive(self) -> None:
         if self._keeper is not None:
-            self._keeper.breathe()
+            self._keeper.send_keepalives()
 
     # --- what the replicated state needs ---------------------------------------------------------
 

@@ -27,8 +27,8 @@ from ...protocols.raft.proposal import (
     Steps,
     TransactionId,
 )
+from ...protocols.raft.replicated_state import DEPOSED, WINDOW, WINDOW_KEYS, CommandOutcome
 from ...protocols.raft.service import ConsensusFailure
-from ...protocols.raft.state_machine import DEPOSED, WINDOW, WINDOW_KEYS, CommandOutcome
 from ...storage.history.line_codec import Move
 from ...storage.index_keys import ROUGH, index_key
 from ...storage.range_reads import RangeRead
@@ -239,7 +239,7 @@ class StrongCommitter:
         else:
             self._lock_writes(number, transaction)
         if len(operation.keys) > PART:
-            self._order.breathe()
+            self._order.send_keepalives()
         self._shell.wake()
         return -number
 
@@ -261,7 +261,7 @@ class StrongCommitter:
                 items = sorted(pending.data.items())
                 many = len(items) > PART
                 for key, entry in (
-                    stream_with_keepalive(items, self._order.breathe) if many else items
+                    stream_with_keepalive(items, self._order.send_keepalives) if many else items
                 ):
                     row = None if entry is None else row_of(entry)
                     fresh = table.log and key >= NEW_RECORDS
@@ -313,7 +313,7 @@ class StrongCommitter:
         operation = self._operations[number]
         keys = operation.keys
         for table, key in (
-            keys if len(keys) <= PART else stream_with_keepalive(keys, self._order.breathe)
+            keys if len(keys) <= PART else stream_with_keepalive(keys, self._order.send_keepalives)
         ):
             if self._busy.get((table, key)) == number:
                 del self._busy[table, key]

@@ -364,7 +364,7 @@ class ClusterCore:
             self.ids.resign()
         self._joined = me.joined
         if expelled:
-            self._put_aside()
+            self._move_to_quarantine()
         self.store.record({(STATE, JOINED): str(me.joined)})
         if me.ring == JOINING:
             self.fetching.refetch_all()
@@ -396,7 +396,7 @@ class ClusterCore:
         self.collecting.restart()
         self.outbox.on_origin_changed()
 
-    def _put_aside(self) -> None:
+    def _move_to_quarantine(self) -> None:
         sent = {(w.table, w.key) for batch in self.journal.batches.values() for w in batch.writes}
         self.aside.seen = self.causality.vector()
         self.retained_writes.before_drop_any()

@@ -20,7 +20,7 @@ from .operator_actions import PAUSED
 
 if TYPE_CHECKING:
     from ...model.cell import Cell
-    from ...txn.state_machine import Machine
+    from ...txn.entity_state_machine import Machine
     from ..app import App
 
 Json = dict[str, Any]

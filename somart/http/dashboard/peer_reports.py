@@ -39,14 +39,14 @@ class PeerReports:
         others = dict(_alive(status.get("members", ()), status.get("node")))
         heard: dict[str, NodeReport | None] = dict.fromkeys(others)
 
-        async def hear_one(ask: Ask, member: str) -> None:
+        async def fetch_one(ask: Ask, member: str) -> None:
             text = await ask(member, others[member])
             heard[member] = None if text is None else decode_report(text)
 
         with trio.move_on_after(_HURRIED_SECONDS if hurried else _PATIENT_SECONDS) as limit:
             async with trio.open_nursery() as nursery:
                 for member in others:
-                    nursery.start_soon(hear_one, self.ask, member)
+                    nursery.start_soon(fetch_one, self.ask, member)
         if hurried and limit.cancelled_caught:
             heard = {member: heard[member] or self.reports.get(member) for member in others}
             self._asked = -_FRESH_SECONDS

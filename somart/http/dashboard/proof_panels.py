@@ -15,7 +15,7 @@ from typing import Any
 from ...base.build_certificate import CERTIFICATE
 from ...model.cell import Cell
 from ...model.program_spec import Arrow, CellEvidence, ProgramSpec
-from ...txn.state_machine import MachineDecl
+from ...txn.entity_state_machine import MachineDecl
 
 _PARTS = {
     "slots": "slots",

@@ -17,14 +17,15 @@ milliseconds on a busy machine.
 """
 
 
-def with_keepalive(rows: Collection[T], breathe: Callable[[], None]) -> Iterable[T]:
-    """Iterate over `rows`, calling `breathe` every `PART` rows if there are more than that."""
-    return rows if len(rows) <= PART else stream_with_keepalive(rows, breathe)
+def with_keepalive(rows: Collection[T], send_keepalives: Callable[[], None]) -> Iterable[T]:
+    """Iterate over `rows`, calling `send_keepalives` every `PART` rows if there are more than
+    that."""
+    return rows if len(rows) <= PART else stream_with_keepalive(rows, send_keepalives)
 
 
-def stream_with_keepalive(rows: Iterable[T], breathe: Callable[[], None]) -> Iterator[T]:
-    """Yield `rows`, whose number may be unknown, calling `breathe` every `PART` rows."""
+def stream_with_keepalive(rows: Iterable[T], send_keepalives: Callable[[], None]) -> Iterator[T]:
+    """Yield `rows`, whose number may be unknown, calling `send_keepalives` every `PART` rows."""
     for number, row in enumerate(rows):
         if number % PART == 0:
-            breathe()
+            send_keepalives()
         yield row

@@ -21,7 +21,7 @@ from .core import HardState, RaftOutput
 from .keepalive import PART
 from .log import RaftLog
 from .messages import Configuration, Entry
-from .state_machine import ReplicatedState, RevisionChange
+from .replicated_state import ReplicatedState, RevisionChange
 
 LOG = "#raft.log"
 CHANGES = "#raft.changes"

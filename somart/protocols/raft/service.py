@@ -35,10 +35,10 @@ from .messages import (
     SnapshotChunk,
 )
 from .proposal import Command, Emitted, Proposal, TransactionId, pack, unpack
+from .replicated_state import WINDOW, CommandOutcome, ReplicatedState, RevisionChange, StateTables
 from .settings import ServiceConfig as ServiceConfig
 from .snapshot_chunks import IncomingSnapshot, Placed, since_last_restart
 from .snapshot_transfer import SnapshotSource, SnapshotTransfers
-from .state_machine import WINDOW, CommandOutcome, ReplicatedState, RevisionChange, StateTables
 
 
 class ReplicatedTables(StateTables, SnapshotSource, Protocol):
@@ -375,7 +375,7 @@ class ConsensusService:
     def _propose_batch(self, batch: list[tuple[int, bytes]]) -> None:
         data = msgspec.msgpack.encode([raw for _, raw in batch])
         if len(data) > 2 * self.config.entry_bytes:
-            self.state.breathe()  # encoding the messages is slow too
+            self.state.send_keepalives()  # encoding the messages is slow too
         if self.raft.propose(data, self.now) is not None:
             return
         for attempt, raw in batch:

@@ -15,7 +15,7 @@ import msgspec
 from .follower_progress import PIECES
 from .messages import SnapshotChunk
 from .proposal import Key, Row
-from .state_machine import RevisionChange
+from .replicated_state import RevisionChange
 
 Placed = tuple[str, Key, Row]
 """A table name, a key and its row."""

@@ -17,8 +17,8 @@ from typing import Protocol
 from .core import Raft
 from .follower_progress import Progress
 from .messages import SnapshotChunk
+from .replicated_state import ReplicatedState
 from .snapshot_chunks import OutgoingSnapshot, Placed
-from .state_machine import ReplicatedState
 
 
 class SnapshotSource(Protocol):

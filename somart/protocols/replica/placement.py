@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ...base.timer_ticks import due_table, operator_actions_table
 from ...storage.history.entity_history import HISTORY
+from ...txn.entity_state_machine import SINCE, timed_states
 from ...txn.job_outbox import OUTBOX
 from ...txn.sessions import REVOCATIONS, revokes_sessions
-from ...txn.state_machine import SINCE, timed_states
 
 if TYPE_CHECKING:
     from ...model.cell import Cell

@@ -123,7 +123,7 @@ class ReplicatedState:
     dropped: list[int] = field(default_factory=list)
     """Revisions evicted early from the window whose rows have not been deleted yet."""
     _window_keys: int = 0
-    breathe: Callable[[], None] = _noop
+    send_keepalives: Callable[[], None] = _noop
     """Called periodically during a large write."""
     on_many: Callable[[set[str]], None] = _noop
     """Called before a large write, with the names of the affected tables."""
@@ -214,7 +214,7 @@ class ReplicatedState:
         writes: Iterable[tuple[str, Key, Row | None]] = proposal.writes
         if len(proposal.writes) > PART:
             self.on_many({table for table, _, _ in writes})
-            writes = stream_with_keepalive(writes, self.breathe)
+            writes = stream_with_keepalive(writes, self.send_keepalives)
         for table, key, row in writes:
             if key == APPENDED:
                 key = self._next_record(table)
