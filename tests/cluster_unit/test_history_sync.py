@@ -21,7 +21,7 @@ DEEDS = st.one_of(
 
 
 class EarlierWrite(_Message, frozen=True):
-    """`Write` as nodes of 0566303 know it."""
+    """`Write` as nodes of the 0.0 preview know it."""
 
     table: str
     key: str
