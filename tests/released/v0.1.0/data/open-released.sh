@@ -86,9 +86,6 @@ one() { # name, data, program or package
     gives "$name: session" '200 ["ann",["clerk","operator"]]' "$port" /who -H "Cookie: $(cat "$WORK/said/one.cookie")"
     gives "$name: API key" '200 ["till",["clerk"]]' "$port" /who -H "X-API-Key: $API_KEY"
     gives "$name: nobody" 401 "$port" /who
-    for i in 2 1 3; do # in a mixed cluster, the new version runs it and the old one replays it
-        gives "$name: a retry at node $i runs once" '201 {"id":"retried","balance":7}' "${ports[$((i - 1))]}" /pay -H 'Idempotency-Key: new' -d '{"id": "retried", "amount": 7}'
-    done
     gives "$name: password" 200 "$port" /login -d '{"name": "zoë", "password": "пароль 🙂"}'
     gives "$name: wrong password" 401 "$port" /login -d '{"name": "ann", "password": "tea"}'
     mark=$(python3 -c 'import hmac, os; print(hmac.digest(os.environb[b"RELEASED_HOOK"], b"{\"n\": 7}", "sha256").hex())')
@@ -140,6 +137,9 @@ three() { # name, folder with n1 n2 n3, then a program or package for each
         kept "$name: kept answer at node $i" '201 {"id":"a1","balance":5}' "$port" /pay -H 'Idempotency-Key: first' -d '{"id": "a1", "amount": 5}'
         soon "$name: what was overdue has run, at node $i" three-overdue "$runs" ask "$port" /happened
         gives "$name: node $i takes writes" 200 "$port" "/write/w$i" -X POST
+    done
+    for i in 2 1 3; do # in a mixed cluster, the new version runs it and the old one replays it
+        gives "$name: a retry at node $i runs once" '201 {"id":"retried","balance":7}' "${ports[$((i - 1))]}" /pay -H 'Idempotency-Key: new' -d '{"id": "retried", "amount": 7}'
     done
     gives "$name: password" 200 "${ports[2]}" /login -d '{"name": "ann", "password": "tea with milk"}'
     soon "$name: the other calls wait" three-calls calls calls "${ports[1]}"
