@@ -41,8 +41,11 @@ HTTP_FILE = 1024 * 1024 * 1024
 
 HTTP_REDIRECTS = 5
 
-HTTP_CONNECTIONS = 100
-"""Maximum concurrent outgoing HTTP connections; further requests wait."""
+HTTP_CONNECTIONS = 1_000
+"""Maximum concurrent outgoing HTTP connections: more than jobs can use. Further requests wait."""
+
+HTTP_IDLE_CONNECTIONS = 100
+"""Connections kept open for reuse. The pool's work per request grows with their number."""
 
 HTTP_KEPT_SECONDS = 15
 """How long an idle connection stays open; servers close theirs soon after."""

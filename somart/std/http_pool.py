@@ -64,6 +64,7 @@ def _new_client(proxy: str | None) -> httpx.AsyncClient:
         timeout=None,  # `send` times the whole exchange
         limits=httpx.Limits(
             max_connections=limits.HTTP_CONNECTIONS,
+            max_keepalive_connections=limits.HTTP_IDLE_CONNECTIONS,
             keepalive_expiry=limits.HTTP_KEPT_SECONDS,
         ),
         headers={"User-Agent": "somart", "Accept-Encoding": ACCEPTED_ENCODINGS},
