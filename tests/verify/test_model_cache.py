@@ -112,7 +112,9 @@ def test_a_broken_rule_of_the_runtime_shows_at_once(tmp_path: Path) -> None:
     assert f"✓ {claim}" in verified()
     rules = tmp_path / "copy" / "somart" / "protocols" / "cluster_phase.py"
     text = rules.read_text("utf-8")
-    broken = text.replace("return reachable >= needed(members, consistency)", "return True")
+    broken = text.replace(
+        "return reachable >= required_members(members, consistency)", "return True"
+    )
     assert broken != text
     rules.write_text(broken, "utf-8")
     assert f"⚠ does not hold: {claim}" in verified()
