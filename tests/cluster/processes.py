@@ -20,6 +20,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from itertools import cycle, islice
 from pathlib import Path
 from typing import Any
 
@@ -43,8 +44,11 @@ dial_most_ms = 300
 """
 
 
-BELOW_EPHEMERAL = (12_000, 32_000)
-"""Ports below the ephemeral range, so that a restarted node finds its port free."""
+_WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+_OWN_PORTS = range(12_000 + _WORKER % 16 * 498, 12_000 + (_WORKER % 16 + 1) * 498, 3)
+"""Below the ephemeral ports, so that a node that restarts finds its own free. Each worker has its
+own range and takes from it in turn, since a port is chosen before its node listens."""
+_NEXT_PORT = islice(cycle(_OWN_PORTS), random.randrange(len(_OWN_PORTS)), None)
 
 
 def build(source: str, folder: Path, manifest: str = MANIFEST, runtime: str = "shared") -> Path:
@@ -63,7 +67,7 @@ def free_ports() -> int:
     """A port whose two neighbours are free as well."""
     while True:
         with ExitStack() as stack:
-            port = random.randrange(*BELOW_EPHEMERAL)
+            port = next(_NEXT_PORT)
             try:
                 for offset in (0, 1, 2):
                     probe = stack.enter_context(socket.socket())
