@@ -93,9 +93,9 @@ _EFFECTS: dict[tuple[str, str], str] = {
     ("events", "context"): "publish 0 Unit, delegate 0",
     ("time", "async"): "sleep 0 Unit",
     ("HTTP client", "async"): "http_get 0, http_post 0, http_request 2 Map",
-    ("who calls", "session"): "sign_in 1 Unit, sign_out 0 Unit",
-    ("stored calls", "clock"): "call_key 0",
-    ("who calls", "async"): "hash_password 1 String, check_password 2 Bool",
+    ("authentication", "session"): "sign_in 1 Unit, sign_out 0 Unit",
+    ("background jobs", "clock"): "call_key 0",
+    ("authentication", "async"): "hash_password 1 String, check_password 2 Bool",
     ("events", "async"): "link 0 Map, subscribe 0 Map, ws_connect 0 Map, ws_send 0 Unit",
 }
 
