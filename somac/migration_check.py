@@ -12,11 +12,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
 from somart.cluster.membership.program_fingerprint import difference, digests_of
-from somart.txn.slot_properties import rules_of
+from somart.model.slot_properties import rules_of
 
 if TYPE_CHECKING:
-    from somart.model.cell import Cell
     from somart.model.program_spec import ProgramSpec
+    from somart.txn.cell import Cell
 
 Weight = Literal["breaks", "stop", "adds"]
 

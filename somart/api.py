@@ -18,7 +18,6 @@ from .errors import (
 from .executor.app import App
 from .executor.python import call_python
 from .model.calendar_schedule import Calendar
-from .model.cell import Cell, after, every, handler, invariant, test_assert, test_property
 from .model.program_spec import (
     Arrow,
     EtcdSpec,
@@ -41,6 +40,7 @@ from .model.program_spec import (
 from .ops import fail, failed, succeeded
 from .std import native
 from .txn.async_slot import SharedSlot
+from .txn.cell import Cell, after, every, handler, invariant, test_assert, test_property
 from .txn.entity_state_machine import Machine, MachineDecl
 from .txn.slot import Slot, SlotDecl
 from .txn.transaction import Mark, current_app

@@ -25,10 +25,10 @@ from somart import (
     handler,
     ops,
 )
-from somart.backends.engine import DURABLE
 from somart.base import limits
 from somart.model.program_spec import ScaleSpec
 from somart.node.process import main
+from somart.storage.interface import DURABLE
 from somart.txn.transaction import Transaction
 
 

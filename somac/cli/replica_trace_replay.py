@@ -132,8 +132,8 @@ class _ReplayReplica:
 
     def _put(self, state: str) -> None:
         """Store a replicated state directly, without requiring a transition to it."""
-        from somart.storage.table import TableEntry
-        from somart.txn.slot_properties import SlotRules
+        from somart.model.slot_properties import SlotRules
+        from somart.storage.rows import TableEntry
 
         name = f"{self.cell.soma_path}.#machine.{self.machine.decl.name}"
         with self.app.transaction() as transaction:

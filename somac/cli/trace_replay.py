@@ -17,8 +17,8 @@ from .compile_pipeline import compile_in_memory, read_runnable
 
 if TYPE_CHECKING:
     from somart.executor.app import App
-    from somart.model.cell import Cell
     from somart.model.program_spec import ProgramSpec
+    from somart.txn.cell import Cell
     from somart.txn.entity_state_machine import Machine
 
 Values = Sequence[Sequence[object]]  # candidate values for each parameter

@@ -72,8 +72,8 @@ FEATURES = (
             "cluster.membership.cluster_id": ("ClusterIdentity",),
             "cluster.membership.member_table": (),
             "protocols.replica.id_allocator": ("IdAllocator",),
-            "protocols.replica.replica_state": ("SystemRows", "entry_of_write", "from_wire"),
-            "protocols.replica.version_table": ("VersionInfo", "VersionSnapshot"),
+            "backends.eventual.replica_state": ("SystemRows", "entry_of_write", "from_wire"),
+            "backends.eventual.version_table": ("VersionInfo", "VersionSnapshot"),
         },
         error=(
             "the data directory belongs to a cluster node, but this package has no cluster support "
@@ -115,8 +115,8 @@ FEATURES = (
     Feature(
         markers=("indexes",),
         boundary={
-            "storage.indexes": ("TableIndexes",),
-            "txn.index_scan": ("IndexRead", "IndexScanner"),
+            "backends.tables.indexes": ("TableIndexes",),
+            "backends.tables.index_scan": ("IndexRead", "IndexScanner"),
         },
         error="this package has no indexes because no query of its program uses one",
     ),
@@ -124,8 +124,8 @@ FEATURES = (
         markers=("MachineDecl",),
         boundary={
             "jobs.state_timeouts": ("StateTimeout",),
-            "storage.history.disk_state_counts": ("DiskStateCounts",),
-            "storage.history.write_buffer": ("HistoryBuffer",),
+            "backends.history.disk_state_counts": ("DiskStateCounts",),
+            "backends.history.write_buffer": ("HistoryBuffer",),
         },
         error="this package cannot run state machines because its program declares none",
     ),

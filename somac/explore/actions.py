@@ -21,7 +21,7 @@ from .timer_actions import TimeActions
 from .trace_step import TraceEvent, parse_call
 
 if TYPE_CHECKING:
-    from somart.model.cell import Cell
+    from somart.txn.cell import Cell
 
 VIA = "http"
 IDS_MAX = 3

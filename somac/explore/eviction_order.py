@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from random import Random
 
-from somart.storage.table import Key, Table, TableEntry, is_reserved_key
+from somart.backends.tables.table import Table
+from somart.storage.rows import Key, TableEntry, is_reserved_key
 from somart.txn.transaction import Transaction
 
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from somart.storage.table import Table
-from somart.txn.slot_properties import rules_of
+from somart.backends.tables.table import Table
+from somart.model.slot_properties import rules_of
 from somart.txn.transaction import CURRENT
 
 from ..frontend import nodes as n

@@ -25,9 +25,10 @@ from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.backends.tables.table import Table
 from somart.errors import INTERNAL, SomaError, as_soma_error
 from somart.executor.app import App
-from somart.storage.table import Key, Table, TableEntry, is_reserved_key
+from somart.storage.rows import Key, TableEntry, is_reserved_key
 from somart.txn.slot import drive
 from somart.txn.transaction import CURRENT, Transaction
 from somart.values.each_steps import Steps, within_async

@@ -12,8 +12,9 @@ from dataclasses import replace
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any
 
+from somart.backends.tables.table import Table
 from somart.errors import FAILURES, as_soma_error
-from somart.storage.table import Table, TableEntry
+from somart.storage.rows import TableEntry
 from somart.txn.slot import drive
 from somart.txn.transaction import CURRENT
 from somart.values import text
@@ -31,7 +32,7 @@ from ..resolve.call_syntax import literal_string
 from .input_values import TEXTS
 
 if TYPE_CHECKING:
-    from somart.model.cell import Cell
+    from somart.txn.cell import Cell
     from somart.txn.entity_state_machine import Machine
 
     from .program_state import ModelWorld

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from somart.protocols.conflict_resolution import HlcTimestamp, tick
 from somart.protocols.replica.key_versions import ABSENT, NEVER, Version, increment, merge
 from somart.protocols.replica.key_versions import KeyState as Kept
-from somart.storage.table import IncrementEntry, TableEntry
+from somart.storage.rows import IncrementEntry, TableEntry
 from somart.txn.entity_state_machine import SINCE
 
 from .actions import ActionGenerator
@@ -25,8 +25,8 @@ from .search import SearchBudget, SearchResult, Violation
 from .trace_step import TraceEvent
 
 if TYPE_CHECKING:
-    from somart.model.cell import Cell
     from somart.model.program_spec import ProgramSpec
+    from somart.txn.cell import Cell
 
 NODES = ("n1", "n2")
 RECORDS_MAX = 1_000_000

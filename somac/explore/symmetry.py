@@ -11,7 +11,7 @@ from collections.abc import Collection, Sequence
 from itertools import combinations
 from typing import Any
 
-from somart.storage.table import TableEntry
+from somart.storage.rows import TableEntry
 from somart.values import Variant
 
 from ..frontend import nodes as n

@@ -7,10 +7,11 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from somart.backends.tables.table import Table
 from somart.jobs.state_timeouts import StateTimeout
 from somart.model.program_spec import TimerInfo
 from somart.model.retry_policy import FAILED
-from somart.storage.table import Key, Table, TableEntry
+from somart.storage.rows import Key, TableEntry
 from somart.txn.job_outbox import ANSWER, CALL, Job, decode_job, error_of
 from somart.txn.transaction import CURRENT
 
@@ -22,7 +23,7 @@ from .program_state import BEGINNING, Action, ActionResult, Look, ModelWorld
 from .trace_step import TraceEvent
 
 if TYPE_CHECKING:
-    from somart.model.cell import Cell
+    from somart.txn.cell import Cell
 
 WAITS_MAX = 3
 LONG = 400 * 86_400_000 - 1000

@@ -19,19 +19,19 @@ from typing import Any, Protocol
 
 from ..base import limits
 from ..model.program_spec import ProgramSpec
-from ..protocols.replica.placement import strong_tables_of
+from ..model.slot_properties import SlotRules
 from ..protocols.wire.clocks import Clock, SystemClock
 from ..protocols.wire.cluster_config import ClusterConfig
-from ..storage.table import Table
-from ..txn.slot_properties import SlotRules
 from ..txn.transaction import Transaction
 from .eventual.remote_reads import RemoteFetcher, Waiter, trio_waiter
 from .eventual.replicated_memory import IdSource, ReplicatedStore
+from .placement import strong_tables_of
 from .sqlite.disk_writer import Disk
 from .sqlite.engine import StandaloneEngine
 from .strong.order_interface import EngineHost, Sequencer
 from .strong.raft_driver import RaftSequencer
 from .strong.transactions import StrongCommitter
+from .tables.table import Table
 
 Wait = Callable[[int], Coroutine[Any, Any, None]]
 """Returns when a ticket is durable."""

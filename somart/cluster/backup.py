@@ -26,19 +26,20 @@ from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ..backends.eventual.replica_state import entry_of_write, from_wire
 from ..backends.eventual.replicated_memory import STAMPS, SYSTEM, ReplicatedStore
 from ..backends.eventual.standalone_import import GONE, row_checksum, version_row
+from ..backends.eventual.version_table import VersionInfo, VersionSnapshot
 from ..backends.sqlite.database import DATABASE, RESTORING, Changes, Database
 from ..backends.sqlite.engine import wall_clock
+from ..backends.tables.table import Table
 from ..base.atomic_files import make_folder, sync_folder
 from ..base.timer_ticks import BACKUP_TIME, RESTORED_TICKS
+from ..model.slot_properties import SlotRules
 from ..protocols.replica.id_allocator import TABLE as ID_TABLE
 from ..protocols.replica.id_blocks import REGION_FIRST, first_id_after_restore, region_after_restore
 from ..protocols.replica.key_versions import decode_version, encode_version
-from ..protocols.replica.replica_state import entry_of_write, from_wire
-from ..protocols.replica.version_table import VersionInfo, VersionSnapshot
-from ..storage.table import Key, Table, TableEntry
-from ..txn.slot_properties import SlotRules
+from ..storage.rows import Key, TableEntry
 from .membership.program_fingerprint import digests_of
 
 if TYPE_CHECKING:

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 
 import apsw
 
+from ..backends.placement import placements_of, strong_tables_of
 from ..backends.sqlite.member_directory import MEMBERS, catalogue, other_members
 from ..base.timer_ticks import DUE
-from ..protocols.replica.placement import placements_of, strong_tables_of
 from ..protocols.wire.messages import MemberState
 from .membership.member_table import JOINING
 

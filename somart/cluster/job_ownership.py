@@ -15,12 +15,12 @@ from collections.abc import Hashable
 from typing import TYPE_CHECKING
 
 from ..backends.cluster_engine import ClusterEngine
+from ..backends.placement import STRONG
 from ..base import limits
-from ..protocols.replica.placement import STRONG
 from .replication.core import ClusterCore
 
 if TYPE_CHECKING:
-    from ..model.cell import Cell
+    from ..txn.cell import Cell
 
 
 class ClusterJobOwnership:

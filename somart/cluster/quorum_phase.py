@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 
+from ..backends.placement import STRONG
 from ..protocols.cluster_phase import (
     PARTITIONED,
     SINGLE,
@@ -19,7 +20,6 @@ from ..protocols.cluster_phase import (
     still_behind,
 )
 from ..protocols.raft.service import ConsensusFailure, ConsensusService
-from ..protocols.replica.placement import STRONG
 
 LOOK_MS = 50
 """The interval between checks of which voters are reachable."""

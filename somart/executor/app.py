@@ -14,23 +14,24 @@ from inspect import isawaitable, iscoroutinefunction
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
-from ..backends.engine import DURABLE, Busy, Conflict, Engine
 from ..backends.sqlite.engine import StandaloneEngine
+from ..backends.tables.table import Table
 from ..base import limits
+from ..context.call_context import CAUSE, PYTHON, CallContext, call_scope
 from ..errors import CONFLICT, SomaError, as_soma_error, no_handler
 from ..jobs.timer_state import TimerDueTimes
-from ..model.cell import Cell, Handler, is_outside
 from ..model.program_spec import HandlerInfo, ProgramSpec
-from ..storage.table import Key, Table
+from ..model.slot_properties import SlotRules, rules_of
+from ..storage.interface import DURABLE, Busy, Conflict, Engine
+from ..storage.rows import Key
 from ..txn.async_slot import SharedSlot
-from ..txn.call_context import CAUSE, PYTHON, CallContext, call_scope
 from ..txn.call_metrics import CallMetrics
+from ..txn.cell import Cell, Handler, is_outside
 from ..txn.entity_state_machine import Machine
 from ..txn.event_hub import EventHub
 from ..txn.job_outbox import OUTBOX, FailedJobs
 from ..txn.sessions import SessionRegistry
 from ..txn.slot import drive
-from ..txn.slot_properties import SlotRules, rules_of
 from ..txn.transaction import (
     CURRENT,
     InlineTransaction,

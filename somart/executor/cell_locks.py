@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     import trio
 
-    from ..model.cell import Cell
+    from ..txn.cell import Cell
 
 
 class CellLocks:

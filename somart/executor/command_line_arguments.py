@@ -6,8 +6,8 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from ..model.cell import Cell
 from ..model.program_spec import HandlerInfo, ProgramSpec
+from ..txn.cell import Cell
 from ..values import Value
 from ..values.json_codec import parse_json
 

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 from typing import TextIO
 
 from ..errors import no_handler
-from ..model.cell import Cell, Handler
 from ..model.program_spec import ProgramSpec, RuntimeConnect, RuntimeEmit, RuntimeStart
 from ..txn.async_slot import SharedSlot
+from ..txn.cell import Cell, Handler
 from ..txn.slot import Slot
 from ..values import Value, text
 from .app import App

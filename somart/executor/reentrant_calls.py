@@ -17,7 +17,8 @@ from ..txn.transaction import CURRENT, ReadOnlyTransaction, Transaction
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from ..storage.table import Key, Table
+    from ..backends.tables.table import Table
+    from ..storage.rows import Key
 
 HEADER = "Soma-Call"
 MAX_DEPTH = 32

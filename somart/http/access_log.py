@@ -15,8 +15,8 @@ from ..base.log_escaping import HIDDEN as HIDDEN
 from ..base.log_escaping import SECRET
 from ..base.log_escaping import SECRET_NAME as SECRET_NAME
 from ..base.log_escaping import printable as printable
-from ..txn import trace_context
-from ..txn.call_context import CAUSE, ENTITY
+from ..context import trace_context
+from ..context.call_context import CAUSE, ENTITY
 from ..txn.transaction import CURRENT
 from .log_format import ERROR, INFO, JSON, TEXT, UNNAMED, Fields, as_json, as_text, split_level
 

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 import trio
 
+from ..context import trace_context
+from ..context.call_context import call_scope
 from ..errors import UNAVAILABLE, SomaError, as_soma_error
 from ..executor import reentrant_calls
 from ..model.error_location import locate
 from ..model.program_spec import HandlerInfo
 from ..model.program_spec import served_cell as served_cell
-from ..txn import trace_context
-from ..txn.call_context import call_scope
 from ..txn.sessions import CURRENT_SESSION, Session
 from ..txn.transaction import CURRENT, Transaction
 from ..validation.handler_signature import CATCH_ALL, ContractRegistry, ValidationError
@@ -58,7 +58,7 @@ from .trusted_proxies import TrustedProxies
 
 if TYPE_CHECKING:
     from ..executor.app import App, Ended
-    from ..model.cell import Cell
+    from ..txn.cell import Cell
 
 
 _PLAIN = frozenset({"health", "ready", "cluster", "metrics", DOCUMENT, DOCS})

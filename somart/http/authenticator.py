@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 from ..model.program_spec import AccessPolicy, HandlerInfo
-from ..storage.table import TableEntry
+from ..storage.rows import TableEntry
 from ..txn.sessions import Session
 from ..txn.transaction import SESSION
 from ..validation.request_type import HTTP

@@ -18,7 +18,7 @@ from ..base import limits
 from ..errors import SomaError
 
 if TYPE_CHECKING:
-    from ..backends.engine import Engine
+    from ..storage.interface import Engine
     from .connection import HttpConnection
 
 

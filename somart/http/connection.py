@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from ..backends.engine import DURABLE, Conflict
 from ..errors import SomaError, type_error
+from ..storage.interface import DURABLE, Conflict
 from .asgi_adapter import Application, HostedResponse
 from .message import Request, Response, encode, encode_stream_head
 from .request_parser import RequestParser

@@ -17,12 +17,13 @@ from collections.abc import Callable, Mapping, Sequence
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ..backends.placement import ANSWERS, strong_tables_of
+from ..backends.tables.table import Table
 from ..errors import SomaError
 from ..model.program_spec import HandlerInfo
-from ..protocols.replica.placement import ANSWERS, strong_tables_of
-from ..storage.table import Table, TableEntry
+from ..model.slot_properties import SlotRules, rules_of
+from ..storage.rows import TableEntry
 from ..txn.sessions import Session
-from ..txn.slot_properties import SlotRules, rules_of
 from ..txn.transaction import CURRENT, SESSION, Transaction
 from ..values import Value
 from ..values.json_codec import to_json
@@ -31,8 +32,8 @@ from .message import Request, RequestRejected, Response
 from .response_builder import reply
 
 if TYPE_CHECKING:
-    from ..backends.engine import Engine
     from ..model.program_spec import ProgramSpec
+    from ..storage.interface import Engine
 
 HEADER = b"idempotency-key"
 NEAR = f"{ANSWERS}.near"

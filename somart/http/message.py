@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from .request_head_cache import FastPath
 
 if TYPE_CHECKING:
-    from ..txn.trace_context import TraceContext, TraceSpan
+    from ..context.trace_context import TraceContext, TraceSpan
     from .asgi_adapter import Application
 
 JSON_TYPE = "application/json"

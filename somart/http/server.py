@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import trio
 
-from ..txn.trace_context import TraceSpan
+from ..context.trace_context import TraceSpan
 from .application import Site
 from .commit_waiter import CommitWaiter
 from .connection import HttpConnection

@@ -22,8 +22,8 @@ from wsproto.events import Request as Handshake
 from wsproto.frame_protocol import CloseReason
 from wsproto.utilities import ProtocolError, RemoteProtocolError
 
+from ..context import trace_context
 from ..errors import as_soma_error
-from ..txn import trace_context
 from ..txn.event_hub import Event
 from ..validation.handler_signature import ValidationError
 from ..values.json_codec import json_or_text, to_json

@@ -15,12 +15,12 @@ from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ..base import limits
+from ..context import trace_context
+from ..context.call_context import LATER, call_scope
 from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN, SomaError, no_handler
 from ..executor.admin.operator_actions import QUEUE
 from ..model.retry_policy import FAILED
-from ..storage.table import TableEntry
-from ..txn import trace_context
-from ..txn.call_context import LATER, call_scope
+from ..storage.rows import TableEntry
 from ..txn.job_outbox import (
     CALL,
     CALL_KEY,
@@ -37,9 +37,10 @@ from .due_queue import JobQueue, JobSchedule
 if TYPE_CHECKING:
     import trio
 
+    from ..backends.tables.table import Table
     from ..executor.app import App
-    from ..model.cell import Cell, Handler
-    from ..storage.table import Key, Table
+    from ..storage.rows import Key
+    from ..txn.cell import Cell, Handler
 
 Log = Callable[[str], None]
 

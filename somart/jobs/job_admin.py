@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from ..base import limits
 from ..base.log_escaping import HIDDEN, SECRET_NAME
+from ..context.call_context import OPERATOR
 from ..executor.admin.operator_actions import AGAIN, DROPPED, QUEUE
-from ..storage.table import TableEntry
-from ..txn.call_context import OPERATOR
+from ..storage.rows import TableEntry
 from ..txn.job_outbox import CALL, Job, decode_job, job_id_of
 from ..txn.transaction import CURRENT
 from ..values import text
@@ -18,7 +18,7 @@ from .dispatcher import JobRef, transact
 
 if TYPE_CHECKING:
     from ..executor.app import App
-    from ..model.cell import Cell
+    from ..txn.cell import Cell
 
 LIST, RETRY, DROP = "calls", "retry calls", "drop calls"
 """The names of the admin commands."""

@@ -13,16 +13,16 @@ from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
+from ..context.call_context import timer_scope
 from ..errors import SomaError
-from ..storage.table import TableEntry
-from ..txn.call_context import timer_scope
+from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT
 from ..values import Value
 
 if TYPE_CHECKING:
     from ..executor.app import App
-    from ..model.cell import Cell
     from ..model.program_spec import TimerInfo
+    from ..txn.cell import Cell
     from ..txn.entity_state_machine import Machine
 
 Tell = Callable[[SomaError], None]

@@ -12,16 +12,17 @@ from collections.abc import Callable, Sequence
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any
 
+from ..backends.tables.table import Table
 from ..base import limits
 from ..base.timer_ticks import due_table
-from ..storage.table import Table, TableEntry
-from ..txn.slot_properties import SlotRules
+from ..model.slot_properties import SlotRules
+from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT
 from ..values import Value
 
 if TYPE_CHECKING:
     from ..executor.app import App
-    from ..model.cell import Cell
+    from ..txn.cell import Cell
     from .timers import Timer
 
 

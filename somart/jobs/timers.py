@@ -11,20 +11,20 @@ from functools import partial
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
-from ..backends.engine import DURABLE
 from ..base import limits
 from ..base.timer_ticks import TICK as TICK
 from ..base.timer_ticks import Tick as Tick
+from ..context.call_context import timer_scope
 from ..errors import DEPOSED, SomaError
 from ..executor.admin.operator_actions import TIMER as PAUSABLE
 from ..model.error_location import locate
 from ..model.program_spec import TimerInfo
-from ..txn.call_context import timer_scope
+from ..storage.interface import DURABLE
 from .state_timeouts import StateTimeout
 
 if TYPE_CHECKING:
     from ..executor.app import App
-    from ..model.cell import Cell
+    from ..txn.cell import Cell
 
 Log = Callable[[str], None]
 

@@ -102,8 +102,8 @@ from ..errors import wrong_arity
 
 if TYPE_CHECKING:
     from ..executor.app import App
+    from ..txn.cell import Cell
     from .calendar_schedule import Calendar
-    from .cell import Cell
 
 LIVE_KINDS = ("cell", "agent")
 """The kinds of cells that own memory, state and entry points."""

@@ -20,7 +20,7 @@ from ..std.randomness import generator
 from ..values import Value, text
 
 if TYPE_CHECKING:
-    from ..model.cell import Cell
+    from ..txn.cell import Cell
 
 _COMPARE: dict[str, Callable[[Value, Value], Value]] = {
     "==": ops.eq,

@@ -12,10 +12,10 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from ..base.log_escaping import printable
+from ..context import trace_context
+from ..context.trace_context import SpanRecorder, TraceContext, TraceSpan
 from ..http.prometheus import COUNTER, GAUGE, MetricFamily, MetricSample
-from ..txn import trace_context
 from ..txn.call_metrics import BOUNDS
-from ..txn.trace_context import SpanRecorder, TraceContext, TraceSpan
 
 if TYPE_CHECKING:
     from opentelemetry.sdk.resources import Resource

@@ -20,7 +20,6 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from ..backends.engine import Engine
 from ..backends.sqlite.disk_health import is_disk_full
 from ..backends.sqlite.engine import StandaloneEngine
 from ..base.build_certificate import mismatch
@@ -55,6 +54,7 @@ from ..protocols.wire.transport_security import (
     bus_security_of,
     check_bus_security,
 )
+from ..storage.interface import Engine
 from .options import DEFAULT_HOST, MAX_PORT, ServeOptions, make_parser, options_of
 from .otel_exporter import telemetry_of
 from .shutdown_signals import ShutdownController, SignalHandlers, run_on_deep_stack
@@ -62,8 +62,8 @@ from .startup_banner import banner, display_host
 
 if TYPE_CHECKING:
     from ..cluster.bootstrap import ClusterNode
-    from ..model.cell import Cell
     from ..model.program_spec import ProgramSpec
+    from ..txn.cell import Cell
 
 ROOM_SECONDS = 1.0
 """Interval between checks for free space on a full disk."""

@@ -12,7 +12,7 @@ from ..txn.entity_state_machine import volatile_machines
 if TYPE_CHECKING:
     from ..executor.app import App
     from ..http.access_log import ServerLog
-    from ..model.cell import Cell
+    from ..txn.cell import Cell
     from .options import ServeOptions
 
 VERSION = "0.2.0"

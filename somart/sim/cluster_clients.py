@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from ..cluster.membership.member_table import REMOVED
-from ..model.cell import Cell
+from ..txn.cell import Cell
 from ..txn.transaction import CURRENT
 from . import cluster_invariants
 from .client_operations import RUNNING

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 
+from ..backends.eventual.replica_state import Replica, covers
+from ..backends.eventual.version_table import VersionTable
+from ..backends.tables.table import Table
 from ..protocols.replica.hash_ring import HashRing
 from ..protocols.replica.key_versions import ABSENT, KeyState, Version, merge
-from ..protocols.replica.replica_state import Replica, covers
-from ..protocols.replica.version_table import VersionTable
-from ..storage.table import Table
 from .client_operations import ERROR, OK, ClientOperation, RecordedWrite
 
 MOST = 5

@@ -7,8 +7,9 @@ from typing import Any
 from zlib import crc32
 
 from ..backends.cluster_engine import ClusterEngine
-from ..backends.engine import Conflict
 from ..backends.eventual.replicated_memory import ReplicatedStore
+from ..backends.eventual.version_table import VersionTable
+from ..backends.tables.table import Table
 from ..base import limits
 from ..cluster.membership.member_table import Change
 from ..cluster.node_assembly import NodeComponents, NodeSettings
@@ -22,11 +23,10 @@ from ..protocols.raft.messages import ServiceMessage
 from ..protocols.raft.service import ServiceConfig
 from ..protocols.replica.hash_ring import HashRing
 from ..protocols.replica.key_versions import ABSENT
-from ..protocols.replica.version_table import VersionTable
 from ..protocols.wire.handshake import Hello
 from ..protocols.wire.io_actions import Output
 from ..protocols.wire.messages import Message
-from ..storage.table import Table
+from ..storage.interface import Conflict
 from ..txn.transaction import Transaction
 from .client_operations import RUNNING, RecordedWrite
 from .disk_adapter import SimulatedDrive

@@ -15,7 +15,8 @@ from typing import Any
 from ..backends.sqlite.database import Changes, Row
 from ..backends.sqlite.disk_health import StorageHealth, storage_error
 from ..backends.sqlite.staging_tables import NEXT, STEPS
-from ..storage.table import Key, Table, TableEntry
+from ..backends.tables.table import Table
+from ..storage.rows import Key, TableEntry
 from ..storage.value_codec import decode, encode
 from .table_rows import SimulatedRows
 

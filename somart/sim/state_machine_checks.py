@@ -10,12 +10,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from ..backends.tables.table import Table
 from ..errors import FAILURES
 from ..executor.app import App
-from ..model.cell import Cell
-from ..storage.table import Key, Table, TableEntry
+from ..model.slot_properties import PLAIN
+from ..storage.rows import Key, TableEntry
+from ..txn.cell import Cell
 from ..txn.slot import Slot, drive
-from ..txn.slot_properties import PLAIN
 from ..txn.transaction import CURRENT, Transaction
 from .machine import Machine
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from ..storage.cached_row import Kept
-from ..storage.disk_table import Items
-from ..storage.row_cache import size_of
-from ..storage.table import Key, is_reserved_key
+from ..backends.tables.cached_row import Kept
+from ..backends.tables.disk_table import Items
+from ..backends.tables.row_cache import size_of
+from ..storage.rows import Key, is_reserved_key
 from ..storage.value_codec import decode
 
 if TYPE_CHECKING:

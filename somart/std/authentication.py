@@ -13,7 +13,7 @@ from typing import TypeVar
 
 from ..errors import type_error
 from ..http.auth import passwords
-from ..storage.table import TableEntry
+from ..storage.rows import TableEntry
 from ..txn.replay_recording import observe
 from ..txn.sessions import CURRENT_SESSION
 from ..txn.transaction import CURRENT, current_app

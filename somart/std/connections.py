@@ -11,8 +11,8 @@ import sys
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
+from ..context.call_context import BUS
 from ..errors import SomaError, type_error
-from ..txn.call_context import BUS
 from ..txn.transaction import check_final, current_app
 from ..values.json_codec import parse_if_json
 from ..values.string_format import text

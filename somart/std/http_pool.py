@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
 from ..base import limits
+from ..context import trace_context
 from ..executor.reentrant_calls import HEADER, header_for
-from ..txn import trace_context
 from .http_decoding import ACCEPTED_ENCODINGS
 from .http_proxies import ProxyError
 

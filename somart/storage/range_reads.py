@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from .index_keys import Place, column_index_key
-from .table import TableEntry, is_reserved_key
+from .rows import TableEntry, is_reserved_key
 
 Key = str | int
 

@@ -16,7 +16,7 @@ from .slot import Keys, Slot, SlotDecl, Values
 from .transaction import CURRENT
 
 if TYPE_CHECKING:
-    from ..model.cell import Cell
+    from .cell import Cell
     from .entity_state_machine import Machine
 
 

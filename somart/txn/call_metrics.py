@@ -17,10 +17,10 @@ from typing import Any, NamedTuple
 
 from ..base import limits
 from ..base.log_escaping import printable
+from ..context.call_context import CallContext
 from ..errors import DEPOSED, FINAL, REQUIRE_FAILED, TOO_LARGE, SomaError
 from ..model.error_location import locate
 from ..model.program_spec import SourceMap
-from .call_context import CallContext
 
 BOUNDS = (
     *(0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05),

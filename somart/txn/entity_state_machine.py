@@ -6,19 +6,20 @@ from collections.abc import Sequence
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, overload
 
+from ..backends.history.disk_state_counts import DiskStateCounts
+from ..backends.history.entity_history import EntityHistory
+from ..backends.history.state_counts import InitialStateTracker
+from ..backends.tables.table import Table
 from ..errors import illegal_transition, type_error
 from ..model.program_spec import Arrow, Prop
-from ..storage.history.disk_state_counts import DiskStateCounts
-from ..storage.history.entity_history import EntityHistory
-from ..storage.history.state_counts import InitialStateTracker
-from ..storage.table import Table, TableEntry
+from ..model.slot_properties import SlotRules
+from ..storage.rows import TableEntry
 from ..values import Value, operand_type_name, text
-from .slot_properties import SlotRules
 from .transaction import CURRENT
 
 if TYPE_CHECKING:
     from ..executor.app import App
-    from ..model.cell import Cell
+    from .cell import Cell
 
 
 SINCE = ".#since"

@@ -16,10 +16,11 @@ from itertools import islice
 from math import isfinite
 from typing import TYPE_CHECKING, Any
 
+from ..backends.tables.table import Table
 from ..base import limits
 from ..errors import SomaError, type_error
 from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
-from ..storage.table import Key, Table, TableEntry
+from ..storage.rows import Key, TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, text
 

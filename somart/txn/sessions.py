@@ -13,13 +13,14 @@ from contextvars import ContextVar
 from types import CodeType
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..storage.table import Table, TableEntry
-from .slot_properties import SlotRules
+from ..backends.tables.table import Table
+from ..model.slot_properties import SlotRules
+from ..storage.rows import TableEntry
 from .transaction import Transaction
 
 if TYPE_CHECKING:
-    from ..backends.engine import Engine
     from ..model.program_spec import ProgramSpec
+    from ..storage.interface import Engine
 
 REVOCATIONS = "#revocations"
 

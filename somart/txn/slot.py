@@ -8,6 +8,10 @@ from types import NoneType
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast, overload
 
 from .. import ops
+from ..backends.tables.eviction import EvictionCursor, EvictionOrder
+from ..backends.tables.index_scan import IndexScanner
+from ..backends.tables.indexes import TableIndexes
+from ..backends.tables.table import Table
 from ..base import limits
 from ..errors import (
     FAILURES,
@@ -19,21 +23,18 @@ from ..errors import (
 from ..model.program_spec import Prop
 from ..model.query import Asked, Columns, is_state
 from ..model.row_fields import sort_rows, top_rows
-from ..storage.eviction import EvictionCursor, EvictionOrder
-from ..storage.indexes import TableIndexes
-from ..storage.table import IncrementEntry, Table, TableEntry
+from ..model.slot_properties import rules_of
+from ..storage.rows import IncrementEntry, TableEntry
 from ..storage.value_codec import encode, storable
 from ..values import Lambda, Value, text
 from ..values.json_codec import looks_like_json
 from ..values.number_coercion import as_int
 from ..values.slot_keys import key_for_write
-from .index_scan import IndexScanner
-from .slot_properties import rules_of
 from .transaction import CURRENT, PendingWrites, Transaction
 
 if TYPE_CHECKING:
-    from ..model.cell import Cell
     from .async_slot import SharedSlot
+    from .cell import Cell
     from .entity_state_machine import Machine
 
 S = TypeVar("S", "Slot", "SharedSlot")

@@ -13,17 +13,18 @@ from operator import itemgetter
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
+from ..backends.tables.table import Table
 from ..base import limits
+from ..context.call_context import CAUSE, CallContext
 from ..errors import FINAL, SomaError, type_error
-from ..storage.table import Key, Table, TableEntry, is_reserved_key
-from .call_context import CAUSE, CallContext
+from ..storage.rows import Key, TableEntry, is_reserved_key
 from .event_hub import Event
 
 if TYPE_CHECKING:
+    from ..backends.tables.eviction import EvictionCursor, EvictionOrder
+    from ..backends.tables.index_scan import IndexRead
     from ..executor.app import App
-    from ..storage.eviction import EvictionCursor, EvictionOrder
     from ..storage.range_reads import RangeRead
-    from .index_scan import IndexRead
 
 CURRENT: ContextVar[Transaction] = ContextVar("somart_transaction")
 

@@ -17,7 +17,7 @@ from . import Value
 
 if TYPE_CHECKING:
     from ..executor.app import App
-    from ..model.cell import Cell
+    from ..txn.cell import Cell
 
 
 class Steps:

@@ -13,10 +13,10 @@ import pytest
 from somart import App, Cell, ProgramSpec, Prop, SlotDecl, StandaloneEngine, Value, handler
 from somart.backends.sqlite.database import Database
 from somart.backends.sqlite.table_rows import SqlRows
+from somart.backends.tables.durable_table import StoredTable
+from somart.backends.tables.table import Table
 from somart.base import limits
-from somart.storage.durable_table import StoredTable
-from somart.storage.table import Table
-from somart.txn.slot_properties import SlotRules
+from somart.model.slot_properties import SlotRules
 
 
 @pytest.mark.parametrize("before", [[], ["a"], ["a", "__x", "__y"]])

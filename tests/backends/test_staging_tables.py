@@ -8,10 +8,10 @@ import pytest
 
 from somart.backends.sqlite.database import Database
 from somart.backends.strong.tables import StrongTables
+from somart.backends.tables.durable_table import StoredTable
+from somart.backends.tables.row_cache import RowCache
 from somart.base import limits
-from somart.storage.durable_table import StoredTable
-from somart.storage.row_cache import RowCache
-from somart.txn.slot_properties import SlotRules
+from somart.model.slot_properties import SlotRules
 
 RULES = SlotRules(persistent=True)
 NEW = [("C.data", f"n{number:04}", (str(number), "int", 5, 0)) for number in range(2_500)]

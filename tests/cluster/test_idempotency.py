@@ -18,7 +18,7 @@ from somart.http.access_log import ServerLog
 from somart.http.application import Site, SiteOptions
 from somart.http.idempotency import KEPT_MS, LARGEST_ANSWER, NEAR, IdempotencyStore
 from somart.http.message import Request, Response
-from somart.txn.slot_properties import SlotRules
+from somart.model.slot_properties import SlotRules
 
 BANK = """
 cell Bank {

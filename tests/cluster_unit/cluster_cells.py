@@ -10,10 +10,10 @@ from shells import Bystander
 
 from somart import App, Cell, MachineDecl, ProgramSpec, SlotDecl, handler
 from somart.backends.cluster_engine import ClusterEngine
+from somart.backends.eventual.replica_state import SystemRows
 from somart.backends.sqlite.disk_writer import Disk
 from somart.base import limits
 from somart.model.program_spec import Arrow, Prop, ScaleSpec
-from somart.protocols.replica.replica_state import SystemRows
 from somart.protocols.wire.messages import Write
 from somart.values import Value
 

@@ -9,7 +9,7 @@ import trio
 from cluster_cells import ManualClock, Node
 
 from somart import SomaError
-from somart.protocols.replica.replica_state import SystemRows
+from somart.backends.eventual.replica_state import SystemRows
 from somart.protocols.wire.messages import Write
 
 

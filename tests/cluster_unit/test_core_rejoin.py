@@ -8,10 +8,10 @@ import pytest
 from cluster_cells import BOARD, CAUSAL_SHOP, SHOP
 from core_network import CoreNetwork, Host, cluster
 
+from somart.backends.eventual.replica_state import SystemRows
 from somart.cluster.replication.batch_log import STATE
 from somart.cluster.replication.core import JOINED
 from somart.model.program_spec import ProgramSpec
-from somart.protocols.replica.replica_state import SystemRows
 from somart.protocols.wire.cluster_config import ClusterConfig
 from somart.protocols.wire.messages import VersionWire, Write
 from somart.protocols.wire.ring_hash import segment_of

@@ -6,7 +6,7 @@ import pytest
 from core_network import CoreNetwork, cluster
 
 from somart.protocols.wire.messages import Batch, Message
-from somart.storage.table import TableEntry
+from somart.storage.rows import TableEntry
 from somart.txn.transaction import Transaction
 
 

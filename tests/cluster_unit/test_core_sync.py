@@ -12,7 +12,7 @@ from somart.protocols.conflict_resolution import HlcTimestamp
 from somart.protocols.replica.key_versions import Version
 from somart.protocols.wire.cluster_config import ClusterConfig
 from somart.protocols.wire.messages import Message, VersionWire, Write
-from somart.storage.table import TableEntry
+from somart.storage.rows import TableEntry
 
 NOTES = "Shop.notes"
 

@@ -10,8 +10,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError
+from somart.backends.history.entity_history import KEEP, HistoryRecord
 from somart.protocols.wire.messages import VersionWire, Write, _Message
-from somart.storage.history.entity_history import KEEP, HistoryRecord
 
 NAMES = "abc"
 DEEDS = st.one_of(

@@ -13,6 +13,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError
+from somart.backends.eventual.replica_state import SystemRows
 from somart.protocols.replica.id_allocator import REGION, TABLE, IdAllocator
 from somart.protocols.replica.id_blocks import (
     LAST_ID,
@@ -21,7 +22,6 @@ from somart.protocols.replica.id_blocks import (
     first_id_after_restore,
     region_after_restore,
 )
-from somart.protocols.replica.replica_state import SystemRows
 from somart.protocols.wire.cluster_config import ClusterConfig
 from somart.protocols.wire.io_actions import Send
 from somart.protocols.wire.messages import IdBlock, IdRequest, Message

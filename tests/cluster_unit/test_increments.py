@@ -15,7 +15,7 @@ from somac.frontend.load import load
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
 from somart.backends.cluster_engine import ClusterEngine
-from somart.txn.slot_properties import PLAIN
+from somart.model.slot_properties import PLAIN
 
 SOURCE = Path(__file__).parents[1] / "codegen" / "golden" / "tally.cell"
 CALLS: tuple[tuple[str, tuple[Any, ...]], ...] = (

@@ -9,10 +9,10 @@ import pytest
 from somac.cli import run_command
 from somart.backends.sqlite.database import Database
 from somart.backends.sqlite.member_directory import MEMBERS, RAFT_META
+from somart.backends.tables.table import Table
 from somart.cluster.replication import member_records
+from somart.model.slot_properties import SlotRules
 from somart.protocols.raft import log_storage
-from somart.storage.table import Table
-from somart.txn.slot_properties import SlotRules
 
 PROGRAM = """
 cell A {

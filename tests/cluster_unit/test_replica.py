@@ -11,9 +11,9 @@ from cluster_cells import ManualClock, Node
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from somart.backends.eventual.replica_state import DRIFT_MS, EXPIRED_MS, MergeResult
+from somart.backends.eventual.version_table import fingerprint
 from somart.protocols.conflict_resolution import HlcTimestamp
-from somart.protocols.replica.replica_state import DRIFT_MS, EXPIRED_MS, MergeResult
-from somart.protocols.replica.version_table import fingerprint
 from somart.protocols.wire.messages import VersionWire, Write
 from somart.protocols.wire.ring_hash import segment_of
 

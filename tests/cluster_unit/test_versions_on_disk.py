@@ -15,7 +15,10 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from somart import App
+from somart.backends.eventual import disk_versions
+from somart.backends.eventual.disk_versions import VersionsOnDisk
 from somart.backends.eventual.version_storage import VERSION_BYTES
+from somart.backends.eventual.version_table import VersionSnapshot, VersionTable
 from somart.backends.sqlite.database import Database
 from somart.backends.sqlite.disk_writer import LocalDisk
 from somart.backends.sqlite.engine import StandaloneEngine
@@ -23,9 +26,6 @@ from somart.base import limits
 from somart.cluster.backup import BackupSnapshot, restore
 from somart.errors import SomaError
 from somart.protocols.conflict_resolution import HlcTimestamp
-from somart.protocols.replica import disk_versions
-from somart.protocols.replica.disk_versions import VersionsOnDisk
-from somart.protocols.replica.version_table import VersionSnapshot, VersionTable
 from somart.protocols.wire.messages import VersionWire, Write
 from somart.sim.disk import SimulatedDisk
 

@@ -18,10 +18,10 @@ from somart.backends.etcd.mirror import (
     size_limit_violation,
 )
 from somart.backends.strong.tables import StrongTables
+from somart.backends.tables.table import Table
 from somart.jobs.timers import Tick
 from somart.protocols.raft.proposal import APPENDED, Key, Proposal, Row, TransactionId
 from somart.protocols.raft.replicated_state import DEPOSED
-from somart.storage.table import Table
 
 PREFIX = "/soma/made/"
 FEW = settings(max_examples=60, deadline=None)

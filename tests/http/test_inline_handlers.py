@@ -12,15 +12,15 @@ import trio.testing
 from serve_cells import Client, Harness, run, serving
 
 from somart import StandaloneEngine
-from somart.backends.engine import Conflict
 from somart.backends.sqlite.database import Changes, Database, storage_error
 from somart.base import limits
+from somart.context import trace_context
 from somart.http import server as http
 from somart.http import socket_poller
 from somart.http.access_log import ServerLog
 from somart.http.limits import ServeLimits
 from somart.http.message import Request
-from somart.txn import trace_context
+from somart.storage.interface import Conflict
 
 CLIENTS = 20
 GET = b"GET /add/1/2 HTTP/1.1\r\nHost: here\r\n\r\n"

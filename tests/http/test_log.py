@@ -17,10 +17,10 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App
 from somart.backends.sqlite.engine import wall_clock
+from somart.context import trace_context
 from somart.http.access_log import LogFile, ServerLog
 from somart.http.log_format import JSON, split_level
 from somart.jobs.timers import RUN, apply_decision, schedule_of
-from somart.txn import trace_context
 
 NOON = 1_767_268_800.25
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"

@@ -19,10 +19,10 @@ from typing import Any
 import apsw
 
 from somart.backends.sqlite.database import Database
+from somart.backends.tables.table import Table
 from somart.errors import SomaError
+from somart.model.slot_properties import SlotRules
 from somart.protocols.raft.log_storage import Changes
-from somart.storage.table import Table
-from somart.txn.slot_properties import SlotRules
 
 Tables = dict[str, dict[Any, Any]]
 LOGS = ("#raft.log", "#raft.changes")

@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from somart.backends.tables.table import Table
 from somart.protocols.raft.core import Raft, RaftConfig, RaftOutput, RaftRole, bootstrap
 from somart.protocols.raft.log_storage import Changes, load, write_output
 from somart.protocols.raft.messages import Entry, ServiceMessage, VoteReply, VoteRequest
@@ -16,7 +17,6 @@ from somart.protocols.raft.proposal import Key, Proposal, Row, TransactionId
 from somart.protocols.raft.replicated_state import CommandOutcome, ReplicatedState
 from somart.protocols.raft.service import ConsensusFailure, ConsensusService, ServiceConfig
 from somart.protocols.raft.snapshot_chunks import Placed
-from somart.storage.table import Table
 
 CODEC = msgspec.msgpack.Decoder(ServiceMessage)
 MOST_EVENTS = 300_000

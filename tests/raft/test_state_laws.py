@@ -6,10 +6,10 @@ import pytest
 from state_reference import compare
 
 from somart.backends.strong.tables import StrongTables
+from somart.backends.tables.table import Table
 from somart.protocols.raft import replicated_state
 from somart.protocols.raft.proposal import APPENDED, Key, Proposal, Row, TransactionId
 from somart.protocols.raft.replicated_state import ReplicatedState
-from somart.storage.table import Table
 
 
 @pytest.mark.parametrize("window", [1, 5, 40])

@@ -16,11 +16,11 @@ from hypothesis import strategies as st
 from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
+from somart.backends.history.entity_history import HistoryRecord
 from somart.executor.admin.entity_view import describe_entity
 from somart.executor.admin.node_overview import state_of
 from somart.executor.admin.operator_actions import TIMER, manual_transition
 from somart.jobs.timers import decide_timer, schedule_of
-from somart.storage.history.entity_history import HistoryRecord
 
 SOURCE = """
 cell Lamps {

@@ -15,13 +15,13 @@ from hypothesis import strategies as st
 from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
+from somart.backends.history.archive import TOP, hash_of
+from somart.backends.history.entity_history import _parse_lines
+from somart.backends.history.line_codec import encode_transitions, retained_lines, timestamp_at
 from somart.backends.sqlite.disk_health import storage_error
 from somart.base import limits
 from somart.cluster.backup import BackupSnapshot, restore
-from somart.storage.history.archive import TOP, hash_of
-from somart.storage.history.entity_history import _parse_lines
-from somart.storage.history.line_codec import encode_transitions, retained_lines, timestamp_at
-from somart.txn.call_context import CallContext
+from somart.context.call_context import CallContext
 
 KEEP = 4
 SOURCE = """

@@ -20,13 +20,13 @@ from restartable_apps import compiled
 from somart import App, SomaError, StandaloneEngine
 from somart.backends.sqlite.database import Database
 from somart.backends.sqlite.disk_health import storage_error
+from somart.backends.tables import index_file
+from somart.backends.tables.index_redo_log import IndexLog
+from somart.backends.tables.index_scan import IndexScanner
+from somart.backends.tables.indexes import TableIndexes
 from somart.base import limits
 from somart.jobs.timers import sweep
-from somart.storage import index_file
-from somart.storage.index_redo_log import IndexLog
-from somart.storage.indexes import TableIndexes
 from somart.storage.range_reads import RangeRead
-from somart.txn.index_scan import IndexScanner
 from somart.txn.replay_recording import Recording
 from somart.txn.transaction import CURRENT, Transaction
 

@@ -18,10 +18,10 @@ from test_indexes import TEXT, anew, few, fill, killed, lives, lose_a_commit, pl
 from somart import App, StandaloneEngine
 from somart.backends.sqlite.disk_health import storage_error
 from somart.backends.sqlite.table_rows import SqlRows
+from somart.backends.tables import index_file
+from somart.backends.tables.index_scan import IndexScanner
 from somart.base import limits
 from somart.jobs.timers import sweep
-from somart.storage import index_file
-from somart.txn.index_scan import IndexScanner
 
 __all__ = ["few"]
 pytestmark = pytest.mark.usefixtures("few")

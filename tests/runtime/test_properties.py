@@ -12,7 +12,7 @@ import pytest
 from gauge_program import Clock
 
 from somart import App, Cell, ProgramSpec, Prop, Slot, SlotDecl, SomaError, StandaloneEngine
-from somart.txn.slot_properties import PLAIN
+from somart.model.slot_properties import PLAIN
 from somart.txn.transaction import CURRENT
 
 SECRET = "attack at dawn"

@@ -29,12 +29,12 @@ from somart import (
     StandaloneEngine,
 )
 from somart.backends.sqlite.database import Database
+from somart.backends.tables.disk_table import DiskTable
+from somart.backends.tables.row_cache import RowCache
 from somart.base import limits
 from somart.sim.disk import SimulatedDisk
 from somart.sim.table_rows import SimulatedRows
-from somart.storage.disk_table import DiskTable
-from somart.storage.row_cache import RowCache
-from somart.storage.table import TableEntry
+from somart.storage.rows import TableEntry
 
 PERSISTENT = Prop("persistent")
 KINDS = {

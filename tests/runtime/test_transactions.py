@@ -29,7 +29,7 @@ from somart import (
 )
 from somart.backends.sqlite.database import Database, storage_error
 from somart.errors import require_failed
-from somart.txn.slot_properties import PLAIN
+from somart.model.slot_properties import PLAIN
 
 PERSISTENT = (Prop("persistent"),)
 

@@ -14,8 +14,10 @@ from planted_causal import counts_as_seen_what_anybody_has_seen
 from planted_stale_restore import OLDER
 from workloads import CAMPAIGNS
 
+from somart.backends.eventual import disk_versions, replica_state, version_table
 from somart.backends.eventual import replicated_memory as engine
 from somart.backends.eventual.replicated_memory import ReplicatedStore
+from somart.backends.eventual.version_table import VersionChange, VersionInfo
 from somart.cluster import timer_leadership
 from somart.cluster.membership.swim import Membership
 from somart.cluster.replication import anti_entropy, decommission_drain, tombstone_gc
@@ -32,9 +34,8 @@ from somart.protocols.conflict_resolution import BEGINNING, HlcTimestamp
 from somart.protocols.raft.proposal import TransactionId
 from somart.protocols.raft.replicated_state import CommandOutcome, ReplicatedState
 from somart.protocols.raft.service import ConsensusService
-from somart.protocols.replica import disk_versions, key_versions, replica_state, version_table
+from somart.protocols.replica import key_versions
 from somart.protocols.replica.id_allocator import IdAllocator
-from somart.protocols.replica.version_table import VersionChange, VersionInfo
 from somart.protocols.wire.io_actions import Send
 from somart.protocols.wire.messages import Batch, GetReply, IdBlock
 from somart.protocols.wire.timer_owner import TimerOwnership

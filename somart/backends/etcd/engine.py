@@ -13,14 +13,14 @@ from urllib.parse import quote
 
 from ...errors import type_error
 from ...model.program_spec import ProgramSpec
+from ...model.slot_properties import SlotRules
 from ...protocols.raft.proposal import Key, TransactionId
 from ...protocols.raft.service import Done, Ready
-from ...storage.table import Table
 from ...storage.value_codec import check_key
-from ...txn.slot_properties import SlotRules
 from ..sqlite.engine import StandaloneEngine, wall_clock
 from ..strong.order_interface import Make, ScheduleFence
 from ..strong.tables import StrongTables
+from ..tables.table import Table
 from .client import EtcdClient
 from .id_blocks import IdBlocks
 from .leases import EtcdSession

@@ -8,10 +8,11 @@ from typing import Protocol, TypeVar
 
 from ...errors import SomaError
 from ...protocols.conflict_resolution import HlcTimestamp
-from ...protocols.replica.replica_state import Replica, entry_of_write, from_wire, state_of
 from ...protocols.wire.messages import Write
-from ...storage.table import Key, Table, TableEntry
+from ...storage.rows import Key, TableEntry
 from ...txn.transaction import InlineTransaction, NeedsTask, RemoteReads, Transaction
+from ..tables.table import Table
+from .replica_state import Replica, entry_of_write, from_wire, state_of
 
 T = TypeVar("T")
 GotOne = Callable[[Write | SomaError | None], None]

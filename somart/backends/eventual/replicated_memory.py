@@ -30,8 +30,20 @@ from ...protocols.replica.key_versions import (
     record_key,
     record_timestamp,
 )
-from ...protocols.replica.placement import Placement, counters_of, placements_of
-from ...protocols.replica.replica_state import (
+from ...protocols.wire.clocks import Clock
+from ...protocols.wire.cluster_config import ClusterConfig
+from ...protocols.wire.messages import Write, size_of
+from ...storage.interface import DURABLE, Conflict
+from ...storage.rows import IncrementEntry, Key, TableEntry, TransitionEntry
+from ...storage.value_codec import check_key
+from ...txn.transaction import PendingWrites, Transaction
+from ..placement import Placement, counters_of, placements_of
+from ..sqlite.engine import StandaloneEngine
+from ..sqlite.group_commit import Told
+from ..sqlite.undo_log import Undo
+from ..tables.table import Table
+from .remote_reads import RemoteFetcher, RemoteReader
+from .replica_state import (
     NODE,
     KeyChange,
     Replica,
@@ -41,18 +53,6 @@ from ...protocols.replica.replica_state import (
     version_ordinal,
     write_from,
 )
-from ...protocols.replica.version_table import VersionChange, VersionInfo, VersionTable
-from ...protocols.wire.clocks import Clock
-from ...protocols.wire.cluster_config import ClusterConfig
-from ...protocols.wire.messages import Write, size_of
-from ...storage.table import IncrementEntry, Key, Table, TableEntry, TransitionEntry
-from ...storage.value_codec import check_key
-from ...txn.transaction import PendingWrites, Transaction
-from ..engine import DURABLE, Conflict
-from ..sqlite.engine import StandaloneEngine
-from ..sqlite.group_commit import Told
-from ..sqlite.undo_log import Undo
-from .remote_reads import RemoteFetcher, RemoteReader
 from .standalone_import import (
     VersionedTable,
     adopt,
@@ -61,6 +61,7 @@ from .standalone_import import (
     version_row,
 )
 from .version_storage import Steps, VersionStore
+from .version_table import VersionChange, VersionInfo, VersionTable
 
 if TYPE_CHECKING:
     from ..sqlite.database import Changes, Row

@@ -22,7 +22,8 @@ from ...protocols.replica.key_versions import (
     encode_version,
     record_key,
 )
-from ...storage.table import Key, Table, TableEntry
+from ...storage.rows import Key, TableEntry
+from ..tables.table import Table
 
 if TYPE_CHECKING:
     from ..sqlite.database import Changes, Row, Storage

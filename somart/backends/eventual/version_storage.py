@@ -1,7 +1,7 @@
 """Storage for the versions of replicated tables: in memory if they are few, otherwise on disk.
 
 Every release of Soma reads and writes `{table}#stamps`. A large table has a second copy of its
-versions, in the order that replication needs (`protocols/replica/disk_versions.py`), which is
+versions, in the order that replication needs (`backends/eventual/disk_versions.py`), which is
 written in the same commits. That copy is valid only if it is marked with the number of the node's
 last start. A process that did not maintain the copy has not updated the mark, so the copy is then
 rebuilt.
@@ -18,28 +18,24 @@ from typing import TYPE_CHECKING
 
 from ...base import limits
 from ...errors import SomaError
-from ...protocols.replica.disk_versions import VersionsOnDisk
 from ...protocols.replica.key_versions import (
     Version,
     decode_version,
     encode_version,
     record_timestamp,
 )
-from ...protocols.replica.version_table import (
-    VersionChange,
-    VersionInfo,
-    VersionsInMemory,
-    VersionTable,
-)
 from ...protocols.wire.ring_hash import SEGMENTS, segment_of
-from ...storage.table import Key, Table, TableEntry
+from ...storage.rows import Key, TableEntry
+from ..tables.table import Table
+from .disk_versions import VersionsOnDisk
 from .standalone_import import GONE, VersionedTable
+from .version_table import VersionChange, VersionInfo, VersionsInMemory, VersionTable
 
 if TYPE_CHECKING:
-    from ...storage.disk_table import RowStore
     from ..sqlite.database import Changes, Storage
     from ..sqlite.engine import StandaloneEngine
     from ..sqlite.undo_log import Undo
+    from ..tables.disk_table import RowStore
 
 VERSION_BYTES = 400
 """About what a version takes in memory."""

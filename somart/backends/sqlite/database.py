@@ -23,13 +23,14 @@ import apsw
 from ...base import limits
 from ...base.atomic_files import make_folder, make_private, private_opener
 from ...errors import UNKNOWN, SomaError
-from ...storage.durable_table import StoredTable
-from ...storage.encryption import Cipher, check_key, load_key
-from ...storage.sqlite_connection import connect
-from ...storage.table import Key, StoredRows, Table, TableEntry
+from ...storage.rows import Key, TableEntry
 from ...storage.value_codec import decode, decode_batch, encode
+from ..tables.durable_table import StoredTable
+from ..tables.sqlite_connection import connect
+from ..tables.table import StoredRows, Table
 from . import staging_tables
 from .disk_health import WAY_OUT, StorageHealth, damaged_error, storage_error
+from .encryption import Cipher, check_key, load_key
 from .member_directory import reject_strong_member
 from .row_checksums import (
     ADDED_OR_MISSING,
@@ -42,7 +43,7 @@ from .row_checksums import (
 )
 
 if TYPE_CHECKING:
-    from ...storage.disk_table import RowStore
+    from ..tables.disk_table import RowStore
 
 T = TypeVar("T")
 Row = tuple[Any, ...] | None

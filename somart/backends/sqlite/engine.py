@@ -15,14 +15,15 @@ from typing import TYPE_CHECKING, Protocol
 
 from ...base import limits
 from ...errors import SomaError
-from ...storage.durable_table import StoredTable
-from ...storage.index_file import IndexJournal
-from ...storage.row_cache import RowCache, size_of
-from ...storage.table import HistorySink, Key, Table, TableEntry, TransitionEntry
+from ...model.slot_properties import SlotRules
+from ...storage.interface import DURABLE, Conflict
+from ...storage.rows import Key, TableEntry, TransitionEntry
 from ...storage.value_codec import check_key
-from ...txn.slot_properties import SlotRules
 from ...txn.transaction import Transaction
-from ..engine import DURABLE, Conflict
+from ..tables.durable_table import StoredTable
+from ..tables.index_file import IndexJournal
+from ..tables.row_cache import RowCache, size_of
+from ..tables.table import HistorySink, Table
 from .disk_health import damaged_error
 from .disk_writer import Disk, LocalDisk
 from .group_commit import CommitQueue, PendingCommit

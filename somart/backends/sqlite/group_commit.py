@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from ...base import limits
 from ...errors import SomaError
-from ..engine import DURABLE
+from ...storage.interface import DURABLE
 from .disk_health import storage_error
 
 if TYPE_CHECKING:

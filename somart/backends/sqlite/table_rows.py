@@ -14,13 +14,14 @@ from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ...errors import SomaError
-from ...storage.row_cache import size_of
+from ..tables.row_cache import size_of
 from .row_checksums import ADDED_OR_MISSING, Query, companion, query
 
 if TYPE_CHECKING:
-    from ...storage.cached_row import Kept
-    from ...storage.disk_table import Items, StoredCounts
-    from ...storage.table import Key, Table
+    from ...storage.rows import Key
+    from ..tables.cached_row import Kept
+    from ..tables.disk_table import Items, StoredCounts
+    from ..tables.table import Table
 
 Reveal = Callable[["Table", "Key", str, Any], Any]
 """The value of a table's row: from its key, its tag, and what is stored."""
@@ -135,7 +136,7 @@ class SqlRows:
     @cached_property
     def _cached_row_class(self) -> type[Kept]:
         """Imported with the first row, see there."""
-        from ...storage.cached_row import Kept
+        from ..tables.cached_row import Kept
 
         return Kept
 

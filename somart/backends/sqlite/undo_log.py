@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from ...storage.eviction import EvictionOrder
-from ...storage.table import Key, Table, TableEntry
-from ..engine import DURABLE
+from ...storage.interface import DURABLE
+from ...storage.rows import Key, TableEntry
+from ..tables.eviction import EvictionOrder
+from ..tables.table import Table
 
 Undo = list[tuple[Table, Key, TableEntry | None, TableEntry | None]]
 """Table, key, the entry before, the entry after."""

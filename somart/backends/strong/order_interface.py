@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 
+from ...model.slot_properties import SlotRules
 from ...protocols.raft.messages import ServiceMessage
 from ...protocols.raft.proposal import Key, Proposal, TransactionId
 from ...protocols.raft.service import Done, Ready
-from ...storage.table import Table
-from ...txn.slot_properties import SlotRules
 from ..sqlite.engine import StandaloneEngine
+from ..tables.table import Table
 from .tables import StrongTables
 
 Make = Callable[[TransactionId, int], Proposal]

@@ -8,9 +8,10 @@ from dataclasses import dataclass, field
 from ...base import limits
 from ...errors import NO_QUORUM, UNKNOWN, SomaError, too_large, too_many_bytes
 from ...protocols.raft.service import ConsensusFailure, ProposalTooLarge
-from ...storage.table import Key, Table
+from ...storage.interface import DURABLE, Busy
+from ...storage.rows import Key
 from ...txn.transaction import Transaction
-from ..engine import DURABLE, Busy
+from ..tables.table import Table
 
 
 @dataclass(slots=True)

@@ -7,25 +7,26 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Protocol
 
 from ...base import limits
+from ...model.slot_properties import SlotRules
 from ...protocols.raft.keepalive import PART
 from ...protocols.raft.log_storage import is_slow_write, system_tables
 from ...protocols.raft.messages import ServiceMessage
 from ...protocols.raft.proposal import Key, Row
 from ...protocols.raft.service import ConsensusService, Done, Ready
 from ...protocols.wire.clocks import Clock
-from ...storage.history.write_buffer import SHELVES
-from ...storage.table import Table, TableEntry
-from ...txn.slot_properties import SlotRules
+from ...storage.rows import TableEntry
 from ..eventual.replicated_memory import ReplicatedStore
+from ..history.write_buffer import SHELVES
 from ..sqlite.engine import StandaloneEngine
+from ..tables.table import Table
 from .order_interface import EngineHost, Make, ScheduleFence
 from .pending_operations import too_many_rows
 from .tables import StrongTables
 
 if TYPE_CHECKING:
-    from ...storage.disk_table import RowStore
     from ..sqlite.database import Changes
     from ..sqlite.database import Row as StoredRow
+    from ..tables.disk_table import RowStore
 
 KEPT = "kept"
 """The system table with the names of all strong tables that a build of the program had here."""

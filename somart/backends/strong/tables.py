@@ -10,15 +10,16 @@ from ...protocols.raft.keepalive import with_keepalive
 from ...protocols.raft.log_storage import Changes
 from ...protocols.raft.proposal import Key, Row
 from ...protocols.raft.snapshot_chunks import Placed
-from ...storage.durable_table import StoredTable
-from ...storage.history.write_buffer import SHELVES
-from ...storage.table import Table, TableEntry
+from ...storage.rows import TableEntry
 from ...storage.value_codec import decode, encode
+from ..history.write_buffer import SHELVES
 from ..sqlite.staging_tables import NEXT, STEPS, staging_step
+from ..tables.durable_table import StoredTable
+from ..tables.table import Table
 
 if TYPE_CHECKING:
-    from ...storage.disk_table import RowStore
     from ..sqlite.database import Row as StoredRow
+    from ..tables.disk_table import RowStore
 
 
 class StrongTableStorage(Protocol):

@@ -29,16 +29,16 @@ from ...protocols.raft.proposal import (
 )
 from ...protocols.raft.replicated_state import DEPOSED, WINDOW, WINDOW_KEYS, CommandOutcome
 from ...protocols.raft.service import ConsensusFailure
-from ...storage.history.line_codec import Move
 from ...storage.index_keys import ROUGH, index_key
+from ...storage.interface import DURABLE, Conflict
 from ...storage.range_reads import RangeRead
-from ...storage.table import Table, TransitionEntry
+from ...storage.rows import Move, TransitionEntry
 from ...txn.transaction import Transaction
 from ...values.json_codec import to_json
-from ..engine import DURABLE, Conflict
 from ..eventual.remote_reads import Waiter
 from ..eventual.replicated_memory import ReplicatedStore
 from ..sqlite.engine import StandaloneEngine
+from ..tables.table import Table
 from .order_interface import EngineHost, Make, Sequencer
 from .pending_operations import PendingOperation, after, error_of, too_many_rows
 from .tables import row_of

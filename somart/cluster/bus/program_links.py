@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
-from ...backends.engine import DURABLE, Conflict
 from ...base.log_escaping import printable
 from ...errors import SomaError, no_handler
 from ...model.program_spec import served_cell
@@ -26,6 +25,7 @@ from ...protocols.wire.frames import Received
 from ...protocols.wire.handshake import Hello
 from ...protocols.wire.messages import Handled, Message, Signal
 from ...protocols.wire.transport_security import BusSecurity
+from ...storage.interface import DURABLE, Conflict
 from ...validation.handler_signature import ContractRegistry, ValidationError
 from ...validation.request_type import BUS, request_value, with_request
 from ...values.json_codec import InvalidJSON, parse_json, to_json
@@ -33,7 +33,7 @@ from .channel import Channel, LinkError, dial, innermost_error
 
 if TYPE_CHECKING:
     from ...executor.app import App, Ended
-    from ...model.cell import Cell
+    from ...txn.cell import Cell
     from ...txn.event_hub import Event
     from ...values import Value
 

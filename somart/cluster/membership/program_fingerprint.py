@@ -10,12 +10,12 @@ import json
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from ...protocols.replica.placement import STRONG
+from ...backends.placement import STRONG
 from ...protocols.wire.handshake import DIGESTS_MAX, Hello
 
 if TYPE_CHECKING:
-    from ...model.cell import Cell
     from ...model.program_spec import ProgramSpec
+    from ...txn.cell import Cell
 
 ITSELF = "it is this node itself"
 _BELONGS = "belongs to the cluster"

@@ -10,9 +10,9 @@ from collections.abc import Iterable
 
 import msgspec
 
+from ...backends.eventual.replica_state import SystemRows
 from ...protocols.conflict_resolution import HlcTimestamp
 from ...protocols.replica.key_versions import Version, decode_version, encode_version
-from ...protocols.replica.replica_state import SystemRows
 from ...protocols.wire.messages import Batch, VectorWire, Write
 from .context import ReplicationContext
 from .system_rows import SystemRowCache

@@ -6,9 +6,9 @@ import random
 from collections.abc import Callable
 from hashlib import blake2b
 
+from ...backends.eventual.replica_state import Replica
 from ...protocols.conflict_resolution import BEGINNING, HlcTimestamp
 from ...protocols.replica.hash_ring import HashRing
-from ...protocols.replica.replica_state import Replica
 from ...protocols.wire.clocks import Clock
 from ...protocols.wire.cluster_config import ClusterConfig
 from ...protocols.wire.io_actions import LogLine, Output, Send

@@ -12,10 +12,10 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 
+from ...backends.eventual.replica_state import SystemRows
 from ...errors import SomaError
 from ...protocols.conflict_resolution import Vector
 from ...protocols.replica.hash_ring import HashRing
-from ...protocols.replica.replica_state import SystemRows
 from ...protocols.wire.clocks import Clock
 from ...protocols.wire.cluster_config import ClusterConfig
 from ...protocols.wire.io_actions import DropLink, Output

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from ...protocols.replica.replica_state import SystemRows
+from ...backends.eventual.replica_state import SystemRows
 from ...protocols.wire.messages import MemberState
 from ..membership.member_table import (
     Change,

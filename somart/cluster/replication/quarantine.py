@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from ...protocols.replica.replica_state import Replica, from_wire
-from ...protocols.replica.version_table import VersionsInMemory
+from ...backends.eventual.replica_state import Replica, from_wire
+from ...backends.eventual.version_table import VersionsInMemory
 from ...protocols.wire.messages import VectorWire, VersionWire, Write
 from .segment_digests import GROUP
 

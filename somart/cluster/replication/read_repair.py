@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
+from ...backends.eventual.replica_state import from_wire, to_wire
 from ...errors import UNAVAILABLE, SomaError
 from ...protocols.replica import key_versions
-from ...protocols.replica.replica_state import from_wire, to_wire
 from ...protocols.wire.messages import (
     Get,
     GetReply,

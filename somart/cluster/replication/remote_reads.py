@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
+from ...backends.eventual.replica_state import to_wire
 from ...errors import SomaError
-from ...protocols.replica.replica_state import to_wire
 from ...protocols.wire.messages import Get, GetReply, Values, ValuesReply, Write, size_of
 from ...protocols.wire.ring_hash import segment_of
 from .anti_entropy import KEYS_MOST

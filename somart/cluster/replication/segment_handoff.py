@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Protocol
 
+from ...backends.eventual.replica_state import from_wire
 from ...protocols.replica.key_versions import Version
-from ...protocols.replica.replica_state import from_wire
 from ...protocols.wire.messages import Batch, Write
 from ...protocols.wire.ring_hash import segment_of
 from .anti_entropy import Begin, Confirmed

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from ...protocols.replica.replica_state import NODE, SystemRows
+from ...backends.eventual.replica_state import NODE, SystemRows
 from ...protocols.wire.messages import Received, Stream
 from ..membership.swim import Membership
 from .batch_log import BatchJournal

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Protocol
 
-from ...backends.engine import DURABLE
+from ...backends.eventual.replica_state import Replica, SystemRows
 from ...backends.eventual.replicated_memory import Replicator
 from ...protocols.replica.id_allocator import IdAllocator
-from ...protocols.replica.replica_state import Replica, SystemRows
+from ...storage.interface import DURABLE
 
 
 class ReplicationEngine(Protocol):

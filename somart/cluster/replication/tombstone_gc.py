@@ -14,8 +14,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from ...backends.eventual.replica_state import Deletion, SystemRows
 from ...protocols.conflict_resolution import BEGINNING, HlcTimestamp
-from ...protocols.replica.replica_state import Deletion, SystemRows
 from ...protocols.wire.messages import Batch, Settled, Write
 from ...protocols.wire.ring_hash import segment_of
 from .batch_log import BatchJournal

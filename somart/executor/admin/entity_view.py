@@ -14,7 +14,7 @@ from ...values.json_codec import to_json
 from .node_overview import machines_of
 
 if TYPE_CHECKING:
-    from ...model.cell import Cell
+    from ...txn.cell import Cell
     from ..app import App
 
 Json = dict[str, Any]

@@ -13,11 +13,11 @@ from collections.abc import Iterator
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
+from ...backends.history.entity_history import HistoryRecord, parse_history_row
 from ...base.build_certificate import CERTIFICATE
 from ...base.log_escaping import printable
-from ...storage.history.entity_history import HistoryRecord, parse_history_row
-from ...storage.table import TableEntry
-from ...txn.slot_properties import SlotRules
+from ...model.slot_properties import SlotRules
+from ...storage.rows import TableEntry
 from ...txn.transaction import CURRENT
 
 if TYPE_CHECKING:

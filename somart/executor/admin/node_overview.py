@@ -10,16 +10,16 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from ...backends.history.state_counts import OverdueEntities
 from ...base import limits
 from ...errors import SomaError
-from ...storage.history.state_counts import OverdueEntities
 from ...txn.call_metrics import HandlerName, RecentMetrics, to_wall
 from ...txn.job_outbox import job_id_of
 from .error_stats import NodeReport, faults, is_timer, report_of, urgent_errors
 from .operator_actions import PAUSED
 
 if TYPE_CHECKING:
-    from ...model.cell import Cell
+    from ...txn.cell import Cell
     from ...txn.entity_state_machine import Machine
     from ..app import App
 

@@ -9,17 +9,18 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
+from ...backends.history.entity_history import HistoryRecord, parse_history_row
+from ...backends.tables.table import Table
 from ...base.log_escaping import printable
 from ...base.timer_ticks import operator_actions_table
+from ...context.call_context import BY_HAND, call_scope
 from ...errors import type_error
-from ...storage.history.entity_history import HistoryRecord, parse_history_row
-from ...storage.table import Key, Table, TableEntry
-from ...txn.call_context import BY_HAND, call_scope
-from ...txn.slot_properties import SlotRules
+from ...model.slot_properties import SlotRules
+from ...storage.rows import Key, TableEntry
 from ...txn.transaction import CURRENT
 
 if TYPE_CHECKING:
-    from ...model.cell import Cell
+    from ...txn.cell import Cell
     from ...values import Value
     from ..app import App
 

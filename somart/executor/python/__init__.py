@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from ...values import Value
 
 if TYPE_CHECKING:
-    from ...model.cell import Cell
+    from ...txn.cell import Cell
 
 __all__ = ["call_python"]
 

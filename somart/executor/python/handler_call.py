@@ -26,7 +26,7 @@ from .worker_process import PythonWorker, WorkerExited
 if TYPE_CHECKING:
     import trio
 
-    from ...model.cell import Cell
+    from ...txn.cell import Cell
     from ..app import App
 
 Work = Callable[[Sequence[Value] | None], Any]

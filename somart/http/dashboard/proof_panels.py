@@ -13,8 +13,8 @@ from math import cos, pi, sin
 from typing import Any
 
 from ...base.build_certificate import CERTIFICATE
-from ...model.cell import Cell
 from ...model.program_spec import Arrow, CellEvidence, ProgramSpec
+from ...txn.cell import Cell
 from ...txn.entity_state_machine import MachineDecl
 
 _PARTS = {

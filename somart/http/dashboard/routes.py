@@ -35,7 +35,7 @@ from .proof_panels import proofs_line
 
 if TYPE_CHECKING:
     from ...executor.app import App
-    from ...model.cell import Cell
+    from ...txn.cell import Cell
 
 Json = dict[str, Any]
 

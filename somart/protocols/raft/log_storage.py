@@ -15,8 +15,8 @@ from zlib import crc32
 import msgspec
 from msgspec import Struct
 
-from ...storage.table import Table
-from ...txn.slot_properties import SlotRules
+from ...backends.tables.table import Table
+from ...model.slot_properties import SlotRules
 from .core import HardState, RaftOutput
 from .keepalive import PART
 from .log import RaftLog

@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from ...base import limits
 from ...storage.range_reads import RangeRead
-from ...storage.table import TableEntry
+from ...storage.rows import TableEntry
 from ..conflict_resolution import find_conflicting_key
 from .keepalive import PART, stream_with_keepalive
 from .proposal import APPENDED, Command, IdRange, Key, Proposal, RangeProposal, Row, TransactionId

@@ -18,6 +18,7 @@ import json
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 
+from ...backends.eventual.replica_state import SystemRows
 from ...errors import UNAVAILABLE, SomaError
 from ..wire.clocks import Clock
 from ..wire.cluster_config import ClusterConfig
@@ -36,7 +37,6 @@ from .id_blocks import (
     parse_id_range,
 )
 from .id_recovery import UNKNOWING, IdRecoveryPoll, IdTransport, IdWitnesses, PendingIdRequest
-from .replica_state import SystemRows
 
 TABLE = "ids"
 """The system table that holds the allocation state."""

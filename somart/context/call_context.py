@@ -1,7 +1,7 @@
 """The context of a transaction: which handler was called externally, and by whom.
 
 Each entry point sets it once. It labels the call's metrics (`call_metrics.py`) and the history
-entries that it writes (`storage/history/entity_history.py`).
+entries that it writes (`backends/history/entity_history.py`).
 """
 
 from __future__ import annotations

@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from ..storage.table import Key, Table
-from ..txn.slot_properties import SlotRules
+from ..backends.tables.table import Table
+from ..model.slot_properties import SlotRules
 from ..txn.transaction import Transaction
+from .rows import Key
 
 DURABLE = 0
 """The ticket of a commit that has nothing to wait for."""

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from ..base.atomic_files import private_opener
+from ...base.atomic_files import private_opener
 
 _LENGTH = 8
 """The size of each record's length prefix, in bytes."""

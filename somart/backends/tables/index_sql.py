@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from ..model.query import STATE, STATE_OF, Columns, is_state
-from ..values import Value
-from .index_keys import ABSENT, Place
+from ...model.query import STATE, STATE_OF, Columns, is_state
+from ...storage.index_keys import ABSENT, Place
+from ...values import Value
 
 _PLAIN = (str, int, bool, type(None))
 """The types whose equal values have the same index key, type flags and string form."""

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from ..model.program_spec import Prop
+from .program_spec import Prop
 
 IMPLIES = {
     "immutable": ("consistent",),

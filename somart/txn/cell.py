@@ -13,18 +13,10 @@ from inspect import isawaitable, iscoroutinefunction
 from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, TypeVar
 
 from ..base.limits import DELEGATE_PREFIXES
+from ..context import trace_context
 from ..errors import FAILURES, as_soma_error, several_transactions, type_error
-from ..storage.table import TableEntry
-from ..storage.value_codec import storable
-from ..txn import trace_context
-from ..txn.entity_state_machine import Machine, MachineDecl
-from ..txn.event_hub import Event
-from ..txn.job_outbox import Job, cancel, due_at, enqueue_job
-from ..txn.slot import SlotDecl
-from ..txn.transaction import CURRENT, Mark
-from ..values import Value, text
-from .calendar_schedule import Calendar
-from .program_spec import (
+from ..model.calendar_schedule import Calendar
+from ..model.program_spec import (
     AccessPolicy,
     HandlerInfo,
     InvariantInfo,
@@ -34,7 +26,15 @@ from .program_spec import (
     TestProperty,
     TimerInfo,
 )
-from .retry_policy import RetryPolicy
+from ..model.retry_policy import RetryPolicy
+from ..storage.rows import TableEntry
+from ..storage.value_codec import storable
+from ..values import Value, text
+from .entity_state_machine import Machine, MachineDecl
+from .event_hub import Event
+from .job_outbox import Job, cancel, due_at, enqueue_job
+from .slot import SlotDecl
+from .transaction import CURRENT, Mark
 
 if TYPE_CHECKING:
     from ..executor.app import App

@@ -12,14 +12,15 @@ from contextlib import suppress
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from ..base import limits
-from ..errors import SomaError
+from ...base import limits
+from ...errors import SomaError
+from ...storage.rows import Key, TableEntry, is_reserved_key
+from ...storage.value_codec import encode
 from .row_cache import RowCache, Unstored, size_of
-from .table import Key, Table, TableEntry, is_reserved_key
-from .value_codec import encode
+from .table import Table
 
 if TYPE_CHECKING:
-    from ..txn.slot_properties import SlotRules
+    from ...model.slot_properties import SlotRules
     from .disk_table import DiskTable, RowStore, StoredCounts
     from .table import Loader
 

@@ -15,7 +15,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from .table import TableEntry
+    from ...storage.rows import TableEntry
 
 Key = Any  # str, or int for logs
 

@@ -20,12 +20,12 @@ from typing import Any, Protocol
 from weakref import WeakSet
 
 from ...base import limits
-from ...storage.cached_row import Kept
-from ...storage.disk_table import Items
-from ...storage.table import Key, TableEntry
-from ..conflict_resolution import HlcTimestamp
-from ..wire.ring_hash import SEGMENTS, segment_of
-from .key_versions import Version, decode_version, encode_version
+from ...protocols.conflict_resolution import HlcTimestamp
+from ...protocols.replica.key_versions import Version, decode_version, encode_version
+from ...protocols.wire.ring_hash import SEGMENTS, segment_of
+from ...storage.rows import Key, TableEntry
+from ..tables.cached_row import Kept
+from ..tables.disk_table import Items
 from .version_table import VersionChange, VersionInfo, fingerprint
 
 EXPIRED_AT_ONCE = 5_000

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import apsw
 
-from ..base import limits
+from ...base import limits
 
 
 def connect(name: str) -> apsw.Connection:

@@ -19,7 +19,7 @@ from ...base import limits
 from .line_codec import join_lines, lines_of
 
 if TYPE_CHECKING:
-    from ..disk_table import RowStore
+    from ..tables.disk_table import RowStore
 
 TOP = 3
 """The number of hexadecimal digits in the name of a root bucket."""

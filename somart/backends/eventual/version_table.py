@@ -12,9 +12,9 @@ from hashlib import blake2b
 from heapq import heappop, heappush
 from typing import NamedTuple, Protocol
 
-from ..conflict_resolution import HlcTimestamp
-from ..wire.ring_hash import segment_of
-from .key_versions import Version, decode_version, encode_version
+from ...protocols.conflict_resolution import HlcTimestamp
+from ...protocols.replica.key_versions import Version, decode_version, encode_version
+from ...protocols.wire.ring_hash import segment_of
 
 Loader = Callable[[], Iterable[tuple[str, str, int, bool]]]
 """Returns the stored versions as (key, encoded version, expiry time or 0, whether the key has an

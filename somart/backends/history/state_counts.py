@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from ...base import limits
 
 if TYPE_CHECKING:
-    from ..table import Key, TableEntry
+    from ...storage.rows import Key, TableEntry
 
 
 _SHORT_MS = limits.LATE_LEAST_MS // limits.LATE_FACTOR

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...base.timer_ticks import due_table, operator_actions_table
-from ...storage.history.entity_history import HISTORY
-from ...txn.entity_state_machine import SINCE, timed_states
-from ...txn.job_outbox import OUTBOX
-from ...txn.sessions import REVOCATIONS, revokes_sessions
+from ..base.timer_ticks import due_table, operator_actions_table
+from ..txn.entity_state_machine import SINCE, timed_states
+from ..txn.job_outbox import OUTBOX
+from ..txn.sessions import REVOCATIONS, revokes_sessions
+from .history.entity_history import HISTORY
 
 if TYPE_CHECKING:
-    from ...model.cell import Cell
-    from ...model.program_spec import ProgramSpec, ScaleSpec
+    from ..model.program_spec import ProgramSpec, ScaleSpec
+    from ..txn.cell import Cell
 
 STRONG = "strong"
 ANSWERS = "#answers"

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
-from ..base import limits
-from ..base.gc_tuning import collect_young
+from ...base import limits
+from ...base.gc_tuning import collect_young
 
 if TYPE_CHECKING:
+    from ...storage.rows import Key
     from .disk_table import DiskTable
     from .durable_table import StoredTable
-    from .table import Key
 
 _LOOK_BYTES = 64 * 1024
 """Sizes are checked every `bound // _LOOK_BYTES` written rows, and at least every 1,000."""

@@ -13,21 +13,22 @@ from operator import itemgetter
 from types import FunctionType
 from typing import TYPE_CHECKING
 
-from ..base import limits
-from ..errors import FAILURES
-from ..model.query import Asked, QueryCondition
-from ..model.row_fields import sort_rows
-from ..ops import truthy
-from ..storage.index_keys import ABSENT, SORTS, column_index_key, comparable, index_key, sortable
-from ..storage.index_sql import IndexRange
-from ..storage.indexes import TableIndexes
-from ..storage.range_reads import RangeBound, RangeRead
-from ..storage.table import Key, Table, TableEntry, is_reserved_key
-from ..values import Value
-from . import replay_recording
+from ...base import limits
+from ...errors import FAILURES
+from ...model.query import Asked, QueryCondition
+from ...model.row_fields import sort_rows
+from ...ops import truthy
+from ...storage.index_keys import ABSENT, SORTS, column_index_key, comparable, index_key, sortable
+from ...storage.range_reads import RangeBound, RangeRead
+from ...storage.rows import Key, TableEntry, is_reserved_key
+from ...txn import replay_recording
+from ...values import Value
+from .index_sql import IndexRange
+from .indexes import TableIndexes
+from .table import Table
 
 if TYPE_CHECKING:
-    from .transaction import Transaction
+    from ...txn.transaction import Transaction
 
 Test = Callable[[Value], Value]
 """A lambda's function, whose result is used as a condition."""

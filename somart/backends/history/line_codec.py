@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 
 from ...base.log_escaping import printable
-from ...txn.call_context import CallContext
+from ...storage.rows import Move
 
 _FIRST_MARK = 10**18
 """The mark of time 0. All marks have this many digits, so they sort correctly as strings."""
@@ -22,9 +22,6 @@ _DIGITS = len(str(_FIRST_MARK))
 _ESCAPED = "\x7f"
 _WORD = 100
 """The maximum length of a name in a line, since users and addresses are untrusted input."""
-
-Move = tuple[str, str, int, CallContext, str]
-"""A transition that is not yet encoded: entity, state, time, call context and node."""
 
 
 def encode_transitions(moves: Sequence[Move], home: str, mark: int) -> tuple[str, int]:

@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from ..base.atomic_files import write_atomic
-from ..errors import SomaError, type_error
+from ...base.atomic_files import write_atomic
+from ...errors import SomaError, type_error
 
 KEY_BYTES = 32
 _NONCE_BYTES = 12

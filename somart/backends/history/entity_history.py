@@ -12,15 +12,16 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...base.limits import HISTORY_KEEP
-from ...txn.call_context import BY_HAND, CallContext
-from ...txn.slot_properties import SlotRules
+from ...context.call_context import BY_HAND, CallContext
+from ...model.slot_properties import SlotRules
+from ...storage.rows import Move, TableEntry, TransitionEntry
 from ...txn.transaction import Transaction
-from ..table import Table, TableEntry, TransitionEntry
-from .line_codec import Move, encode_origin, join_lines, line_timestamp, time_of
+from ..tables.table import Table
+from .line_codec import encode_origin, join_lines, line_timestamp, time_of
 from .write_buffer import HistoryBuffer
 
 if TYPE_CHECKING:
-    from ...backends.engine import Engine
+    from ...storage.interface import Engine
 
 HISTORY = ".#history"
 """The name suffix of tables with one history row per entity. They are used only where nothing but

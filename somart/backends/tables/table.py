@@ -18,66 +18,19 @@ from operator import attrgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
-from ..txn.slot_properties import PLAIN, SlotRules
+from ...model.slot_properties import PLAIN, SlotRules
+from ...storage.rows import Key, TableEntry, is_reserved_key
 from .eviction import EvictionOrder
 
 if TYPE_CHECKING:
+    from ...storage.rows import Move
     from .disk_table import RowStore
-    from .history.line_codec import Move
     from .index_file import IndexJournal
 
-Key = Any  # str, or int for logs
 Loader = Callable[[], Iterable[tuple[Key, "TableEntry"]]]
 Watcher = Callable[["Table", Key, "TableEntry | None", "TableEntry | None"], None]
 
 _RNG = random.Random()
-
-
-class TableEntry:
-    """A stored value. `expires` and `written` are in milliseconds, or 0 if the slot has no times.
-
-    `revision` is the commit that wrote it, or 1 if it was loaded. Revision 0 denotes an absent key.
-    """
-
-    __slots__ = ("expires", "revision", "value", "written")
-
-    def __init__(self, value: Any, written: int = 0, expires: int = 0, revision: int = 1) -> None:
-        self.value = value
-        self.written = written
-        self.expires = expires
-        self.revision = revision
-
-
-class IncrementEntry(TableEntry):
-    """An Int after an increment. Concurrent increments on other nodes are summed, not overwritten.
-
-    `amount` is what the transaction added, and `default` the starting value of an absent key.
-    `base` is the `KeyState` reported by other nodes, or None if they were not queried.
-    """
-
-    __slots__ = ("amount", "base", "default")
-
-    def __init__(self, value: int, amount: int, default: int, base: Any = None) -> None:
-        super().__init__(value)
-        self.amount = amount
-        self.default = default
-        self.base = base
-
-
-class TransitionEntry(TableEntry):
-    """An entity's state, with the transitions that its commit adds to the history.
-
-    The table's `HistorySink` (`beside`) receives them at commit.
-    """
-
-    __slots__ = ("news",)
-
-    def __init__(self, value: Any, written: int, news: Sequence[Move]) -> None:
-        self.value = value
-        self.written = written
-        self.expires = 0
-        self.revision = 1
-        self.news = news
 
 
 StoredRows = dict[tuple[str, Key], tuple[Any, ...] | None]
@@ -105,8 +58,8 @@ class BackingDatabase(Protocol):
 
 
 class HistorySink(Protocol):
-    """Stores the histories of a table's entities as lines (`storage/history/line_codec.py`), in two
-    tables of its own.
+    """Stores the histories of a table's entities as lines (`backends/history/line_codec.py`), in
+    two tables of its own.
     """
 
     pages: Table
@@ -166,11 +119,6 @@ class HistorySink(Protocol):
 
 def _noop_counter(_count: int) -> None:
     return
-
-
-def is_reserved_key(key: Key) -> bool:
-    """Return whether a key is reserved, and so hidden from `keys`, `values` and `len`."""
-    return key.__class__ is str and key[:2] == "__"
 
 
 class EntryCounter(Protocol):

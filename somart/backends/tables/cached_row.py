@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from .table import TableEntry
+from ...storage.rows import TableEntry
 
 if TYPE_CHECKING:
 

@@ -15,7 +15,8 @@ from itertools import islice
 
 from ...base import limits
 from ...errors import SomaError
-from ..table import Key, Table, TableEntry
+from ...storage.rows import Key, TableEntry
+from ..tables.table import Table
 from .state_counts import StateCounts
 
 

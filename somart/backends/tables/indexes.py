@@ -2,7 +2,7 @@
 
 They are updated on every change to the table, and to the state machine whose states are queried
 with it. A table has no indexes until it is large enough for a full scan to be slower. Indexes
-reflect committed data; a transaction overlays its own writes (`txn/index_scan.py`).
+reflect committed data; a transaction overlays its own writes (`backends/tables/index_scan.py`).
 
 The indexes of a disk-backed table have their own file (`index_file.py`). If it fails, the data is
 unaffected and queries fall back to a full scan. Indexes are built incrementally in key order, and
@@ -19,12 +19,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..base import limits
-from ..errors import SomaError
-from ..model.query import Columns, QueryCondition, best_declared_index, index_columns_for
-from ..values import Value
-from .index_file import IndexFile, Step
-from .index_keys import (
+from ...base import limits
+from ...errors import SomaError
+from ...model.query import Columns, QueryCondition, best_declared_index, index_columns_for
+from ...storage.index_keys import (
     ABSENT,
     NUMERAL,
     ROUGH,
@@ -35,8 +33,11 @@ from .index_keys import (
     index_key,
     sortable,
 )
+from ...storage.rows import Key, TableEntry, is_reserved_key
+from ...values import Value
+from .index_file import IndexFile, Step
 from .index_sql import IndexRange, SqlIndex
-from .table import Key, Table, TableEntry, is_reserved_key
+from .table import Table
 
 if TYPE_CHECKING:
     import apsw

@@ -18,12 +18,12 @@ from typing import Any, NamedTuple, Protocol
 from weakref import WeakSet
 from zlib import crc32
 
-from ..base import limits
-from ..errors import STORAGE, SomaError
+from ...base import limits
+from ...errors import STORAGE, SomaError
+from ...storage.rows import Key, TableEntry, is_reserved_key
+from ...storage.value_codec import encode
 from .cached_row import Kept
 from .row_cache import RowCache, Unstored, size_of
-from .table import Key, TableEntry, is_reserved_key
-from .value_codec import encode
 
 Items = list[tuple[Key, Any]]
 """Pairs of key and entry. The entry is None if only keys were requested."""

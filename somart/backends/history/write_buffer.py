@@ -20,11 +20,11 @@ from zlib import crc32
 
 from ...base import limits
 from ...errors import SomaError
-from ...txn.slot_properties import SlotRules
-from ..table import BackingDatabase, Key, StoredRows, Table, TableEntry
+from ...model.slot_properties import SlotRules
+from ...storage.rows import Key, Move, TableEntry
+from ..tables.table import BackingDatabase, StoredRows, Table
 from .archive import SHELVES_AT_THE_TOP, TOP_SHIFT, HistoryStore, Stored, key_of, root_bucket
 from .line_codec import (
-    Move,
     encode_entity,
     encode_transitions,
     join_lines,

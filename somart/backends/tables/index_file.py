@@ -19,12 +19,13 @@ from os import stat_result
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
-from ..base import limits
-from ..base.atomic_files import private_opener
-from ..errors import SomaError
-from .index_keys import Place
+from ...base import limits
+from ...base.atomic_files import private_opener
+from ...errors import SomaError
+from ...storage.index_keys import Place
+from ...storage.rows import Key
 from .index_redo_log import IndexLog, records
-from .table import Key, Table
+from .table import Table
 
 if TYPE_CHECKING:
     import apsw

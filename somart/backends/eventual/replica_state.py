@@ -11,12 +11,8 @@ from dataclasses import dataclass, field
 from sys import intern
 from typing import NamedTuple, Protocol
 
-from ...storage.table import Table, TableEntry
-from ...storage.value_codec import decode, encode
-from ..conflict_resolution import BEGINNING, HlcTimestamp, tick
-from ..wire.clocks import Clock
-from ..wire.messages import VersionWire, Write
-from .key_versions import (
+from ...protocols.conflict_resolution import BEGINNING, HlcTimestamp, tick
+from ...protocols.replica.key_versions import (
     ABSENT,
     NEVER,
     KeyState,
@@ -25,7 +21,12 @@ from .key_versions import (
     encode_version,
     merge,
 )
-from .placement import Placement
+from ...protocols.wire.clocks import Clock
+from ...protocols.wire.messages import VersionWire, Write
+from ...storage.rows import TableEntry
+from ...storage.value_codec import decode, encode
+from ..placement import Placement
+from ..tables.table import Table
 from .version_table import VersionsInMemory, VersionTable
 
 DRIFT_MS = 3_600_000
