@@ -6,6 +6,10 @@ from contextvars import ContextVar
 from typing import NamedTuple
 
 DUE = ".#due"
+TICKS = ".#ticks"
+"""The name suffix of the strong table that records which due times a cell's timers have served."""
+RUNS = ".#runs"
+"""The name suffix of the table that holds the progress of `each` loops in a cell's timers."""
 
 RESTORED_TICKS = "ticks"
 """The system table in which a restore records the last due time that each strong schedule served.

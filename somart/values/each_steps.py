@@ -21,9 +21,12 @@ if TYPE_CHECKING:
 
 
 class Steps:
-    """A plan: `step` for each batch of `size` items, then `rest`. `name` is the loop variable."""
+    """A plan: `step` for each batch of `size` items, then `rest`. `name` is the loop variable.
 
-    __slots__ = ("items", "name", "rest", "size", "step")
+    `start` is the number of items that an interrupted run has already processed.
+    """
+
+    __slots__ = ("items", "name", "rest", "size", "start", "step")
 
     def __init__(
         self,
@@ -38,10 +41,11 @@ class Steps:
         self.items: Sequence[Value] = items if isinstance(items, list | range) else list(items)
         self.step = step
         self.rest = rest
+        self.start = 0
 
     def parts(self) -> Iterator[Sequence[Value]]:
         """Yield the items in batches."""
-        for start in range(0, len(self.items), self.size):
+        for start in range(self.start, len(self.items), self.size):
             yield list(self.items[start : start + self.size])
 
     def failed(self, cause: SomaError, stored: int, begun: bool) -> SomaError:

@@ -1,0 +1,43 @@
+"""Runs the plan of an `each`, with one transaction per batch (decision 020).
+
+Each step runs like an ordinary call. So it is durable before the next begins and is retried on its
+own after a conflict, and other calls can run in between.
+"""
+
+from __future__ import annotations
+
+from inspect import iscoroutinefunction
+from typing import TYPE_CHECKING
+
+from ..base.timer_ticks import TICK
+from ..errors import SomaError
+from ..values import Value
+from ..values.each_steps import Steps
+
+if TYPE_CHECKING:
+    from ..txn.cell import Cell
+    from .app import App
+
+
+async def run_batches(app: App, owner: Cell, plan: Steps, begun: bool) -> Value:
+    """Run a plan and return the value of its `rest`.
+
+    Raises SomaError with the number of committed items. `begun` says whether the handler wrote
+    anything before its `each`.
+    """
+    import trio
+
+    token = TICK.set(None)  # the first step's commit consumed the timer's due time
+    stored = plan.start
+    try:
+        for items in plan.parts():
+            await trio.lowlevel.checkpoint()  # an in-memory commit does not yield to other tasks
+            await app.run(owner, iscoroutinefunction(plan.step), plan.step, (items,))
+            stored += len(items)
+        if plan.rest is None:
+            return None
+        return await app.run(owner, iscoroutinefunction(plan.rest), plan.rest)
+    except SomaError as error:
+        raise plan.failed(error, stored, begun) from error.__cause__
+    finally:
+        TICK.reset(token)

@@ -1,0 +1,35 @@
+"""The tables in which timers keep their state. They must exist before the store is opened."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from ..base.timer_ticks import RUNS, TICKS, due_table
+from ..model.slot_properties import SlotRules, rules_of
+
+if TYPE_CHECKING:
+    from ..txn.cell import Cell
+    from .app import App
+
+
+def create_timer_tables(app: App) -> None:
+    """Create the tables that `somart.jobs` later looks up by name."""
+    for cell in app.top_level:
+        if cell.soma_timers:
+            for name, rules in timer_tables(app, cell).items():
+                app.engine.table(name, rules)
+
+
+def timer_tables(app: App, cell: Cell) -> dict[str, SlotRules]:
+    """Return the names and rules of the tables that a cell's timers need."""
+    scale = type(cell).soma_scale
+    strong = scale is not None and scale.consistency == "strong" and app.engine.fences
+    # A run holds values of the cell's slots. etcd rejects encrypted tables, but allows local slots.
+    slots = (slot for slot in cell.soma_slots.values() if slot.shared or not strong)
+    encrypted = any(rules_of(slot.props).encrypted for slot in slots)
+    found = {cell.soma_path + RUNS: SlotRules(persistent=app.persistent, encrypted=encrypted)}
+    if strong:
+        found[cell.soma_path + TICKS] = SlotRules(persistent=True)
+    elif app.is_persistent(cell) and any(info.kind == "every" for info in cell.soma_timers):
+        found[due_table(cell.soma_path)] = SlotRules(persistent=True)
+    return found
