@@ -21,6 +21,7 @@ from ..model.error_location import locate
 from ..model.program_spec import TimerInfo
 from ..storage.interface import DURABLE
 from .state_timeouts import StateTimeout
+from .timer_state import TimerDueTimes
 
 if TYPE_CHECKING:
     from ..executor.app import App
@@ -70,6 +71,7 @@ class Timer:
     key: str = ""
     due: float | None = None
     stay: StateTimeout | None = None
+    due_times: TimerDueTimes = field(init=False)
 
 
 @dataclass(slots=True)
@@ -120,6 +122,9 @@ def schedule_of(app: App) -> TimerSchedule:
             key = f"{title} #{alike[title]}"
             stay = StateTimeout(app, cell, info, key) if info.state else None
             timers.append(Timer(cell, info, timer_name(cell.soma_path, info), key, stay=stay))
+    due_times = TimerDueTimes(app)
+    for timer in timers:
+        timer.due_times = due_times
     return TimerSchedule(timers)
 
 
@@ -131,8 +136,8 @@ def decide_timer(app: App, gate: TimerGate | None, timer: Timer) -> TimerDecisio
     if timer.info.kind != "every" or verdict.tick is not None or verdict.then is not None:
         return verdict
     if not verdict.run:
-        return TimerDecision(run=False, then=app.due_times.elsewhere(timer))
-    wait = app.due_times.wait(timer)
+        return TimerDecision(run=False, then=timer.due_times.elsewhere(timer))
+    wait = timer.due_times.wait(timer)
     return TimerDecision(run=False, then=wait) if wait else verdict
 
 
@@ -173,9 +178,10 @@ async def run_timers(
 
 async def begin(app: App, schedule: TimerSchedule, now: Callable[[], float], log: Log) -> None:
     """Start a schedule from the stored due times. `now` returns seconds."""
-    schedule.start(now(), app.due_times.first)
+    schedule.start(now(), lambda timer: timer.due_times.first(timer))
     try:
-        await app.due_times.begin(schedule.timers)
+        for timer in schedule.timers:
+            await timer.due_times.begin([timer])
     except SomaError as error:  # the timers still run for the lifetime of this process
         log(f"[scheduler] error: due times are not stored: {error}")
 
@@ -186,7 +192,7 @@ async def apply_decision(app: App, timer: Timer, verdict: TimerDecision, log: Lo
         if timer.stay is not None:
             return await timer.stay.run(partial(_log_error, app, timer, log))
         await run_tick(app, timer, log, verdict.tick)
-        return app.due_times.again(timer) if verdict.then is None else verdict.then
+        return timer.due_times.again(timer) if verdict.then is None else verdict.then
     if verdict.tick is not None:
         await _run_body(app, timer, log, verdict.tick, _noop)
     return verdict.then
@@ -197,9 +203,9 @@ async def run_tick(app: App, timer: Timer, log: Log, tick: Tick | None = None) -
     body = getattr(timer.cell, timer.info.method)
     if tick is not None:
         await _run_body(app, timer, log, tick, body)
-    elif not await _run_body(app, timer, log, None, app.due_times.with_due_update(timer, body)):
+    elif not await _run_body(app, timer, log, None, timer.due_times.with_due_update(timer, body)):
         try:
-            await app.due_times.failed(timer)
+            await timer.due_times.failed(timer)
         except SomaError as error:
             log(f"[scheduler] error: due times are not stored: {error}")
 
