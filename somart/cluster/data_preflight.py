@@ -103,6 +103,10 @@ class DataPreflight:
         try:
             connection = apsw.Connection(str(self._file))
             connection.execute("PRAGMA locking_mode=EXCLUSIVE")
+            if self._file.with_name(f"{DATABASE}-wal").exists():
+                # After a checkpoint the engine would assume that another program has written to
+                # the data of a killed process, and rebuild the indexes.
+                connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
         except apsw.Error as error:
             raise OSError(f"cannot open '{self._file}': {error}") from error
         return connection

@@ -21,7 +21,7 @@ from ...storage.rows import Key, TableEntry, TransitionEntry
 from ...storage.value_codec import check_key
 from ...txn.transaction import Transaction
 from ..tables.durable_table import StoredTable
-from ..tables.index_file import IndexJournal
+from ..tables.index_file import DeferredRows, IndexJournal
 from ..tables.row_cache import RowCache, size_of
 from ..tables.table import HistorySink, Table
 from .disk_health import damaged_error
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 _DURABLE_RULES = SlotRules(persistent=True)
 
 
-class DeferredWriter(Protocol):
+class DeferredWriter(DeferredRows, Protocol):
     """A writer (the Raft log) that changes tables without a commit and stores the rows later."""
 
     @property
@@ -54,8 +54,8 @@ def wall_clock() -> int:
 class StandaloneEngine:
     """The engine of a single node. Without a data directory, all data is in memory only.
 
-    `cache` limits the memory, in bytes, of tables that have a data directory. If `alone` is false,
-    consensus stores its rows later, so indexes cannot be reused by the next process.
+    `cache` limits the memory, in bytes, of tables that have a data directory. `alone` is false if
+    the engine is the local storage of a cluster node.
     """
 
     def __init__(
@@ -92,7 +92,7 @@ class StandaloneEngine:
         self._journal: IndexJournal | None = None
         """Of the indexes that lie on disk."""
         if self.data_dir is not None and self.disk.has_files:
-            self._journal = IndexJournal(self.data_dir, self.commits, keep=alone)
+            self._journal = IndexJournal(self.data_dir, self.commits, self._ahead)
 
     @property
     def database_path(self) -> Path | None:
@@ -485,7 +485,7 @@ class StandaloneEngine:
                 for (name, key), row in commit.changes.items():
                     if name in on_disk:
                         on_disk[name].stored(key, commit.ticket, row)
-        if self._journal is not None and self._journal.keeps:
+        if self._journal is not None:
             self._journal.stored(self.commits.settled)
 
     def lost(self, commits: list[PendingCommit]) -> None:
@@ -506,6 +506,8 @@ class StandaloneEngine:
         """Writes what waits and gives up the data directory."""
         if self.database is not None:
             self.flush()
+            if self._journal is not None:
+                self._journal.rewind()
             self.close_database()
             for table in self._tables.values():
                 if self._journal is not None and table.indexes is not None:

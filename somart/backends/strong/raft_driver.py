@@ -71,6 +71,8 @@ class RaftSequencer:
         self._halted = ""
         self.outbox: list[tuple[str, ServiceMessage]] = []
         self._unstored: Changes | None = None
+        self._ticket = 0
+        """The ticket of the commit that writes `_unstored`."""
         self.queued = False
         """Whether `store` has something to do."""
         self._storing = False
@@ -158,6 +160,14 @@ class RaftSequencer:
     def unflushed_keys(self) -> Iterable[tuple[str, Key]]:
         """What the log has changed is stored now and then: some of it may wait for that."""
         return (*self.tables.waiting(), *(self._unstored or ()))
+
+    @property
+    def flushed(self) -> bool:
+        """Whether the rows of all applied entries are stored."""
+        if self._halted or self.tables.waiting():
+            return False
+        written = self._ticket <= self._local.commits.settled and self.retry_at == FAR
+        return self._unstored is None or written
 
     def _check_row_limit(self, count: int) -> None:
         """A handler writes much: it ends here if it is too much, and not when all is done."""
@@ -277,7 +287,7 @@ class RaftSequencer:
         if not self.stores:
             self._stored(stored=True)
             return
-        ticket = self._local.enqueue(changes, [], unnoticed=True)
+        ticket = self._ticket = self._local.enqueue(changes, [], unnoticed=True)
         self.queued = True
         if self._long_until:
             self._local.commits.large = ticket

@@ -62,6 +62,8 @@ class StoredTable(Table):
         A large table is left on disk, because loading it would block other work. If the rows must
         be loaded, `send_keepalives` is called periodically.
         """
+        if self.journal is not None:
+            self.journal.replacing(self)
         self._since = revision
         self.load_from(rows, lambda: _all(rows, revision, send_keepalives))
         if self.movable and rows.more_than(limits.ROWS_PER_TURN):

@@ -5,13 +5,16 @@ large batches. A redo log (`index_redo_log.py`) lists the rows that the file may
 and the next process looks them up in the data. The file is not synced until shutdown, so until then
 it is valid only as long as the machine does not reboot. If anything else may have written the data,
 the indexes are rebuilt.
+
+Raft applies entries at once and stores their rows later. The file of such a table is committed only
+when those rows are stored, so that it describes the data from which the log is replayed.
 """
 
 from __future__ import annotations
 
 import json
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
@@ -71,6 +74,14 @@ class CommitTickets(Protocol):
     last: int
 
 
+class DeferredRows(Protocol):
+    """A writer that changes tables without a commit, and stores their rows later."""
+
+    @property
+    def flushed(self) -> bool:
+        """Whether all rows that it has changed are stored."""
+
+
 class JournalListener(Protocol):
     """Indexes that have a file. These methods never raise."""
 
@@ -79,6 +90,12 @@ class JournalListener(Protocol):
 
     def keep(self) -> None:
         """Called after commits have been stored."""
+
+    def replacing(self, table: Table) -> None:
+        """Called before a snapshot replaces all rows of `table`."""
+
+    def rewind(self) -> None:
+        """Called after the last write, while the database can still be read."""
 
 
 @dataclass(slots=True)
@@ -91,16 +108,15 @@ class IndexChange:
 
 
 class IndexJournal:
-    """Coordinates a backend with the index files of its tables.
+    """Coordinates a backend with the index files of its tables."""
 
-    A backend that stores rows later than they become visible passes `keep=False`, so that the files
-    are not reused by the next process.
-    """
-
-    def __init__(self, folder: Path, commits: CommitTickets, keep: bool = True) -> None:
+    def __init__(
+        self, folder: Path, commits: CommitTickets, deferred: Mapping[Table, DeferredRows]
+    ) -> None:
         self.folder = folder
         self.commits = commits
-        self.keeps = keep
+        self.deferred = deferred
+        """The writers of the tables that commits do not change directly."""
         self.settled = 0
         """The ticket of the last commit whose outcome, stored or lost, is known."""
         self.users: tuple[JournalListener, ...] = ()
@@ -114,8 +130,6 @@ class IndexJournal:
     def begin(self, database: IndexedDatabase, tables: Iterable[Table]) -> None:
         """Once the database is open, adopt the valid index files and delete the others."""
         self.database = database
-        if not self.keeps:
-            tables = ()
         kept = {table.indexes.adopt() for table in tables if table.indexes is not None}
         for path in self.folder.glob(f"{PREFIX}*"):
             if not any(one is not None and path.name.startswith(one.name) for one in kept):
@@ -136,6 +150,16 @@ class IndexJournal:
         self.settled = ticket
         for user in self.users:
             user.keep()
+
+    def replacing(self, table: Table) -> None:
+        """Notify the listeners that a snapshot is about to replace all rows of `table`."""
+        for user in self.users:
+            user.replacing(table)
+
+    def rewind(self) -> None:
+        """Notify the listeners that nothing more will be stored."""
+        for user in self.users:
+            user.rewind()
 
     def mark(self, ended: bool = False) -> dict[str, Any]:
         """Return the marker that ties an index file to the current state of the data."""
@@ -183,12 +207,16 @@ def _boot_id() -> str:
 class IndexFile:
     """The SQLite file that holds one table's indexes.
 
-    `about` is what the indexes depend on besides the data, and `apply` applies steps. All methods
-    may raise apsw.Error, OSError or SomaError.
+    `sources` are the indexed table and, if there is one, that of its state machine. `about` is what
+    the indexes depend on besides the data, and `apply` applies steps. All methods may raise
+    apsw.Error, OSError or SomaError.
     """
 
-    def __init__(self, journal: IndexJournal, table: str, about: Any, apply: Apply) -> None:
-        self.path = journal.folder / f"{PREFIX}{sha256(table.encode()).hexdigest()[:16]}"
+    def __init__(
+        self, journal: IndexJournal, sources: Sequence[Table], about: Any, apply: Apply
+    ) -> None:
+        self.path = journal.folder / f"{PREFIX}{sha256(sources[0].name.encode()).hexdigest()[:16]}"
+        self._writers = [journal.deferred[one] for one in sources if one in journal.deferred]
         self.connection: apsw.Connection
         self._journal = journal
         self._log_path = self.path.with_name(f"{self.path.name}-log")
@@ -273,7 +301,7 @@ class IndexFile:
 
     def log(self, key: Key, steps: list[Step]) -> None:
         """Record steps that were applied for the next commit."""
-        if steps and self._journal.keeps:
+        if steps:
             self._since.append(IndexChange(self._journal.commits.last + 1, key, steps))
             self._unannounced.append((key, steps))
 
@@ -294,7 +322,12 @@ class IndexFile:
         if self._whole and len(self._since) < limits.INDEX_CHANGES:
             return False
         journal = self._journal
-        return journal.keeps and journal.sure and self._unlogged <= journal.settled
+        return journal.sure and self._unlogged <= journal.settled and self._flushed
+
+    @property
+    def _flushed(self) -> bool:
+        """Whether the ticket of each change says if it is stored."""
+        return all(writer.flushed for writer in self._writers)
 
     def keep(self) -> None:
         """Checkpoint: commit to the file exactly those changes whose commits are stored.
@@ -322,9 +355,10 @@ class IndexFile:
     def roll_back(self) -> bool:
         """Undo the changes of the commits that will never be stored.
 
-        Returns False if that is impossible, because steps from before the log began are unknown.
+        Returns False if that is impossible, because steps from before the log began are unknown or
+        those of a deferred writer, which remain valid, are among them.
         """
-        if not self._journal.keeps or self._unlogged > self._journal.settled:
+        if self._writers or self._unlogged > self._journal.settled:
             return False
         self._undo_unstored()
         if self._log is not None and self._log.size > limits.INDEX_LOG_BYTES:
@@ -349,9 +383,23 @@ class IndexFile:
 
     # --- closing ----------------------------------------------------------------------------------
 
+    def rewind(self, repair: Apply) -> bool:
+        """Reindex the rows that a deferred writer has not stored, from their stored values.
+
+        Returns False if these rows are unknown, because they may have changed before the log began.
+        """
+        if self._flushed:
+            return True
+        if not self._whole:
+            return False
+        for change in self._since:
+            repair(self.connection, change.key, change.steps)
+        self._since.clear()
+        return True
+
     def leave(self) -> None:
         """Sync and close the file after the data is closed, so that it survives a reboot."""
-        if not (self._journal.keeps and self._journal.sure):
+        if not self._journal.sure:
             self.remove()
             return
         self.keep()

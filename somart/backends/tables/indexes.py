@@ -151,8 +151,7 @@ class TableIndexes:
         self._release()
 
     def _release(self) -> None:
-        if self._file is not None and self.table.journal is not None:
-            journal = self.table.journal
+        if self._left is None and (journal := self.table.journal) is not None:
             journal.users = tuple(user for user in journal.users if user is not self)
         self._memory, self._file, self._sorts = None, None, {}
         self._last, self._whole, self._forms = None, False, {}
@@ -312,7 +311,8 @@ class TableIndexes:
         assert journal is not None, "only then may they lie on disk"
         states = None if self.machine is None else (self.machine.name, self.initial)
         ends = ["entries may end"] if self.table.rules.timed else []
-        return IndexFile(journal, self.table.name, (list(self._trees), states, *ends), self._apply)
+        sources = [self.table] if self.machine is None else [self.table, self.machine]
+        return IndexFile(journal, sources, (list(self._trees), states, *ends), self._apply)
 
     def moved(self) -> None:
         """Copy the indexes to a file after the table has moved to disk.
@@ -338,10 +338,15 @@ class TableIndexes:
             memory.close()
 
     def _use(self, file: IndexFile) -> None:
-        assert self.table.journal is not None
         self._file, self._memory, self._sorts = file, file.connection, file.sorts
         self._forms, self._may_lack = {}, self.table.rules.timed
-        self.table.journal.users += (self,)
+        self._listen()
+
+    def _listen(self) -> None:
+        journal = self.table.journal
+        assert journal is not None
+        if self not in journal.users:
+            journal.users += (self,)
 
     def adopt(self) -> Path | None:
         """Adopt the previous process's index file if it is valid, and return its path."""
@@ -355,6 +360,7 @@ class TableIndexes:
         with suppress(*self._errors):
             if file.adopt(self._repair_row):
                 self._left = file
+                self._listen()
         return None if self._left is None else file.path
 
     def _repair_row(self, memory: apsw.Connection, key: Key, steps: Iterable[Step]) -> None:
@@ -398,6 +404,24 @@ class TableIndexes:
                 self._file.keep()
         except self._errors:
             self._mark_broken()
+
+    def replacing(self, table: Table) -> None:
+        """Delete an adopted file that is not in use yet, if a snapshot makes it obsolete.
+
+        An ordinary reset must not do so, because loading a table resets it too.
+        """
+        if self._left is not None and table in (self.table, self.machine):
+            self._left.remove()
+            self._left = None
+
+    def rewind(self) -> None:
+        """Make the index file match the stored rows, which may lag behind those in memory."""
+        try:
+            if self._file is None or self._file.rewind(self._repair_row):
+                return
+        except self._errors:
+            pass  # the indexes will be rebuilt
+        self.forget()
 
     def leave(self) -> None:
         """Save the index file for the next process, after the data is flushed and closed."""
@@ -542,7 +566,7 @@ class TableIndexes:
 
 
 def _stored_row(table: Table | None, key: Key) -> TableEntry | None:
-    """Read a row from the database before its table is in use. Raises SomaError."""
+    """Read a row from the database, bypassing its table. Raises SomaError."""
     database = None if table is None or table.journal is None else table.journal.database
     rows = None if table is None or database is None else database.rows_of(table)
     return None if rows is None else rows.read(key)

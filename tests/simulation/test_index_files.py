@@ -1,0 +1,239 @@
+"""The index files of cluster nodes survive restarts, and always equal a rebuilt index.
+
+The data is on simulated disks; the index files are real.
+"""
+
+from functools import cache, partial
+from random import Random
+from shutil import copytree
+
+import pytest
+from scripted import Stage
+from strong_clients import SHORT_LOG
+
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somart.backends.cluster_engine import ClusterEngine
+from somart.backends.sqlite.database import Database
+from somart.backends.tables import index_file
+from somart.backends.tables.indexes import TableIndexes
+from somart.base import limits
+from somart.cluster.data_preflight import DataPreflight
+from somart.sim import cluster_node
+from somart.sim.disk_adapter import SimulatedDrive
+
+pytestmark = pytest.mark.slow
+
+TEXT = """
+cell Shop {
+    memory { orders: Map<String, Map> [persistent PROPERTIES] }
+    state life { initial: open  open -> sent  sent -> open }
+    scale { replicas: 3, consistency: CONSISTENCY, tolerance: 1 }
+
+    on put(id: String, customer: Int) { orders.set(id, map("id", id, "customer", customer)) }
+    on drop(id: String) { orders.delete(id) }
+    on flip(id: String) { transition(id, if get_status(id) == "open" { "sent" } else { "open" }) }
+    on of(customer: Int) { orders.values |> filter(o => o.customer == customer) }
+    on sent() { orders.values |> filter(o => get_status(o.id) == "sent") }
+}
+"""
+KEYS = [f"k{number}" for number in range(12)]
+
+
+@cache
+def shop(consistency, properties):
+    text = TEXT.replace("CONSISTENCY", consistency).replace(" PROPERTIES", properties)
+    return load_in_memory(generate(load_text(text, "a.cell").program, Manifest(), runtime="somart"))
+
+
+class Cluster(Stage):
+    """Three nodes whose tables are all on disk."""
+
+    def __init__(self, spec, seed, folder, patch):
+        super().__init__(spec, 3, seed)
+        self.folder, self.rng, self.closed = folder, Random(seed), set()
+        for name, value in {"INDEXED_ROWS": 1, "INDEX_CHANGES": 3, "INDEX_SHARE": 0.01}.items():
+            patch.setattr(limits, name, value)
+        patch.setattr(SimulatedDrive, "has_files", True)
+        patch.setattr(cluster_node, "ClusterEngine", self.engine)
+        patch.setattr(index_file, "_file_signature", self.signature)
+        member = cluster_node.SimulatedMember.__init__
+        short = lambda *given, **named: member(*given, **named, service=SHORT_LOG)  # noqa: E731
+        patch.setattr(cluster_node.SimulatedMember, "__init__", short)
+
+    def direct(self, script):
+        try:
+            super().direct(script)
+        finally:
+            for machine in self.up:
+                self.indexes(machine).leave()
+
+    def engine(self, spec, name, _folder, **options):
+        (self.folder / name).mkdir(exist_ok=True)
+        return ClusterEngine(spec, name, self.folder / name, **{**options, "cache": 1})
+
+    def signature(self, data):
+        return "the same file", "closed" if data.parent.name in self.closed else ""
+
+    def indexes(self, machine):
+        return self.member(machine).engine.local.known("Shop.orders").indexes
+
+    def stop(self, machine, how):
+        indexes = self.indexes(machine)
+        if how == "SIGTERM":
+            self.closed.add(machine.name)
+            self.member(machine).engine.close()
+        machine.crash()
+        if (file := indexes._file or indexes._left) is not None and how == "SIGKILL":
+            file.connection.close(True)  # rolls back, as the death of the process would
+            if file._log is not None:
+                file._log.close()
+
+    def restart(self, machine):
+        """Start a node, and return whether it has adopted its index file."""
+        machine.start()
+        self.closed.discard(machine.name)
+        indexes = self.indexes(machine)
+        return indexes._left is not None or indexes._whole
+
+    async def fill(self):
+        await self.wait(4_000)
+        for machine in self.machines:  # each has its own rows if the slot is local
+            for key in KEYS:
+                self.call(machine, "put", key, 0)
+        await self.wait(500)
+        self.check()
+
+    def traffic(self, calls, within):
+        for _ in range(calls):
+            name, key = self.rng.choice(["put", "put", "put", "flip", "drop"]), self.rng.choice(
+                KEYS
+            )
+            args = (key, self.rng.randrange(4)) if name == "put" else (key,)
+            self.world.after(self.rng.randrange(within), partial(self.call_any, name, *args))
+
+    def call_any(self, *call):
+        self.call(self.rng.choice(self.up), *call)
+
+    def check(self, machines=None):
+        for machine in machines or self.up:
+            indexes = self.indexes(machine)
+            assert indexes.ready() or not indexes.table.visible()
+            assert not indexes.table.resident
+            assert contents(indexes) == rebuilt(indexes)
+
+
+def contents(indexes):
+    """Return the entries of all indexes, except those of expired rows, which are optional."""
+    return [
+        [
+            row
+            for row in indexes._memory.execute(f"SELECT * FROM {tree.name}")
+            if indexes.table.has(row[-1]) or not indexes.table.rules.timed
+        ]
+        for tree in indexes._numbered
+    ]
+
+
+def rebuilt(indexes):
+    table, machine = indexes.table, indexes.machine
+    watchers = table.watchers, machine.watchers
+    fresh = TableIndexes(table, indexes._trees, machine, "open")
+    table.indexes, (table.watchers, machine.watchers) = indexes, watchers
+    fresh._on_disk = lambda: False
+    assert fresh.ready()
+    return contents(fresh)
+
+
+@pytest.mark.parametrize(
+    ("seed", "consistency", "properties"),
+    [
+        (1, "strong", ""),
+        (2, "strong", ", ttl(12s)"),
+        (3, "strong", ", local"),
+        (4, "eventual", ", ttl(12s)"),
+        (5, "causal", ""),
+    ],
+)
+def test_indexes_survive_restarts_under_load(seed, consistency, properties, tmp_path, monkeypatch):
+    async def script(stage):
+        await stage.fill()
+        for turn in range(10):
+            machine = stage.rng.choice(stage.machines)
+            stage.traffic(15, 400)
+            await stage.wait(stage.rng.randrange(20, 400))
+            stage.check([machine])
+            had_file = stage.indexes(machine)._file._whole
+            stage.stop(machine, ("SIGKILL", "SIGTERM")[turn % 2])
+            assert stage.restart(machine) == had_file
+            adopted.append(had_file)
+            stage.check([machine])
+            await stage.wait(1_500)
+            stage.check()
+
+    adopted = []
+    Cluster(shop(consistency, properties), seed, tmp_path, monkeypatch).direct(script)
+    assert sum(adopted) >= 8
+
+
+@pytest.mark.parametrize("how", ["SIGKILL", "SIGTERM"])
+def test_a_snapshot_replaces_an_adopted_index(how, tmp_path, monkeypatch):
+    async def script(stage):
+        await stage.fill()
+        machine = next(one for one in stage.machines if one is not stage.leader())
+        stage.stop(machine, how)
+        for number in range(60):
+            await stage.ask(stage.up[0], "put", KEYS[number % len(KEYS)], 1)
+        assert stage.restart(machine)
+        await stage.until(lambda: stage.indexes(machine)._left is None)
+        assert not stage.indexes(machine)._whole, "the log was short enough to need no snapshot"
+        assert len((await stage.ask(machine, "of", 1)).result) == len(KEYS)
+        await stage.wait(500)
+        stage.check()
+        stage.stop(machine, how)
+        assert stage.restart(machine)
+        stage.check()
+
+    Cluster(shop("strong", ""), 1, tmp_path, monkeypatch).direct(script)
+
+
+@pytest.mark.parametrize("consistency", ["strong", "eventual"])
+def test_indexes_stay_exact_when_the_disk_fills_up(consistency, tmp_path, monkeypatch):
+    async def script(stage):
+        await stage.fill()
+        for how in ("SIGKILL", "SIGTERM"):
+            machine = stage.machines[1]
+            stage.traffic(20, 600)
+            await stage.wait(150)
+            machine.disk.full = True
+            await stage.wait(600)
+            stage.check()
+            stage.stop(machine, how)
+            machine.disk.full = False
+            assert stage.restart(machine)
+            stage.check()
+            await stage.wait(2_000)
+
+    Cluster(shop(consistency, ""), 1, tmp_path, monkeypatch).direct(script)
+
+
+def test_an_index_is_rebuilt_after_another_version_has_opened_the_data(tmp_path, monkeypatch):
+    async def script(stage):
+        await stage.fill()
+        machine = stage.machines[1]
+        stage.stop(machine, "SIGKILL")
+        machine.disk.open()
+        assert not stage.restart(machine)
+        stage.check()
+
+    Cluster(shop("strong", ""), 1, tmp_path, monkeypatch).direct(script)
+
+
+def test_the_preflight_check_leaves_the_files_of_a_killed_node_unchanged(tmp_path):
+    database = Database(tmp_path / "running")
+    killed = copytree(tmp_path / "running", tmp_path / "killed")
+    database.close()
+    before = index_file._file_signature(killed / "soma.db")
+    DataPreflight(shop("eventual", ""), killed)
+    assert index_file._file_signature(killed / "soma.db") == before
