@@ -6,7 +6,7 @@ versions change atomically in memory and are stored in one commit. Nothing here 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from sys import intern
 from typing import NamedTuple, Protocol
@@ -22,11 +22,13 @@ from ...protocols.replica.key_versions import (
     merge,
 )
 from ...protocols.wire.clocks import Clock
-from ...protocols.wire.messages import VersionWire, Write
+from ...protocols.wire.messages import VersionWire, Write, size_of
+from ...protocols.wire.ring_hash import segment_of
 from ...storage.rows import TableEntry
 from ...storage.value_codec import decode, encode
 from ..placement import Placement
 from ..tables.table import Table
+from .shard_search import Position, ShardQuery, search
 from .version_table import VersionsInMemory, VersionTable
 
 DRIFT_MS = 3_600_000
@@ -186,6 +188,53 @@ class Replica:
         if found is None:
             return []
         return [write for key in keys if (write := _write_of(*found, key)) is not None]
+
+    def states_of(self, table: str, keys: Iterable[str], values: bool) -> list[Write]:
+        """Return the same as `writes_of`, but with values only if `values` is set."""
+        if values:
+            return self.writes_of(table, keys)
+        versions = self._versions(table)
+        return [
+            Write(
+                table, key, to_wire(info.version), "" if info.present else None, "", 0, info.expires
+            )
+            for key in keys
+            if (info := versions.held(key)) is not None
+        ]
+
+    def search(
+        self,
+        table: str,
+        query: ShardQuery,
+        after: Position | None,
+        most: int,
+        room: int,
+        segments: Container[int] | None = None,
+    ) -> tuple[list[Write], Position | None, int]:
+        """Examine up to `most` positions after `after`, for about `room` bytes of matching rows.
+
+        Returns the rows, only those of `segments` if given; the last position examined, or None if
+        there are no more; and the type flags of the sort field. Raises NoIndex.
+        """
+        found = self._tables(table)
+        if found is None or most <= 0:
+            return [], None, 0
+        positions, sorts = search(found[0], query, after, most)
+        writes: list[Write] = []
+        for position in positions:
+            key = position[1]
+            if segments is not None and segment_of(key) not in segments:
+                continue
+            if query.conditions:  # the index may cover only some of them
+                entry = found[0].entry(key)
+                if entry is None or not query.admits(key, entry.value):
+                    continue
+            for write in self.states_of(table, (key,), query.values):
+                writes.append(write)
+                room -= size_of(write)
+            if room <= 0:
+                return writes, position, sorts
+        return writes, positions[-1] if len(positions) == most else None, sorts
 
     def count(self, table: str, segment: int) -> int:
         """Return the number of keys in a segment that have an entry, excluding reserved keys."""

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from ...model.query import STATE, STATE_OF, Columns, is_state
 from ...storage.index_keys import ABSENT, Place
+from ...storage.rows import Key
 from ...values import Value
 
 _PLAIN = (str, int, bool, type(None))
 """The types whose equal values have the same index key, type flags and string form."""
+
+Position = tuple[Place, Key]
+"""A row's position in a query: the index key of its sort field (0 without one), and its key."""
 
 
 class SqlIndex:
@@ -51,13 +57,41 @@ class SqlIndex:
         return True
 
 
+class RangeSql(NamedTuple):
+    """The statements that read an index range. Each ends with a parameter for the row limit."""
+
+    keys: str
+    positions: str
+    positions_after: str
+    """Like `positions`, with parameters for the position to start after: see `range_sql`."""
+
+
+def range_sql(index: SqlIndex, terms: list[str], order: str, descending: bool) -> RangeSql:
+    """Return the statements for the rows that satisfy `terms`, sorted by `order` and then by key.
+
+    The position to start after is passed as its key, preceded by its index key, twice, if there is
+    an `order`.
+    """
+    place = f"c{index.columns.index(order)}" if order else "0"
+    by = f"{place}{' DESC' if descending else ''}, key" if order else "key"
+    beyond = "<" if descending else ">"
+    after = f"{place} {beyond}= ? AND ({place} {beyond} ? OR key > ?)" if order else "key > ?"
+
+    def select(what: str, tests: list[str]) -> str:
+        where = f" WHERE {' AND '.join(tests)}" if tests else ""
+        return f"SELECT {what} FROM {index.name}{where} ORDER BY {by} LIMIT ?"
+
+    both = f"{place}, key"
+    return RangeSql(select("key", terms), select(both, terms), select(both, [*terms, after]))
+
+
 class IndexRange:
     """An index range as SQL with parameters. It selects the candidate rows for a query."""
 
     __slots__ = ("by_key", "order", "sql", "values")
 
     def __init__(
-        self, sql: str, values: tuple[Place, ...], by_key: bool, order: tuple[str, bool]
+        self, sql: RangeSql, values: tuple[Place, ...], by_key: bool, order: tuple[str, bool]
     ) -> None:
         self.order = order
         """The sort column, and whether it is descending. Without a column, rows are sorted by key.

@@ -36,7 +36,7 @@ from ...storage.index_keys import (
 from ...storage.rows import Key, TableEntry, is_reserved_key
 from ...values import Value
 from .index_file import IndexFile, Step
-from .index_sql import IndexRange, SqlIndex
+from .index_sql import IndexRange, Position, RangeSql, SqlIndex, range_sql
 from .table import Table
 
 if TYPE_CHECKING:
@@ -48,7 +48,7 @@ _ERRORS: tuple[type[Exception], ...] = (MemoryError, OSError, SomaError, ValueEr
 _SHARE = 16
 """How many times longer it takes to index an in-memory row than to read it."""
 
-Form = tuple[str, Sequence[int | None], bool]
+Form = tuple[RangeSql, Sequence[int | None], bool]
 """A query plan: its SQL, the positions of its parameters among the query's values (None for
 `ABSENT`), and `IndexRange.by_key`.
 """
@@ -527,10 +527,7 @@ class TableIndexes:
                     terms.append(f"c{position} > ?")
                     taken.append(None)
         ranged = not all((column, "==") in {one[:2] for one in asked} for column in columns)
-        by = f"c{len(columns) - 1}{' DESC' if descending else ''}, key" if order else "key"
-        where = f" WHERE {' AND '.join(terms)}" if terms else ""
-        sql = f"SELECT key FROM {tree.name}{where} ORDER BY {by} LIMIT ?"
-        return sql, taken, not order and not ranged
+        return range_sql(tree, terms, order, descending), taken, not order and not ranged
 
     def tally(self, column: str) -> list[tuple[str, int]] | None:
         """Return the row count for each value of `column`, ordered by each value's first key.
@@ -555,11 +552,23 @@ class TableIndexes:
 
         Even a read can fail for lack of space, because it may have to spill cached pages.
         """
+        rows = self._select(found.sql.keys, (*found.values, most))
+        return None if rows is None else [key for (key,) in rows]
+
+    def positions(
+        self, found: IndexRange, after: Position | None, most: int
+    ) -> list[Position] | None:
+        """Return the next `most` positions of a range, or None if the indexes are gone."""
+        if after is None:
+            return self._select(found.sql.positions, (*found.values, most))
+        start = (after[0], *after) if found.order[0] else after[1:]
+        return self._select(found.sql.positions_after, (*found.values, *start, most))
+
+    def _select(self, sql: str, values: tuple[Place, ...]) -> list[Any] | None:
         if self._memory is None:
             return None
         try:
-            rows = self._memory.execute(found.sql, (*found.values, most)).fetchall()
-            return [key for (key,) in rows]
+            return self._memory.execute(sql, values).fetchall()
         except self._errors:
             self._mark_broken()
             return None

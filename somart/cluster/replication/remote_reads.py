@@ -1,8 +1,9 @@
 """Coordinates reads of keys on other nodes, and serves the reads of peers (decision 012).
 
-A read of one key (`read_repair.py`) or of a table (`remote_scans.py`) returns the newest state
-known to any connected owner. If no node responds for a segment, the read fails with an error that
-names the nodes and segments. It never returns a partial result.
+A read of one key (`read_repair.py`), of a table (`remote_scans.py`) or of the rows that match a
+query (`remote_searches.py`) returns the newest state known to any connected owner. If no node
+responds for a segment, the read fails with an error that names the nodes and segments. It never
+returns a partial result.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from ...backends.eventual.replica_state import to_wire
+from ...backends.eventual.shard_search import ShardQuery
 from ...errors import SomaError
 from ...protocols.wire.messages import Get, GetReply, Values, ValuesReply, Write, size_of
 from ...protocols.wire.ring_hash import segment_of
@@ -18,6 +20,7 @@ from .causal_delivery import Causality
 from .context import ReplicationContext
 from .read_repair import KeyRead
 from .remote_scans import DIGESTS, KEYS, LEN, VALUES, ScanPlan, SegmentScan, TableScan
+from .remote_searches import Searched, TableSearch, respond_to_search
 from .ring_segment_fetch import SegmentFetcher
 from .segment_handoff import SegmentHandoff
 
@@ -36,7 +39,7 @@ class ReadCoordinator:
         self.causality = causality
         self._fetching = fetching
         self.handoff = handoff
-        self.open: dict[int, KeyRead | SegmentScan] = {}
+        self.open: dict[int, KeyRead | SegmentScan | TableSearch] = {}
         self._view: tuple[object, ...] = ()
         self._viewed: frozenset[int] = frozenset()
         self._plan = ScanPlan([], {}, [], {})
@@ -79,6 +82,15 @@ class ReadCoordinator:
             answer(found)
 
         TableScan(self, table, VALUES if values else KEYS, listed).begin()
+
+    def search(
+        self, table: str, query: ShardQuery, after: str | None, limit: int | None, answer: Searched
+    ) -> None:
+        """Read the first `limit` rows of a sharded table that may match `query`, in its order.
+
+        `after` is the key at which to start, exclusively, if the query has no sort field.
+        """
+        TableSearch(self, table, query, limit, answer).begin(None if after is None else (0, after))
 
     def count(self, table: str, answer: Callable[[int | SomaError], None]) -> None:
         """Count the entries of `table`."""
@@ -164,6 +176,8 @@ class ReadCoordinator:
                 answer = ValuesReply(message.request, [], "", message.segments, "no such slot")
             elif not ok:
                 answer = ValuesReply(message.request, [], "", message.segments, "not up to date")
+            elif message.search is not None:
+                answer = respond_to_search(self, message, message.search)
             else:
                 answer = self._page(message)
             self.context.send(peer, answer)

@@ -7,7 +7,7 @@ message]`; see `frames.py`.
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, Literal
 
 from msgspec import Meta, MsgspecError, Struct, msgpack
 
@@ -226,9 +226,45 @@ class GetReply(_Message, frozen=True, tag="EVENT _cluster_get_reply"):
     seen: VectorWire = {}
 
 
+PositionWire = tuple[int | float | str, str]
+"""A row's position in a search: the index key of its sort field (0 without one), and its key."""
+ConditionWire = tuple[str, Literal["==", "<", "<=", ">", ">="], bool | int | float | str | None]
+
+
+class Search(_Message, frozen=True):
+    """A request for up to `most` rows after the position `after` that may satisfy `conditions`.
+
+    The fields up to `before` are those of `ShardQuery`. If there are `keys`, it requests their
+    states instead, including tombstones.
+    """
+
+    conditions: list[ConditionWire]
+    order: str
+    descending: bool
+    values: bool
+    before: str | None
+    after: PositionWire | None
+    most: Count
+    keys: list[str]
+
+
+class Found(_Message, frozen=True):
+    """The scope of the response to a `Search`.
+
+    `served` is a bitmap of the segments that the sender has searched. `through` is the last
+    position that it has examined, or None if there are no more. `sorts` has the type flags of the
+    sort field. If `indexed` is false, the sender has not searched, and the table must be scanned.
+    """
+
+    served: Annotated[bytes, Meta(max_length=512)]
+    through: PositionWire | None = None
+    sorts: Count = 0
+    indexed: bool = True
+
+
 class Values(_Message, frozen=True, tag="EVENT _cluster_values"):
     """A paginated request for the entries of some segments. `what` is keys, values, len or digests.
-    `deleted` includes tombstones.
+    `deleted` includes tombstones. `search` takes precedence over these; version 0.1.0 ignores it.
     """
 
     request: Count
@@ -238,6 +274,7 @@ class Values(_Message, frozen=True, tag="EVENT _cluster_values"):
     after: VectorWire
     cursor: str = ""
     deleted: bool = False
+    search: Search | None = None
 
 
 class ValuesReply(_Message, frozen=True, tag="EVENT _cluster_values_reply"):
@@ -245,7 +282,8 @@ class ValuesReply(_Message, frozen=True, tag="EVENT _cluster_values_reply"):
 
     `cursor` is the start of the next page, or empty on the last. `lacking` lists the segments that
     the sender does not serve. For each non-empty segment of the page, `digests` has its key count
-    and a digest of its keys and versions, excluding tombstones.
+    and a digest of its keys and versions, excluding tombstones. `found` is set in response to a
+    search.
     """
 
     request: Count
@@ -255,6 +293,7 @@ class ValuesReply(_Message, frozen=True, tag="EVENT _cluster_values_reply"):
     refused: Text = ""
     seen: VectorWire = {}
     digests: list[tuple[Segment, Count, Count]] = []
+    found: Found | None = None
 
 
 class SyncRequest(_Message, frozen=True, tag="EVENT _cluster_sync_request"):

@@ -1,0 +1,313 @@
+"""Queries and key ranges of a sharded table, answered from the owners' indexes (decision 058).
+
+Every connected node sends its next page of matching rows. Up to the *horizon*, where the shortest
+page ends, the pages contain the newest version of every matching row. They may also contain
+outdated versions, so an owner that did not send a row is asked for its version of that key, and the
+later version wins, as for a single key. Consistent replicas need no such second round.
+
+A search is an optional field of `Values`. Version 0.1.0 ignores it and responds without `found`,
+and the caller then scans the table (`remote_scans.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from msgspec import msgpack
+
+from ...backends.eventual.shard_search import NoIndex, Position, ShardQuery
+from ...base import limits
+from ...errors import SomaError
+from ...model.query import QueryCondition
+from ...protocols.conflict_resolution import join_vectors
+from ...protocols.wire.messages import (
+    Found,
+    GetReply,
+    Search,
+    Values,
+    ValuesReply,
+    VectorWire,
+    Write,
+)
+from ...protocols.wire.ring_hash import SEGMENTS, segment_of
+from ...protocols.wire.timer_queue import ScheduledAction
+from ...storage.index_keys import OTHER, index_key, sortable
+from ...storage.value_codec import decode
+from .anti_entropy import KEYS_MOST
+from .read_repair import newest, unavailable
+from .remote_scans import DIGESTS
+from .segment_digests import lacks
+
+if TYPE_CHECKING:
+    from .remote_reads import ReadCoordinator
+
+Searched = Callable[[list[Write] | SomaError | None], None]
+"""Takes the rows in order, an error, or None if the table must be scanned instead."""
+
+_ALL_SEGMENTS = (1 << SEGMENTS) - 1
+_GROWTH = 4
+"""The factor by which each page is larger than the previous one."""
+
+
+@lru_cache(maxsize=256)
+def _bitmap(segments: frozenset[int]) -> int:
+    return sum(1 << segment for segment in segments)
+
+
+def respond_to_search(reads: ReadCoordinator, message: Values, search: Search) -> ValuesReply:
+    """Return this node's page of matching rows in the segments that it serves."""
+    replica, table = reads.context.replica, message.table
+    served = reads.served_segments(table)
+    bitmap = _bitmap(served).to_bytes(SEGMENTS // 8)
+    conditions = tuple(QueryCondition(*condition) for condition in search.conditions)
+    query = ShardQuery(conditions, search.order, search.descending, search.values, search.before)
+    writes: list[Write] = []
+    found = Found(bitmap)
+    if search.keys:
+        writes = replica.states_of(table, search.keys, search.values)
+    else:
+        most, room = min(search.most, KEYS_MOST), reads.context.config.page_bytes
+        try:
+            writes, through, sorts = replica.search(table, query, search.after, most, room, served)
+            found = Found(bitmap, through, sorts)
+        except NoIndex:
+            found = Found(bitmap, indexed=False)
+    return ValuesReply(message.request, writes, "", [], "", reads.causality.vector(), [], found)
+
+
+class _Page(NamedTuple):
+    """One node's response. `served` is the bitmap of the segments for which it counts."""
+
+    writes: dict[str, Write]
+    served: int
+    through: Position | None
+    sorts: int
+
+
+class TableSearch:
+    """A search for the first `limit` rows after a position, or for all if `limit` is None."""
+
+    def __init__(
+        self,
+        reads: ReadCoordinator,
+        table: str,
+        query: ShardQuery,
+        limit: int | None,
+        answer: Searched,
+    ) -> None:
+        self._reads = reads
+        self._context = reads.context
+        self._table = table
+        self._query = query
+        self._limit = limit
+        self._answer = answer
+        self._most = min(limits.ROWS_PER_PAGE if limit is None else max(limit, 1), KEYS_MOST)
+        self._found: dict[str, tuple[Position, Write]] = {}
+        self._sorts = 0
+        self._seen: VectorWire = {}
+        self._silent: dict[str, bool] = {}
+        """The peers that have failed to respond, and are not asked again."""
+        self._request = 0
+        self._waiting: dict[str, bool] = {}
+        self._pages: dict[str, _Page] = {}
+        """The responses to the current request."""
+        self._then: Callable[[], None] = self._merge_pages
+        self._timers: list[ScheduledAction] = []
+        self._after: Position | None = None
+        self._horizon: Position | None = None
+        self._candidates: dict[str, Write] = {}
+        self._confirmed: dict[str, _Page] = {}
+        """The pages of the peers that need not be asked about any candidate."""
+
+    def begin(self, after: Position | None) -> None:
+        """Start the search. The result is delivered once, immediately or later."""
+        if _is_sendable(self._query, after):
+            self._request_page(after)
+        else:
+            self._answer(None)
+
+    # --- merging ----------------------------------------------------------------------------------
+
+    def _request_page(self, after: Position | None) -> None:
+        context = self._context
+        self._after, self._confirmed = after, {}
+        peers = [p for p in context.others() if p in context.linked and p not in self._silent]
+        self._send(dict.fromkeys(peers, self._search()), self._merge_pages)
+
+    def _merge_pages(self) -> None:
+        """Collect the candidates up to the horizon, and check them with their other owners."""
+        query, pages = self._query, self._pages
+        writes, through, sorts = self._context.replica.search(
+            self._table, query, self._after, self._most, self._context.config.page_bytes
+        )  # all local rows count, since those that await handoff may be newer than the owners'
+        every = [_Page({write.key: write for write in writes}, 0, through, sorts), *pages.values()]
+        ends = query.sorted((page.through, None) for page in every if page.through is not None)
+        self._horizon = ends[0][0] if ends else None
+        self._candidates = {}
+        for page in every:
+            self._record_types(page.sorts)
+            self._add(page.writes.values())
+        keys = [key for key, write in self._candidates.items() if self._position(write)]
+        self._candidates = {key: self._candidates[key] for key in keys}
+        checks: dict[str, Search] = {}
+        for peer, page in pages.items():
+            unsent = [k for k in keys if k not in page.writes and page.served >> segment_of(k) & 1]
+            if unsent:
+                checks[peer] = self._search(unsent)
+            else:
+                self._confirmed[peer] = page
+        self._send(checks, self._accept_candidates)
+
+    def _accept_candidates(self) -> None:
+        """Keep the candidates whose newest version still matches, and continue if necessary."""
+        keys = list(self._candidates)
+        for page in self._pages.values():
+            self._add(page.writes.values())
+        self._add(self._context.replica.states_of(self._table, keys, self._query.values))
+        for key in keys:
+            if (position := self._position(self._candidates[key])) is not None:
+                self._found[key] = position, self._candidates[key]
+        if self._horizon is None or (self._limit is not None and len(self._found) >= self._limit):
+            self._reads.causality.wait(self._seen, self._on_caught_up)
+        else:
+            self._most = min(self._most * _GROWTH, KEYS_MOST)
+            self._context.later(0, lambda: self._request_page(self._horizon))
+            self._context.wake()
+
+    def _add(self, writes: Iterable[Write]) -> None:
+        for write in writes:
+            known = self._candidates.get(write.key)
+            if known is None:
+                self._candidates[write.key] = write
+            elif lacks(known.version, write.version):  # merging needs the values
+                joined = newest(known, write) if self._query.values else write
+                self._candidates[write.key] = joined or write
+
+    def _position(self, write: Write) -> Position | None:
+        """Return the position of a visible, matching row within the horizon, or else None."""
+        query = self._query
+        if write.kind is None or 0 < write.expires <= self._context.clock.wall():
+            return None
+        row = decode(write.kind, write.value) if query.conditions or query.order else None
+        if not query.admits(write.key, row):
+            return None
+        position, sort = query.position(write.key, row)
+        self._record_types(sort)
+        beyond = self._horizon is not None and query.precedes(self._horizon, position)
+        return None if beyond else position
+
+    def _record_types(self, sorts: int) -> None:
+        """Raise NoIndex if the sort field has types whose index order is not that of `sort_by`."""
+        self._sorts |= sorts
+        if not sortable(self._sorts):
+            raise NoIndex
+
+    def _on_caught_up(self, ok: bool) -> None:
+        """Respond once this node has seen everything that the owners had (`causal`)."""
+        if ok:
+            rows = self._query.sorted(self._found.values())[: self._limit]
+            self._answer([write for _, write in rows])
+        else:
+            self._answer(unavailable({**self._confirmed, **self._pages}, self._table, []))
+
+    # --- requests ---------------------------------------------------------------------------------
+
+    def _search(self, keys: Iterable[str] = ()) -> Search:
+        conditions: list[Any] = list(self._query.conditions)
+        return Search(conditions, *self._query[1:], self._after, self._most, list(keys))
+
+    def _send(self, searches: Mapping[str, Search], then: Callable[[], None]) -> None:
+        """Send each peer its request, and call `then` when `_pages` has the responses."""
+        context = self._context
+        self._pages, self._then = {}, then
+        self._waiting = dict.fromkeys(searches, True)
+        if not searches:
+            self._complete()
+            return
+        self._request = context.number()
+        self._reads.open[self._request] = self
+        after = self._reads.causality.vector()
+        for peer, search in searches.items():
+            request = Values(self._request, self._table, [0], DIGESTS, after, search=search)
+            context.send(peer, request)
+        timeout = context.config.read_timeout_ms
+        self._timers = [
+            context.later(max(1, timeout // 4), self._skip_slow_peers),
+            context.later(timeout, self._complete),
+        ]
+        context.wake()
+
+    def answered(self, peer: str, message: GetReply | ValuesReply) -> None:
+        if not isinstance(message, ValuesReply) or peer not in self._waiting:
+            return
+        found, context = message.found, self._context
+        if message.refused:
+            self.lost(peer)
+        elif found is None or not found.indexed:
+            self._close()
+            self._answer(None)
+        else:
+            owned = context.segments_of(peer, context.replica.copies(self._table) or 0)
+            served = int.from_bytes(found.served) & _bitmap(owned)
+            writes = {w.key: w for w in message.writes if served >> segment_of(w.key) & 1}
+            self._pages[peer] = _Page(writes, served, found.through, found.sorts)
+            self._seen = join_vectors(self._seen, message.seen)
+            del self._waiting[peer]
+            self._continue()
+
+    def lost(self, peer: str) -> None:
+        if self._waiting.pop(peer, False):
+            self._silent[peer] = True
+            self._continue()
+
+    def _continue(self) -> None:
+        if not self._waiting or (len(self._timers) == 1 and not self._uncovered()):
+            self._complete()
+
+    def _skip_slow_peers(self) -> None:
+        """From now on, wait only as long as a segment has no response."""
+        del self._timers[0]
+        self._continue()
+
+    def _uncovered(self) -> int:
+        """Return the bitmap of the segments for which no node has responded."""
+        covered = _bitmap(self._reads.served_segments(self._table))
+        for page in (*self._pages.values(), *self._confirmed.values()):
+            covered |= page.served
+        return _ALL_SEGMENTS & ~covered
+
+    def _complete(self) -> None:
+        self._silent.update(self._waiting)
+        self._close()
+        if uncovered := self._uncovered():
+            self._fail([segment for segment in range(SEGMENTS) if uncovered >> segment & 1])
+            return
+        try:
+            self._then()
+        except NoIndex:
+            self._answer(None)
+
+    def _fail(self, segments: list[int]) -> None:
+        context = self._context
+        owners = {node for segment in segments for node in context.owners(self._table, segment)}
+        self._answer(unavailable(owners - {context.me}, self._table, segments))
+
+    def _close(self) -> None:
+        self._reads.open.pop(self._request, None)
+        for timer in self._timers:
+            timer.cancel()
+        self._timers, self._waiting = [], {}
+
+
+def _is_sendable(query: ShardQuery, after: Position | None) -> bool:
+    """Return whether a message can carry the query. It cannot carry Lists, Maps, integers beyond
+    64 bits and lone surrogates."""
+    if any(index_key(condition.value)[1] & OTHER for condition in query.conditions):
+        return False
+    try:
+        msgpack.encode((query, after))
+    except (OverflowError, UnicodeError):
+        return False
+    return all(type(c.value) is not int or c.value < 1 << 63 for c in query.conditions)
