@@ -21,31 +21,25 @@ import random
 import shutil
 from base64 import b64decode, b64encode
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
-from itertools import chain
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from ..backends.eventual.replica_state import entry_of_write, from_wire
+from ..backends.backup_tables import create_tables, table_backups
 from ..backends.eventual.replicated_memory import STAMPS, SYSTEM, ReplicatedStore
 from ..backends.eventual.standalone_import import GONE, row_checksum, version_row
-from ..backends.eventual.version_table import VersionInfo, VersionSnapshot
 from ..backends.sqlite.database import DATABASE, RESTORING, Changes, Database
 from ..backends.sqlite.engine import wall_clock
-from ..backends.tables.table import Table
 from ..base.atomic_files import make_folder, sync_folder
 from ..base.timer_ticks import BACKUP_TIME, RESTORED_TICKS
-from ..model.slot_properties import SlotRules
 from ..protocols.replica.id_allocator import TABLE as ID_TABLE
 from ..protocols.replica.id_blocks import REGION_FIRST, first_id_after_restore, region_after_restore
 from ..protocols.replica.key_versions import decode_version, encode_version
-from ..storage.rows import Key, TableEntry
 from .membership.program_fingerprint import digests_of
 
 if TYPE_CHECKING:
     from ..backends.sqlite.engine import StandaloneEngine
     from ..model.program_spec import ProgramSpec
-    from ..protocols.wire.messages import Write
 
 FORMAT = 1
 CHUNK_BYTES = 32 * 1024
@@ -57,7 +51,6 @@ BATCH_ROWS = 5_000
 NEXT_ID = "next_id"
 _COUNTER = ".#next_id"
 _IDS, _TICKS = f"{SYSTEM}{ID_TABLE}", f"{SYSTEM}{RESTORED_TICKS}"
-_DURABLE = SlotRules(persistent=True)
 _EMPTY = ("lost+found", RESTORING)
 """Files allowed in a restore target. A new volume comes with `lost+found`."""
 
@@ -83,52 +76,6 @@ class RestoreSummary:
 # --- writing --------------------------------------------------------------------------------------
 
 
-@dataclass(slots=True)
-class TableBackup:
-    """The snapshot of one table."""
-
-    table: Table
-    entries: dict[Key, TableEntry]
-    """The entries in memory. If `rows` is set, only those fetched from other nodes."""
-    versions: VersionSnapshot | None
-    """The versions, including tombstones, or None if there are none."""
-    rows: Iterator[tuple[Key, TableEntry]] | None = None
-    """For a disk table, its entries, read page by page."""
-    fetched: dict[str, VersionInfo] = field(default_factory=dict)
-    """Versions fetched from other nodes, which override the local ones."""
-
-    def _version_info(self, key: str) -> VersionInfo | None:
-        return self.fetched.get(key) or (None if self.versions is None else self.versions.get(key))
-
-    def take(self, writes: Iterable[Write]) -> None:
-        """Merge newer writes from other nodes. Raises SomaError if a value cannot be decoded."""
-        for write in writes:
-            version = from_wire(write.version)
-            known = self._version_info(write.key)
-            if known is not None and known.version.stamp >= version.stamp:
-                continue
-            entry = entry_of_write(write)
-            self.fetched[write.key] = VersionInfo(version, write.expires, entry is not None)
-            if entry is not None:
-                self.entries[write.key] = entry
-            else:
-                self.entries.pop(write.key, None)
-
-    def present(self) -> Iterator[tuple[Key, TableEntry, VersionInfo | None]]:
-        """Yield each live entry once, with its version if it has one."""
-        own = (row for row in self.rows or () if row[0] not in self.fetched)
-        for key, entry in chain(own, self.entries.items()):
-            yield key, entry, self._version_info(key)
-
-    def absent(self) -> Iterator[tuple[str, VersionInfo]]:
-        """Yield the tombstones: keys that have a version but no entry."""
-        for key, held in () if self.versions is None else self.versions.items():
-            has_entry = key in self.entries if self.rows is None else held.present
-            if not has_entry and key not in self.fetched:
-                yield key, held
-        yield from ((key, held) for key, held in self.fetched.items() if not held.present)
-
-
 class BackupSnapshot:
     """A snapshot of an open engine's durable memory, taken on construction.
 
@@ -144,7 +91,7 @@ class BackupSnapshot:
         revision: int | None = None,
     ) -> None:
         self._engine = engine
-        self.parts = _table_backups(engine, shared)
+        self.parts = table_backups(engine, shared)
         self.counters = [p.table.name for p in self.parts if p.table.name.endswith(_COUNTER)]
         self.ticket = engine.last_ticket
         """The commit that must be durable before any of the snapshot is sent."""
@@ -204,27 +151,6 @@ class BackupSnapshot:
                 yield _json_line([number, key, _encode_value(row[1]), *row[2:], version])
             for key, (deleted, expires, _) in copy.absent():
                 yield _json_line([number, key, None, "", GONE, expires, encode_version(deleted)])
-
-
-def _table_backups(engine: StandaloneEngine, shared: ReplicatedStore | None) -> list[TableBackup]:
-    """Snapshot all tables, sorted by name.
-
-    Histories are copied in their final history store layout, without buffered pages.
-    """
-    tables = list(engine.stored())
-    parts = [_backup_table(table, shared) for table in tables]
-    for beside in (table.beside for table in tables if table.beside is not None):
-        parts.append(TableBackup(beside.shelves, {}, None, beside.copy()[1]))
-    return sorted(parts, key=lambda part: part.table.name)
-
-
-def _backup_table(table: Table, shared: ReplicatedStore | None) -> TableBackup:
-    table.ready()
-    versions = None if shared is None else shared.versions_of(table)
-    found = versions.moment() if versions is not None and len(versions) else None
-    if table.resident:
-        return TableBackup(table, dict(table.scan()), found)
-    return TableBackup(table, {}, found, table.moment())
 
 
 def _json_line(what: Any) -> bytes:
@@ -388,14 +314,11 @@ class _RestoreWriter:
         self._names: list[str] = []
         tables = []
         for name, log, textual, versioned in header["tables"]:
-            table = Table(name, _DURABLE, log)
-            table.textual = textual
-            tables.append(table)
+            tables.append((name, log, textual))
             if versioned:
-                tables.append(Table(f"{name}{STAMPS}", _DURABLE))
+                tables.append((f"{name}{STAMPS}", False, False))
             self._names.append(name)
-        tables += [Table(_IDS, _DURABLE), Table(_TICKS, _DURABLE)]
-        database.prepare(tables)
+        create_tables(database, [*tables, (_IDS, False, False), (_TICKS, False, False)])
         if header["proof"] is not None:
             database.set_key_check(b64decode(header["proof"]))
 

@@ -41,11 +41,11 @@ if TYPE_CHECKING:
 
     from ..backends.etcd.engine import EtcdBackend
     from ..model.program_spec import ProgramSpec
-    from ..node.options import ServeOptions
     from ..protocols.raft.messages import ServiceMessage
     from ..protocols.raft.service import ConsensusService
     from ..txn.event_hub import EventHub
     from .bus.server import Bus
+    from .member_options import MemberOptions
 
 READY_POLL_SECONDS = 0.02
 
@@ -103,7 +103,7 @@ class ClusterNode:
     def __init__(
         self,
         spec: ProgramSpec,
-        options: ServeOptions,
+        options: MemberOptions,
         log: Callable[[str], None],
         stop: Callable[[], None],
     ) -> None:

@@ -128,7 +128,7 @@ class NodeDriver:
         loaded = RecoveredState(HardState(), RaftLog(), 0, fresh=True)
         if engine.local.database is not None:
             try:
-                loaded = load(engine.local.database, state)
+                loaded = load(engine.log, state)
             except DamagedLog as error:
                 where = f"the Raft log in '{engine.local.database.path}'"
                 raise storage_error(f"{where} is damaged ({error}): {WAY_OUT}") from error

@@ -14,7 +14,7 @@ from .single_node import replicas_of
 
 if TYPE_CHECKING:
     from ..model.program_spec import ProgramSpec
-    from ..node.options import ServeOptions
+    from .member_options import MemberOptions
 
 _CHOICES = "--merge takes them into the cluster, --discard-local sets them aside"
 _SEEDS = "leave --join out (or SOMA_SEEDS, or seeds in soma.toml)"
@@ -24,7 +24,7 @@ class BootError(Exception):
     """The node cannot start as a cluster member. The message is for the user."""
 
 
-def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]) -> None:
+def prepare(spec: ProgramSpec, options: MemberOptions, log: Callable[[str], None]) -> None:
     """Prepare the data directory for joining, rejoining or founding a cluster.
 
     Raises BootError, without changing anything, if the node cannot join or needs an option that
@@ -38,7 +38,7 @@ def prepare(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]
         brought.forget_cluster()
 
 
-def validate_program(spec: ProgramSpec, options: ServeOptions) -> None:
+def validate_program(spec: ProgramSpec, options: MemberOptions) -> None:
     """Reject a program whose nodes would share no memory and each serve their own data."""
     replicas = replicas_of(spec)
     if not replicas:
@@ -54,7 +54,7 @@ def validate_program(spec: ProgramSpec, options: ServeOptions) -> None:
         )
 
 
-def _validate_data(spec: ProgramSpec, options: ServeOptions, log: Callable[[str], None]) -> None:
+def _validate_data(spec: ProgramSpec, options: MemberOptions, log: Callable[[str], None]) -> None:
     """Merge or quarantine a joining node's data as the options say, or raise BootError."""
     folder, order = options.data, options.cluster.local_data
     brought = DataPreflight(spec, folder)

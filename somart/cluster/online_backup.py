@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from ..backends.backup_tables import TableBackup
 from ..backends.cluster_engine import ClusterEngine
 from ..backends.eventual.remote_reads import await_response
 from ..backends.sqlite.engine import StandaloneEngine
 from ..errors import UNAVAILABLE, SomaError
 from ..protocols.wire.messages import BACKUP as BACKUP
-from .backup import BackupSnapshot, TableBackup
+from .backup import BackupSnapshot
 
 if TYPE_CHECKING:
     from collections.abc import Callable

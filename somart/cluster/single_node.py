@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from ..model.program_spec import ProgramSpec
-    from ..node.options import ServeOptions
+    from .member_options import MemberOptions
 
 ID_FILE = "node.id"
 """The file that stores a cluster member's id."""
@@ -33,7 +33,7 @@ def replicas_of(spec: ProgramSpec) -> int:
     return max((c.soma_scale.replicas for c in spec.all_cells if c.soma_scale), default=0)
 
 
-def in_cluster(spec: ProgramSpec, options: ServeOptions) -> bool:
+def in_cluster(spec: ProgramSpec, options: MemberOptions) -> bool:
     """Return whether the node runs in cluster mode.
 
     It does if it has seeds, several replicas, etcd, or the data directory of a member.

@@ -9,11 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 
-from ..backends.eventual.replica_state import Replica, covers
-from ..backends.eventual.version_table import VersionTable
-from ..backends.tables.table import Table
+from ..backends.eventual.replica_state import Replica, covers, entry_of_write, from_wire, state_of
 from ..protocols.replica.hash_ring import HashRing
 from ..protocols.replica.key_versions import ABSENT, KeyState, Version, merge
+from ..protocols.wire.messages import VersionWire
 from .client_operations import ERROR, OK, ClientOperation, RecordedWrite
 
 MOST = 5
@@ -34,8 +33,6 @@ class ReplicaView(Protocol):
     @property
     def ring(self) -> HashRing:
         """The hash ring as this process sees it."""
-
-    def replicated(self, name: str) -> tuple[Table, VersionTable] | None: ...
 
 
 def truncate_messages(sentences: Sequence[str]) -> list[str]:
@@ -104,12 +101,8 @@ def _join(states: dict[Place, KeyState], place: Place, state: KeyState) -> None:
 
 def held_state(process: ReplicaView, place: Place) -> KeyState | None:
     """Return a key's state on a process, or None if it has no version there."""
-    found = process.replicated(place[0])
-    version = None if found is None else found[1].get(place[1])
-    if found is None or version is None:
-        return None
-    entry = found[0].entry(place[1])
-    return KeyState(version, ABSENT if entry is None else entry.value)
+    write = process.replica.write_of(*place)
+    return None if write is None else state_of(from_wire(write.version), entry_of_write(write))
 
 
 def lost_writes(
@@ -200,20 +193,11 @@ def _table_divergence(table: str, processes: Sequence[ReplicaView]) -> list[str]
 
 
 def _contents(process: ReplicaView, table: str) -> Mapping[str, KeyState]:
-    found = process.replicated(table)
-    if found is None:
-        return {}
-    held, versions = found
-    contents: dict[str, KeyState] = {}
-    for segment in versions.segments():
-        for key, version in versions.items_of(segment):
-            entry = held.entry(key)
-            if entry is not None:  # nodes discard tombstones at different times
-                contents[key] = KeyState(version, entry.value)
-    for key, entry in held.scan():
-        if key not in contents:
-            contents[key] = KeyState(Version(entry.value), "without a version")
-    return contents
+    """Return the entries of a table, without tombstones, which each node discards separately."""
+    return {
+        key: KeyState(version, value) if version else KeyState(Version(value), "without a version")
+        for key, (version, value) in process.replica.contents(table).items()
+    }
 
 
 def _misplaced_keys(table: str, copies: int, processes: Sequence[ReplicaView]) -> list[str]:
@@ -236,32 +220,20 @@ def _misplaced_keys(table: str, copies: int, processes: Sequence[ReplicaView]) -
     return wrong
 
 
-def _live_keys(process: ReplicaView, table: str, segment: int) -> dict[str, Version]:
+def _live_keys(process: ReplicaView, table: str, segment: int) -> dict[str, VersionWire]:
     """Return a segment's key versions, without tombstones, which each node discards separately."""
-    found = process.replicated(table)
-    if found is None:
-        return {}
-    items = found[1].items_of(segment)
-    return {key: version for key, version in items if found[0].has(key)}
+    items = process.replica.summary(table, segment)
+    return {key: version for key, version in items if process.replica.shows(table, key)}
 
 
 def is_safe_to_lose(victim: ReplicaView, others: Sequence[ReplicaView]) -> bool:
     """Return whether every key of `victim` is also on another process, at least as recent."""
-    for table in victim.replica.tables:
-        found = victim.replicated(table)
-        if found is None:
-            continue
-        for segment in found[1].segments():
-            for key, version in found[1].items_of(segment):
-                if not any(_has_version(other, table, key, version) for other in others):
-                    return False
-    return True
-
-
-def _has_version(process: ReplicaView, table: str, key: str, version: Version) -> bool:
-    found = process.replicated(table)
-    held = None if found is None else found[1].get(key)
-    return held is not None and covers(held, version)
+    return all(
+        any(other.replica.knows(table, key, version) for other in others)
+        for table in victim.replica.tables
+        for segment in victim.replica.segments(table)
+        for key, version in victim.replica.summary(table, segment)
+    )
 
 
 # --- Ids ------------------------------------------------------------------------------------------

@@ -8,8 +8,6 @@ from zlib import crc32
 
 from ..backends.cluster_engine import ClusterEngine
 from ..backends.eventual.replicated_memory import ReplicatedStore
-from ..backends.eventual.version_table import VersionTable
-from ..backends.tables.table import Table
 from ..base import limits
 from ..cluster.membership.member_table import Change
 from ..cluster.node_assembly import NodeComponents, NodeSettings
@@ -209,6 +207,3 @@ class SimulatedMember(StandaloneProcess):
     @property
     def ring(self) -> HashRing:
         return self.membership.ring
-
-    def replicated(self, name: str) -> tuple[Table, VersionTable] | None:
-        return self.engine.shared.replicated(name)

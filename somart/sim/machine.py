@@ -11,6 +11,7 @@ from pathlib import Path
 from random import Random
 from typing import Any, Protocol
 
+from ..backends.simulated.disk import SimulatedDisk
 from ..cluster.membership.cluster_id import ClusterIdentity
 from ..errors import SomaError
 from ..protocols.wire.cluster_config import ClusterConfig
@@ -18,7 +19,6 @@ from ..protocols.wire.handshake import Hello
 from ..protocols.wire.io_actions import Dial, DropLink, LogLine, Output, Send, Undial
 from ..protocols.wire.messages import Message
 from .clocks import NodeClock
-from .disk import SimulatedDisk
 from .network import SimulatedDialler, SimulatedNetwork
 from .virtual_time import SimulatedWorld, VirtualTimer
 

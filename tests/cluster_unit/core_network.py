@@ -20,6 +20,7 @@ from shells import Bystander
 
 from somart import App, SomaError
 from somart.backends.cluster_engine import ClusterEngine
+from somart.backends.simulated.disk import SimulatedDisk
 from somart.backends.sqlite.disk_writer import LocalDisk
 from somart.cluster.membership.member_table import first_record
 from somart.cluster.membership.swim import Membership
@@ -29,7 +30,6 @@ from somart.model.program_spec import ProgramSpec
 from somart.protocols.wire.cluster_config import ClusterConfig
 from somart.protocols.wire.io_actions import Dial, DropLink, LogLine, Send, Undial
 from somart.protocols.wire.messages import Message
-from somart.sim.disk import SimulatedDisk
 
 START = 1_700_000_000_000
 _encode = msgpack.Encoder().encode

@@ -74,7 +74,7 @@ class Solo:
         state = ReplicatedState(self.engine.log.tables)
         log, hard, applied = RaftLog(1, 0, Configuration(("a",))), HardState(), 1
         if self.engine.local.database is not None:
-            found = load(self.engine.local.database, state)
+            found = load(self.engine.log, state)
             if not found.fresh:
                 log, hard, applied = found.log, found.state, found.applied
                 log = RaftLog(1, 0, Configuration(("a",)), log.entries)

@@ -19,6 +19,7 @@ from somart.backends.eventual import disk_versions
 from somart.backends.eventual.disk_versions import VersionsOnDisk
 from somart.backends.eventual.version_storage import VERSION_BYTES
 from somart.backends.eventual.version_table import VersionSnapshot, VersionTable
+from somart.backends.simulated.disk import SimulatedDisk
 from somart.backends.sqlite.database import Database
 from somart.backends.sqlite.disk_writer import LocalDisk
 from somart.backends.sqlite.engine import StandaloneEngine
@@ -27,7 +28,6 @@ from somart.cluster.backup import BackupSnapshot, restore
 from somart.errors import SomaError
 from somart.protocols.conflict_resolution import HlcTimestamp
 from somart.protocols.wire.messages import VersionWire, Write
-from somart.sim.disk import SimulatedDisk
 
 NOTES, BRIEF, STOCK, TRAIL = "Shop.notes", "Shop.brief", "Shop.stock", "Shop.trail#log"
 KEYS = ["", ":", "!", "a\0b", "é", "😀", "__x", "key7834", "key8413", *"abcdefgh"]

@@ -229,6 +229,9 @@ class PowerRows:
         self.prepare([table])
         return table
 
+    def stored_rows(self, name: str) -> list[tuple[Any, ...]]:
+        return self.rows(self._table(name))
+
     def rows(self, table: Table) -> list[tuple[Any, ...]]:
         self.prepare([table])
         return self.database.rows(table)

@@ -9,7 +9,6 @@ from typing import Any
 
 import msgspec
 
-from somart.backends.tables.table import Table
 from somart.protocols.raft.core import Raft, RaftConfig, RaftOutput, RaftRole, bootstrap
 from somart.protocols.raft.log_storage import Changes, load, write_output
 from somart.protocols.raft.messages import Entry, ServiceMessage, VoteReply, VoteRequest
@@ -95,11 +94,8 @@ class DiskRows:
         if unfinished is not None and rng.random() < 0.5:
             self.write(unfinished)
 
-    def prepare(self, tables: list[Any]) -> None:
-        return
-
-    def rows(self, table: Table) -> list[Any]:
-        return list(self.tables.get(table.name, {}).values())
+    def stored_rows(self, table: str) -> list[Any]:
+        return list(self.tables.get(table, {}).values())
 
     def write(self, changes: Changes) -> None:
         for (table, key), row in changes.items():

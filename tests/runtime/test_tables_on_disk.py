@@ -28,12 +28,12 @@ from somart import (
     SomaError,
     StandaloneEngine,
 )
+from somart.backends.simulated.disk import SimulatedDisk
+from somart.backends.simulated.table_rows import SimulatedRows
 from somart.backends.sqlite.database import Database
 from somart.backends.tables.disk_table import DiskTable
 from somart.backends.tables.row_cache import RowCache
 from somart.base import limits
-from somart.sim.disk import SimulatedDisk
-from somart.sim.table_rows import SimulatedRows
 from somart.storage.rows import TableEntry
 
 PERSISTENT = Prop("persistent")

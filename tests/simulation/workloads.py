@@ -74,7 +74,7 @@ class Counters(Bundled):
             open_.setdefault(operation.args[0], []).append(operation.args[1])
         wrong = []
         for member in self.processes():
-            table, _ = member.replicated("Counters.totals")
+            table, _ = member.engine.shared.replicated("Counters.totals")
             for key, sum_ in certain.items():
                 entry = table.entry(key)
                 found = 0 if entry is None else entry.value
@@ -108,7 +108,7 @@ class Logs(Bundled):
         promised = {operation.args[0] for operation in self.results("write")}
         orders = set()
         for member in self.processes():
-            table, _ = member.replicated("Logs.records#log")
+            table, _ = member.engine.shared.replicated("Logs.records#log")
             texts = [entry.value["text"] for _, entry in table.items()]
             orders.add(tuple(texts))
             counts = Counter(texts)
@@ -244,7 +244,7 @@ class Causal(Bundled):
     def _check_session(
         self, process: SimulatedMember, operation: ClientOperation, written: frozenset[str]
     ) -> None:
-        found = process.replicated("Wall.posts")
+        found = process.engine.shared.replicated("Wall.posts")
         assert found is not None
         found[0].ready()
         lost = [

@@ -21,11 +21,13 @@ from ...protocols.replica.key_versions import (
     encode_version,
     merge,
 )
+from ...protocols.replica.system_rows import SystemRows as SystemRows
 from ...protocols.wire.clocks import Clock
 from ...protocols.wire.messages import VersionWire, Write, size_of
 from ...protocols.wire.ring_hash import segment_of
 from ...storage.rows import TableEntry
 from ...storage.value_codec import decode, encode
+from ...values import Value
 from ..placement import Placement
 from ..tables.table import Table
 from .shard_search import Position, ShardQuery, search
@@ -44,10 +46,6 @@ COLLECTED = 1_000
 
 NODE = "node"
 """The system table that holds a node's own metadata."""
-
-SystemRows = Mapping[tuple[str, str], str | bytes | None]
-"""Maps (system table, key) to the value to store, or to None to delete the row."""
-
 
 Deletion = tuple[str, str, HlcTimestamp]
 """A tombstone: its table, key and timestamp."""
@@ -252,6 +250,13 @@ class Replica:
         """Return whether a key has an entry."""
         found = self._tables(table)
         return found is not None and found[0].has(key)
+
+    def contents(self, table: str) -> dict[str, tuple[Version | None, Value]]:
+        """Return the version and value of every entry, for the simulator's checks."""
+        found = self._tables(table)
+        if found is None:
+            return {}
+        return {key: (found[1].get(key), entry.value) for key, entry in found[0].scan()}
 
     def _tables(self, name: str) -> tuple[Table, VersionTable] | None:
         return self._store.replicated(name)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from ...base import limits
 from ...model.slot_properties import SlotRules
 from ...protocols.raft.keepalive import PART
-from ...protocols.raft.log_storage import is_slow_write, system_tables
+from ...protocols.raft.log_storage import TABLES, is_slow_write
 from ...protocols.raft.messages import ServiceMessage
 from ...protocols.raft.proposal import Key, Row
 from ...protocols.raft.service import ConsensusService, Done, Ready
@@ -179,12 +179,17 @@ class RaftSequencer:
     def open(self) -> None:
         """The data directory is open: it gets the tables of consensus."""
         if (database := self._local.database) is not None:
-            database.prepare(system_tables())
+            database.prepare(map(_raft_table, TABLES))
             database.on_wait = self.send_keepalives
             self.stores = True
             self._register_tables(
                 {name: str(kind) for name, kind in self._shared.stored_rows(KEPT)}
             )
+
+    def stored_rows(self, table: str) -> list[tuple[Any, ...]]:
+        """See `RaftDatabase.stored_rows`."""
+        assert self._local.database is not None
+        return self._local.database.rows(_raft_table(table))
 
     def _register_tables(self, known: dict[str, str]) -> None:
         """Takes up the tables that other builds had here, and leaves word of this one's."""
@@ -309,6 +314,10 @@ class RaftSequencer:
         service.written(now)
         if not self._storing:  # who calls `store` drives again by itself
             self._shell.wake()
+
+
+def _raft_table(name: str) -> Table:
+    return Table(name, SlotRules(persistent=True), log=TABLES[name])
 
 
 def _table_type(log: bool) -> str:

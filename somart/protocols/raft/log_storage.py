@@ -15,8 +15,6 @@ from zlib import crc32
 import msgspec
 from msgspec import Struct
 
-from ...backends.tables.table import Table
-from ...model.slot_properties import SlotRules
 from .core import HardState, RaftOutput
 from .keepalive import PART
 from .log import RaftLog
@@ -26,6 +24,8 @@ from .replicated_state import ReplicatedState, RevisionChange
 LOG = "#raft.log"
 CHANGES = "#raft.changes"
 META = "#raft.meta"
+TABLES = {LOG: True, CHANGES: True, META: False}
+"""The Raft tables, and whether each has integer keys."""
 
 LARGE = 1024 * 1024
 """The size in bytes above which a row may be slow to store."""
@@ -39,11 +39,10 @@ class DamagedLog(Exception):
 
 
 class RaftDatabase(Protocol):
-    """The subset of `Database` that this module uses."""
+    """The storage from which the Raft state is loaded."""
 
-    def prepare(self, tables: list[Table]) -> None: ...
-
-    def rows(self, table: Table) -> list[tuple[Any, ...]]: ...
+    def stored_rows(self, table: str) -> list[tuple[Any, ...]]:
+        """Return the rows of one of `TABLES` in their stored form. Raises SomaError."""
 
 
 class SnapshotMetadata(Struct, frozen=True, array_like=True):
@@ -63,16 +62,10 @@ class RecoveredState(Struct):
     fresh: bool
 
 
-_meta = SlotRules(persistent=True)
 _change = msgspec.msgpack.Decoder(RevisionChange)
 _snapshot = msgspec.msgpack.Decoder(SnapshotMetadata)
 _hard = msgspec.msgpack.Decoder(tuple[int, str])
 _applied = msgspec.msgpack.Decoder(tuple[int, bytes])
-
-
-def system_tables() -> list[Table]:
-    """Return the Raft tables, for `Database.prepare`."""
-    return [Table(LOG, _meta, log=True), Table(CHANGES, _meta, log=True), Table(META, _meta)]
 
 
 def load(rows: RaftDatabase, state: ReplicatedState) -> RecoveredState:
@@ -80,11 +73,10 @@ def load(rows: RaftDatabase, state: ReplicatedState) -> RecoveredState:
 
     Raises DamagedLog if it is corrupt, or SomaError if it cannot be read.
     """
-    log_table, changes_table, meta_table = system_tables()
-    meta = {key: value for key, value, *_ in _verified_rows(rows, meta_table)}
+    meta = {key: value for key, value, *_ in _verified_rows(rows, META)}
     entries = [
         Entry(key, int(tag.split("/")[0]), tag.split("/")[1], value)
-        for key, value, tag, *_ in _verified_rows(rows, log_table)
+        for key, value, tag, *_ in _verified_rows(rows, LOG)
     ]
     snapshot = SnapshotMetadata(0, 0, Configuration())
     if "snapshot" in meta:
@@ -92,7 +84,7 @@ def load(rows: RaftDatabase, state: ReplicatedState) -> RecoveredState:
     applied = 0
     if "applied" in meta:
         applied, saved = _applied.decode(meta["applied"])
-        changes = [_change.decode(value) for _, value, *_ in _verified_rows(rows, changes_table)]
+        changes = [_change.decode(value) for _, value, *_ in _verified_rows(rows, CHANGES)]
         state.restore(saved, changes)
     hard = HardState(*_hard.decode(meta["hard"])) if "hard" in meta else HardState()
     log = RaftLog(snapshot.index, snapshot.term, snapshot.configuration, entries)
@@ -101,11 +93,11 @@ def load(rows: RaftDatabase, state: ReplicatedState) -> RecoveredState:
     return RecoveredState(hard, log, applied, fresh=not meta and not entries)
 
 
-def _verified_rows(rows: RaftDatabase, table: Table) -> list[tuple[Any, ...]]:
-    found = rows.rows(table)
+def _verified_rows(rows: RaftDatabase, table: str) -> list[tuple[Any, ...]]:
+    found = rows.stored_rows(table)
     for key, value, tag, checksum, _ in found:
         if checksum and not (isinstance(value, bytes) and _row(key, value, tag)[3] == checksum):
-            raise DamagedLog(f"row {key!r} of '{table.name}' does not match its checksum")
+            raise DamagedLog(f"row {key!r} of '{table}' does not match its checksum")
     return sorted(found)
 
 

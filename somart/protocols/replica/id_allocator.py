@@ -18,7 +18,6 @@ import json
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 
-from ...backends.eventual.replica_state import SystemRows
 from ...errors import UNAVAILABLE, SomaError
 from ..wire.clocks import Clock
 from ..wire.cluster_config import ClusterConfig
@@ -37,6 +36,7 @@ from .id_blocks import (
     parse_id_range,
 )
 from .id_recovery import UNKNOWING, IdRecoveryPoll, IdTransport, IdWitnesses, PendingIdRequest
+from .system_rows import SystemRows
 
 TABLE = "ids"
 """The system table that holds the allocation state."""

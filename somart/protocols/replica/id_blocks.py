@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Protocol
 
-from ...backends.eventual.replica_state import SystemRows
+from .system_rows import SystemRows
 
 REGION_FIRST = 1 << 40
 """Ids below this are handed out in order by the allocator (the frontier). Ids from here on are

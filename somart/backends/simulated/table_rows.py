@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from ..backends.tables.cached_row import Kept
-from ..backends.tables.disk_table import Items
-from ..backends.tables.row_cache import size_of
-from ..storage.rows import Key, is_reserved_key
-from ..storage.value_codec import decode
+from ...storage.rows import Key, is_reserved_key
+from ...storage.value_codec import decode
+from ..tables.cached_row import Kept
+from ..tables.disk_table import Items
+from ..tables.row_cache import size_of
 
 if TYPE_CHECKING:
-    from ..backends.sqlite.database import Row
+    from ..sqlite.database import Row
 
 
 class SimulatedRows:

@@ -12,12 +12,12 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from ..backends.sqlite.database import Changes, Row
-from ..backends.sqlite.disk_health import StorageHealth, storage_error
-from ..backends.sqlite.staging_tables import NEXT, STEPS
-from ..backends.tables.table import Table
-from ..storage.rows import Key, TableEntry
-from ..storage.value_codec import decode, encode
+from ...storage.rows import Key, TableEntry
+from ...storage.value_codec import decode, encode
+from ..sqlite.database import Changes, Row
+from ..sqlite.disk_health import StorageHealth, storage_error
+from ..sqlite.staging_tables import NEXT, STEPS
+from ..tables.table import Table
 from .table_rows import SimulatedRows
 
 _PATH = Path("soma.db")

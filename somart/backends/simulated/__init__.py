@@ -1,0 +1,1 @@
+"""An in-memory substitute for SQLite, on which the simulator injects crashes and disk faults."""
