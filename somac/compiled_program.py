@@ -13,7 +13,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, NamedTuple, cast
 
 if TYPE_CHECKING:
-    from somart.model.program_spec import ProgramSpec
+    from somart.txn.program import ProgramSpec
 
 _NUMBERS = itertools.count(1)
 

@@ -15,8 +15,8 @@ from somart.cluster.membership.program_fingerprint import difference, digests_of
 from somart.model.slot_properties import rules_of
 
 if TYPE_CHECKING:
-    from somart.model.program_spec import ProgramSpec
     from somart.txn.cell import Cell
+    from somart.txn.program import ProgramSpec
 
 Weight = Literal["breaks", "stop", "adds"]
 

@@ -15,7 +15,7 @@ from .errors import (
     unsupported,
     wrong_arity,
 )
-from .executor.app import App
+from .executor.app import App, current_app
 from .executor.python import call_python
 from .model.calendar_schedule import Calendar
 from .model.program_spec import (
@@ -24,7 +24,6 @@ from .model.program_spec import (
     HandlerInfo,
     InvariantInfo,
     ManifestSpec,
-    ProgramSpec,
     Prop,
     RuntimeConnect,
     RuntimeEmit,
@@ -42,8 +41,9 @@ from .std import native
 from .txn.async_slot import SharedSlot
 from .txn.cell import Cell, after, every, handler, invariant, test_assert, test_property
 from .txn.entity_state_machine import Machine, MachineDecl
+from .txn.program import ProgramSpec
 from .txn.slot import Slot, SlotDecl
-from .txn.transaction import Mark, current_app
+from .txn.transaction import Mark
 from .values import Lambda, Value, Variant
 
 __all__ = [

@@ -20,7 +20,8 @@ if TYPE_CHECKING:
     from contextlib import AbstractAsyncContextManager
 
     from .executor.app import App
-    from .model.program_spec import HandlerInfo, ProgramSpec
+    from .model.program_spec import HandlerInfo
+    from .txn.program import ProgramSpec
     from .validation.handler_signature import HandlerContract
 
 GRACE_SECONDS = 30.0

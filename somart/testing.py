@@ -20,7 +20,7 @@ from .std.clock import ClockOverride
 
 if TYPE_CHECKING:
     from .executor.app import App
-    from .model.program_spec import ProgramSpec
+    from .txn.program import ProgramSpec
 
 
 class TestApp(EmbeddedApp):

@@ -23,7 +23,7 @@ from ..frontend.spelling import nearest
 
 if TYPE_CHECKING:
     from somart.errors import SomaError
-    from somart.model.program_spec import ProgramSpec
+    from somart.txn.program import ProgramSpec
     from somart.values import Value
 
 FAILED = 1

@@ -13,7 +13,7 @@ from .terminal import print_error, print_stdout
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from somart.model.program_spec import ProgramSpec
+    from somart.txn.program import ProgramSpec
 
     from ..migration_check import MigrationFinding
 

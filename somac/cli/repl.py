@@ -26,7 +26,7 @@ from .terminal import print_error, print_hint, print_stdout, report_diagnostics
 
 if TYPE_CHECKING:
     from somart.backends.sqlite.engine import StandaloneEngine
-    from somart.model.program_spec import ProgramSpec
+    from somart.txn.program import ProgramSpec
 
 BINDING = re.compile(r"\s*(?:let\s+)?([a-z_]\w*)\s*(=|[-+*/]=)(?![=>])", re.ASCII)
 CELL = re.compile(r"\s*cell\s+(?:[a-z]+\s+)?([A-Za-z_]\w*)")

@@ -17,8 +17,8 @@ from .trace_replay import Steps, compiled, find_machine, take
 
 if TYPE_CHECKING:
     from somart.executor.app import App
-    from somart.model.program_spec import ProgramSpec
     from somart.protocols.conflict_resolution import HlcTimestamp, LwwRegister
+    from somart.txn.program import ProgramSpec
 
 Happening = Sequence[Any]  # the event's kind, its replica (from 1) and its arguments
 DOWN = "(down)"

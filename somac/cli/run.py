@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from somart.executor.app import App
     from somart.executor.command_line_arguments import EntryCall
     from somart.model.error_location import Location
-    from somart.model.program_spec import ProgramSpec
     from somart.node.cell_test_runner import TestResult
+    from somart.txn.program import ProgramSpec
 
     from ..frontend.program import Program
     from .handler_selection import InteriorRun

@@ -19,11 +19,11 @@ from .process_setup import with_deep_stack
 from .terminal import print_error, print_stderr, print_stdout, progress
 
 if TYPE_CHECKING:
-    from somart.model.program_spec import ProgramSpec
     from somart.protocols.wire.cluster_config import ClusterConfig
     from somart.sim.random_clients import EntryPoint
     from somart.sim.simulation import SimulationResult, SimulationSettings
     from somart.sim.state_machine_checks import AllRules, StateMachineRules
+    from somart.txn.program import ProgramSpec
 
     from ..manifest import Manifest
 

@@ -17,9 +17,9 @@ from .compile_pipeline import compile_in_memory, read_runnable
 
 if TYPE_CHECKING:
     from somart.executor.app import App
-    from somart.model.program_spec import ProgramSpec
     from somart.txn.cell import Cell
     from somart.txn.entity_state_machine import Machine
+    from somart.txn.program import ProgramSpec
 
 Values = Sequence[Sequence[object]]  # candidate values for each parameter
 Takers = Sequence[tuple[str, Values]]

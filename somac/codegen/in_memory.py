@@ -8,7 +8,7 @@ from ..compiled_program import CompiledModules
 from .generate import GeneratedProgram
 
 if TYPE_CHECKING:
-    from somart.model.program_spec import ProgramSpec
+    from somart.txn.program import ProgramSpec
 
 
 def load_in_memory(generated: GeneratedProgram) -> ProgramSpec:

@@ -116,7 +116,7 @@ FEATURES = (
         markers=("indexes",),
         boundary={
             "backends.tables.indexes": ("TableIndexes",),
-            "backends.tables.index_scan": ("IndexRead", "IndexScanner"),
+            "backends.tables.index_scan": ("scan_index",),
         },
         error="this package has no indexes because no query of its program uses one",
     ),
@@ -124,7 +124,7 @@ FEATURES = (
         markers=("MachineDecl",),
         boundary={
             "jobs.state_timeouts": ("StateTimeout",),
-            "backends.history.disk_state_counts": ("DiskStateCounts",),
+            "backends.history.entity_records": ("EntityRecords",),
             "backends.history.write_buffer": ("HistoryBuffer",),
         },
         error="this package cannot run state machines because its program declares none",

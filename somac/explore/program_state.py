@@ -25,12 +25,13 @@ from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.backends.tables.read_set import ReadSet
+from somart.backends.tables.reader import TableReader
 from somart.backends.tables.table import Table
 from somart.errors import INTERNAL, SomaError, as_soma_error
 from somart.executor.app import App
 from somart.storage.rows import Key, TableEntry, is_reserved_key
-from somart.txn.slot import drive
-from somart.txn.transaction import CURRENT, Transaction
+from somart.txn.transaction import CURRENT, Transaction, drive
 from somart.values.each_steps import Steps, within_async
 
 from ..frontend.lazy_dataclass import Frozen
@@ -40,7 +41,7 @@ from .external_stubs import StubEnvironment
 from .trace_step import TraceEvent
 
 if TYPE_CHECKING:
-    from somart.model.program_spec import ProgramSpec
+    from somart.txn.program import ProgramSpec
 
 State = frozenset[int]
 BEGINNING = 1_767_225_600_000
@@ -101,9 +102,10 @@ class _ExplorerEngine(StandaloneEngine):
 
     merged: Collection[str] = ()
 
-    def sums(self, table: Table) -> bool:
-        """Return whether an addition to `table` is recorded as an increment."""
-        return table.name in self.merged
+    def table(self, name: str, *args: Any, **options: Any) -> Table:
+        table = super().table(name, *args, **options)
+        table.merges_increments = name in self.merged
+        return table
 
 
 class ModelWorld:
@@ -162,7 +164,8 @@ class ModelWorld:
 
     def _new_job_key(self) -> str:
         """Return an unused job key. States with the same queued jobs produce the same key."""
-        waiting = (key for box in self.app.outboxes.values() for key, _ in box.items())
+        hints = self.app.engine.hints()
+        waiting = (key for box in self.app.outboxes.values() for key in hints.keys(box))
         used = {str(key).rpartition(".")[2] for key in waiting}
         while True:
             self._drawn += 1
@@ -171,7 +174,7 @@ class ModelWorld:
 
     def _new_name(self) -> str:
         transaction = CURRENT.get()
-        last = transaction.read(self.names, "given")
+        last = transaction.get(self.names, "given")
         number = 1 if last is None else last.value + 1
         transaction.write(self.names, "given", TableEntry(number))
         return f"{NEW}{number}"
@@ -306,7 +309,9 @@ class ModelWorld:
             memory = None  # Reads change the eviction order, so do not memoize.
             line = self._lines.entry(table.name)
             set_eviction_order(table, () if line is None else line.value)
-        transaction = Transaction(self.app, tracking=memory is not None)
+        reads = None if memory is None else ReadSet()
+        reader = TableReader(self.app.engine.clock, reads)
+        transaction = Transaction(self.app, reader)
         transaction.trial = True
         token = CURRENT.set(transaction)
         self.patience.begun += 1
@@ -323,21 +328,21 @@ class ModelWorld:
                 transaction.write(self._lines, table.name, TableEntry(keys) if keys else None)
             changes = self._changes(transaction)
             self.transaction = transaction
-            if memory is not None:
-                self._memoize(memory, transaction, changes)
+            if memory is not None and reads is not None:
+                self._memoize(memory, reads, changes)
             state = self._state_after(changes)
-            transaction.tracking = False
+            reader.reads = None
             return ActionResult(state, None, None if look is None else look(state))
         except Exception as error:
-            if memory is not None:
-                self._memoize(memory, transaction, [])
+            if memory is not None and reads is not None:
+                self._memoize(memory, reads, [])
             return ActionResult(self.state, as_soma_error(error))
         except HandlerTimeout:
             return ActionResult(self.state, SomaError(ENDLESS, INTERNAL))
         finally:
             self.patience.busy = False
             CURRENT.reset(token)
-            transaction.discard_accesses()
+            transaction.abort()
             if self._logs:
                 self._reset_record_numbers()
 
@@ -347,12 +352,11 @@ class ModelWorld:
             plan = Steps(plan.size, plan.name, items, plan.step)
         drive(within_async(plan), "what is explored")
 
-    def _memoize(self, memory: Memory, transaction: Transaction, changes: list[Change]) -> None:
+    def _memoize(self, memory: Memory, reads: ReadSet, changes: list[Change]) -> None:
         """Memoize a call, unless it read more than single keys or was nondeterministic."""
-        more = transaction.shape_reads or transaction.value_reads or transaction.part_reads
-        if more or self.luck.asked:
+        if reads.shapes or reads.parts or self.luck.asked:
             return
-        places = (*transaction.key_reads, (self.clock, "now"))
+        places = (*reads.keys, (self.clock, "now"))
         held = self._held
         memory.setdefault(places, {})[tuple([held.get(place) for place in places])] = changes
 

@@ -15,8 +15,7 @@ from typing import TYPE_CHECKING, Any
 from somart.backends.tables.table import Table
 from somart.errors import FAILURES, as_soma_error
 from somart.storage.rows import TableEntry
-from somart.txn.slot import drive
-from somart.txn.transaction import CURRENT
+from somart.txn.transaction import CURRENT, drive
 from somart.values import text
 
 from ..frontend import nodes as n
@@ -300,7 +299,7 @@ class StateProperties:
             _count_transitions(machine, source, target, taken)
 
         def broken(_: Sequence[str]) -> str:
-            twice = CURRENT.get().read(taken, f"{source} -> {target}")
+            twice = CURRENT.get().get(taken, f"{source} -> {target}")
             return "" if twice is None else f"{twice.value} goes to '{target}' twice"
 
         mistake = self._unknown_state_error(*(state for state in (source, target) if state != "*"))
@@ -337,7 +336,7 @@ def _count_transitions(machine: Machine, source: str, target: str, taken: Table)
     def noted(moved: dict[str, Any]) -> dict[str, Any]:
         if moved["to"] == target and source in (moved["from"], "*"):
             transaction, key = CURRENT.get(), f"{machine.table.name} {arrow} {moved['id']}"
-            if transaction.read(taken, key) is not None:
+            if transaction.get(taken, key) is not None:
                 transaction.write(taken, arrow, TableEntry(moved["id"]))
             transaction.write(taken, key, TableEntry(True))
         return moved

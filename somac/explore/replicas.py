@@ -25,8 +25,8 @@ from .search import SearchBudget, SearchResult, Violation
 from .trace_step import TraceEvent
 
 if TYPE_CHECKING:
-    from somart.model.program_spec import ProgramSpec
     from somart.txn.cell import Cell
+    from somart.txn.program import ProgramSpec
 
 NODES = ("n1", "n2")
 RECORDS_MAX = 1_000_000

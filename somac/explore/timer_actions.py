@@ -194,9 +194,10 @@ class TimeActions:
 
     # --- Jobs -------------------------------------------------------------------------------------
 
-    def _calls(self) -> Iterator[tuple[Table, Key, TableEntry, Job]]:
-        for table in self._world.app.outboxes.values():
-            for key, entry in table.items():
+    def _calls(self) -> Iterator[tuple[Any, Key, TableEntry, Job]]:
+        app = self._world.app
+        for table in app.outboxes.values():
+            for key, entry in app.engine.hints().scan(table):
                 call = decode_job(entry.value)
                 if not call.stopped:
                     yield table, key, entry, call

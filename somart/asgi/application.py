@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from ..embedded import EmbeddedApp
     from ..executor.app import App
     from ..http.application import Site
-    from ..model.program_spec import ProgramSpec
+    from ..txn.program import ProgramSpec
     from .messages import Receive, Scope, Send
 
 ONE_PROCESS = "one process uses a data directory: start the server with one worker"

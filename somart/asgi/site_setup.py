@@ -11,15 +11,15 @@ from ..http.access_log import ServerLog
 from ..http.application import Site, SiteOptions
 from ..http.auth.credentials import Credentials, credentials_of
 from ..http.auth.secrets import MissingSecret
-from ..model.program_spec import served_cell
 from ..node.lifespan import LOG
 from ..node.options import limits_of
+from ..txn.program import served_cell
 
 if TYPE_CHECKING:
     from ..backends.sqlite.engine import StandaloneEngine
     from ..executor.app import App
     from ..http.idempotency import IdempotencyStore
-    from ..model.program_spec import ProgramSpec
+    from ..txn.program import ProgramSpec
 
 
 class _HostLog(ServerLog):

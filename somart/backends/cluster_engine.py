@@ -1,13 +1,13 @@
 """The storage engine of a cluster node, composed of three layers.
 
-  agreed ──▶ sequencer (Raft or etcd)   strong memory: visible only after consensus
+  strong ──▶ sequencer (Raft or etcd)   strong memory: visible only after consensus
      │
   shared ──▶ replication core           eventual and causal memory: each write is versioned
      │
   local  ──▶ commits ──▶ disk           this node's tables, and everything that it stores
 
 A commit enters at the top, and each layer passes down what it does not handle. This module only
-delegates the methods of `engine.Engine` to the layers.
+delegates the methods of `Store` to the layers.
 """
 
 from __future__ import annotations
@@ -18,19 +18,25 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from ..base import limits
-from ..model.program_spec import ProgramSpec
 from ..model.slot_properties import SlotRules
 from ..protocols.wire.clocks import Clock, SystemClock
 from ..protocols.wire.cluster_config import ClusterConfig
-from ..txn.transaction import Transaction
+from ..storage.entities import MachineLayout
+from ..storage.interface import DURABLE, Commit, Reader
+from ..txn.program import ProgramSpec
 from .eventual.remote_reads import RemoteFetcher, Waiter, trio_waiter
 from .eventual.replicated_memory import IdSource, ReplicatedStore
-from .placement import strong_tables_of
+from .history.entity_records import EntityRecords
+from .maintenance import maintain
+from .placement import COMMITS, strong_tables_of
 from .sqlite.disk_writer import Disk
 from .sqlite.engine import StandaloneEngine
+from .strong.local_half import INTENT
 from .strong.order_interface import EngineHost, Sequencer
 from .strong.raft_driver import RaftSequencer
+from .strong.reader import NodeReader
 from .strong.transactions import StrongCommitter
+from .tables.reader import TableReader
 from .tables.table import Table
 
 Wait = Callable[[int], Coroutine[Any, Any, None]]
@@ -44,17 +50,16 @@ class Coordinator(Sequencer, IdSource, Protocol):
 class CommitObserver(Protocol):
     """A wrapper around each commit, which the simulator uses to record a history."""
 
-    def commit(self, commit: Callable[[Transaction], int], transaction: Transaction) -> int:
-        """Calls `commit`, and gives its ticket."""
+    def commit(self, commit: Callable[[Commit], int], transaction: Commit) -> int:
+        """Call `commit` and return its ticket."""
 
     async def wait_durable(self, wait: Wait, ticket: int) -> None:
-        """Awaits `wait`."""
+        """Await `wait`."""
 
 
 class ClusterEngine:
-    """The `Engine` of one cluster node. With a `coordinator`, the Raft log is never started."""
+    """The `Store` of one cluster node. With a `coordinator`, the Raft log is never started."""
 
-    tracks = True
     fences = True
 
     def __init__(
@@ -77,66 +82,97 @@ class ClusterEngine:
         self.local = StandaloneEngine(
             data_dir, clock=clocks.wall, cache=cache, disk=disk, alone=False
         )
-        self.elsewhere = RemoteFetcher(clocks.wall, waiter)
+        self.elsewhere = RemoteFetcher(waiter)
         self.shared = ReplicatedStore(
             spec, node_id, self.local, clocks, config, self.elsewhere, coordinator
         )
         self.log = RaftSequencer(self.local, self.shared, clocks, shell)
         self.order: Sequencer = coordinator or self.log
-        self.agreed = StrongCommitter(self.order, self.shared, self.local, shell, waiter)
+        self.strong = StrongCommitter(self.order, self.shared, self.local, shell, clocks, waiter)
+        self.log.before_poll, self.log.on_turn = self.strong.poll, self.strong.on_turn
+        self.has_remote_tables = self.shared.has_sharded_tables
         self._bind_delegates(witness)
 
     def _bind_delegates(self, witness: CommitObserver | None) -> None:
-        """The methods of the parts are the engine's own, so that a call takes no detour."""
-        local, shared, agreed, elsewhere = self.local, self.shared, self.agreed, self.elsewhere
-        self.commit: Callable[[Transaction], int] = agreed.commit
-        self.wait_durable: Wait = agreed.wait_durable
+        """Use the methods of the layers as the engine's own, so that a call takes no detour."""
+        local, strong, admission = self.local, self.strong, self.strong.admission
+        self.commit: Callable[[Commit], int] = strong.commit
+        self.wait_durable: Wait = strong.wait_durable
         if witness is not None:
-            self.commit = partial(witness.commit, agreed.commit)
-            self.wait_durable = partial(witness.wait_durable, agreed.wait_durable)
-        self.confirm, self.record_key = agreed.confirm, agreed.record_key
-        self.pause_after, self.when_decided = agreed.pause_after, agreed.when_decided
-        self.sharded, self.sums, self.id_after = shared.sharded, shared.sums, shared.id_after
-        self.fetch, self.fetch_all = elsewhere.fetch, elsewhere.fetch_all
-        self.fetch_count = elsewhere.fetch_count
-        self.clock, self.flush, self.check = local.clock, local.flush, local.check
-        self.index_some, self.sweep_on, self.close = local.index_some, local.sweep_on, local.close
+            self.commit = partial(witness.commit, strong.commit)
+            self.wait_durable = partial(witness.wait_durable, strong.wait_durable)
+        self.begin, self.record_key = strong.begin, strong.record_key
+        self.admits, self.admit, self.leave = admission.admits, admission.admit, admission.leave
+        self.when_decided, self.id_after = strong.tickets.when_decided, self.shared.id_after
+        self.clock, self.index, self.watch = local.clock, local.index, local.watch
+        self.index_some, self.close = local.index_some, local.close
 
-    def table(self, name: str, rules: SlotRules, log: bool = False) -> Table:
-        """The table of that name. Raises SomaError for a strong one that cannot be kept."""
+    def table(
+        self, name: str, rules: SlotRules, log: bool = False, *, scanned: bool = False
+    ) -> Table:
+        """See `Store.table`. Raises SomaError for a strong table that cannot be kept."""
         table = self.local.known(name)
         if table is None:
             if name in self._strong_names:
                 table = self.order.table(self.local, name, rules, log)
             else:
                 table = self.local.table(name, rules, log)
+            table.looked_through = scanned
             self.shared.add(table)
         return table
 
+    def entities(self, table: Table, layout: MachineLayout) -> EntityRecords:
+        """See `Store.entities`."""
+        return EntityRecords(self, table, layout)
+
     def open(self) -> None:
-        """Opens the data directory. Raises SomaError when it cannot be used."""
+        """See `Store.open`."""
+        mixed = None
+        if COMMITS in self._strong_names:
+            sealed = any(table.rules.encrypted for table in self.local.tables)
+            intents = self.table(INTENT, SlotRules(persistent=True, encrypted=sealed))
+            mixed = intents, self.table(COMMITS, SlotRules(persistent=True))
         self.local.open()
         self.shared.open()
         self.order.open()
+        if mixed is not None:
+            self.strong.halves.open(*mixed)
+
+    def hints(self) -> Reader:
+        """See `Store.hints`."""
+        return self.shared.reader()
+
+    def confirm(self, reader: NodeReader | TableReader) -> int:
+        """See `Store.confirm`. Hints are not confirmed by other nodes."""
+        if isinstance(reader, NodeReader):
+            return self.strong.confirm(reader)
+        return self.local.confirm(reader)
+
+    def flush(self, ticket: int = DURABLE, if_fast: bool = False) -> bool:
+        """See `Store.flush`. It is never fast enough, because other nodes must be listened to."""
+        return not if_fast and self.local.flush(ticket)
 
     def halt(self, reason: str) -> None:
         """Reject every transaction and stop applying the log, until the node restarts."""
-        self.agreed.halted = f"this node has stopped serving: {reason}"
-        self.log.halt(self.agreed.halted)
+        self.strong.halted = f"this node has stopped serving: {reason}"
+        self.log.halt(self.strong.halted)
+        self.strong.admission.turns.give_up()
 
     @property
     def halted(self) -> str:
         """Why the node has stopped serving; empty if it has not."""
-        return self.agreed.halted
+        return self.strong.halted
 
-    def try_flush_inline(self, ticket: int) -> bool:
-        """Never: a node of a cluster has the others to listen to."""
-        return False
+    async def maintain(self) -> None:
+        """See `Store.maintain`."""
+        await maintain(self)
 
     def sweep(self) -> None:
-        """Forgets expired entries, and some time later their versions."""
-        if self.halted:
-            return
-        self.local.sweep()
-        self.shared.replica.expire()
-        self.agreed.sweep()
+        """Delete the expired rows that are not strong, and some time later their versions."""
+        if not self.halted:
+            self.local.sweep()
+            self.shared.replica.expire()
+
+    def sweep_on(self) -> int:
+        """See `Maintained.sweep_on`."""
+        return DURABLE if self.halted else self.strong.sweep() or self.local.sweep_on()

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..base.timer_ticks import due_table, operator_actions_table
+from ..base.timer_ticks import RUNS, TICKS, due_table, operator_actions_table
 from ..txn.entity_state_machine import SINCE, timed_states
 from ..txn.job_outbox import OUTBOX
 from ..txn.sessions import REVOCATIONS, revokes_sessions
 from .history.entity_history import HISTORY
 
 if TYPE_CHECKING:
-    from ..model.program_spec import ProgramSpec, ScaleSpec
+    from ..model.program_spec import ScaleSpec
     from ..txn.cell import Cell
+    from ..txn.program import ProgramSpec
 
 STRONG = "strong"
 ANSWERS = "#answers"
 """The strong table of responses saved for idempotent retries (`http/idempotency.py`)."""
+COMMITS = "#commits"
+"""The strong table with each node's last mixed commit (`strong/local_half.py`)."""
 
 
 class Placement(NamedTuple):
@@ -56,7 +59,7 @@ def strong_tables_of(spec: ProgramSpec) -> frozenset[str]:
     if not found:
         return frozenset()
     strong_revocations = revokes_sessions(spec) and REVOCATIONS not in placements_of(spec)
-    return frozenset({*found, ANSWERS, *([REVOCATIONS] if strong_revocations else [])})
+    return frozenset({*found, ANSWERS, COMMITS, *([REVOCATIONS] if strong_revocations else [])})
 
 
 def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
@@ -81,6 +84,10 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
     if cell.soma_stores or cell.soma_timers:
         name = operator_actions_table(cell.soma_path)
         found[name] = Placement(cell.soma_path, scale.consistency)
+    if cell.soma_timers:
+        found[cell.soma_path + RUNS] = Placement(cell.soma_path, scale.consistency)
+        if scale.consistency == STRONG:
+            found[cell.soma_path + TICKS] = Placement(cell.soma_path, STRONG)
     if cell.soma_stores:
         name = f"{cell.soma_path}.{OUTBOX}"
         found[name] = Placement(cell.soma_path, scale.consistency)

@@ -13,6 +13,22 @@ COMMIT_RUNS = 100
 CONFLICT_PAUSE_SECONDS = 0.05
 """Maximum backoff before such a run: a few consensus rounds, and short for a waiting client."""
 
+FETCH_RESTARTS = 1_000
+"""Restarts of a run that needs remote data in code that cannot wait, one for each read."""
+
+GROUP_ROWS = 4_000
+GROUP_BYTES = 1024 * 1024
+"""Maximum keys, and bytes, that the transactions of one merged proposal read and write."""
+
+TURNS_MS = 5_000
+"""How long nodes take turns at a table after a conflict, before they try without turns again."""
+
+TURN_MS = 1_000
+"""How long a node may keep its turn while others wait. The next one then takes it."""
+
+SNAPSHOT_ROWS = 100_000
+"""Maximum rows that may change while a read-only handler reads a snapshot. With more, it reruns."""
+
 NESTED_RUNS = 100
 """Runs of a handler under its caller's cell lock, where it cannot run exclusively. Each rerun means
 that another transaction committed.
@@ -143,9 +159,6 @@ fast again. A rare short pause is better than staying slow forever.
 
 VERSIONS_PER_SLOT = 10_000
 """Previous values retained for a [versioned] slot; the oldest are dropped first."""
-
-VERSIONS_TRIMMED = 100
-"""Previous values dropped per batch in a cluster, where each trim scans all keys."""
 
 COLLECT_AFTER = (10_000, 4, 100)
 """A server's garbage collection thresholds (objects, collections, collections).

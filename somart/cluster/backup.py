@@ -39,7 +39,7 @@ from .membership.program_fingerprint import digests_of
 
 if TYPE_CHECKING:
     from ..backends.sqlite.engine import StandaloneEngine
-    from ..model.program_spec import ProgramSpec
+    from ..txn.program import ProgramSpec
 
 FORMAT = 1
 CHUNK_BYTES = 32 * 1024

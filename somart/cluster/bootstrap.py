@@ -40,10 +40,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from ..backends.etcd.engine import EtcdBackend
-    from ..model.program_spec import ProgramSpec
     from ..protocols.raft.messages import ServiceMessage
     from ..protocols.raft.service import ConsensusService
     from ..txn.event_hub import EventHub
+    from ..txn.program import ProgramSpec
     from .bus.server import Bus
     from .member_options import MemberOptions
 

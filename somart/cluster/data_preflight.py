@@ -13,12 +13,12 @@ import apsw
 
 from ..backends.placement import placements_of, strong_tables_of
 from ..backends.sqlite.member_directory import MEMBERS, catalogue, other_members
-from ..base.timer_ticks import DUE
+from ..base.timer_ticks import DUE, TICKS
 from ..protocols.wire.messages import MemberState
 from .membership.member_table import JOINING
 
 if TYPE_CHECKING:
-    from ..model.program_spec import ProgramSpec
+    from ..txn.program import ProgramSpec
 
 DATABASE = "soma.db"
 _SYSTEM = ("#cluster.", "#raft.")
@@ -63,8 +63,9 @@ class DataPreflight:
             self.in_vain = not self.member and _is_joining(connection, tables)
             if self.member or not counted:
                 return
-            shared = {name for name in placements_of(spec) if not name.endswith(DUE)}
-            for name in sorted((shared | strong) & tables.keys()):
+            replicated = {*placements_of(spec), *strong}
+            data = {name for name in replicated if not name.endswith((DUE, TICKS))}
+            for name in sorted(data & tables.keys()):
                 count = _count(connection, tables[name])
                 if count:
                     self.entries[name] = count

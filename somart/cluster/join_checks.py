@@ -13,7 +13,7 @@ from .data_preflight import DataPreflight
 from .single_node import replicas_of
 
 if TYPE_CHECKING:
-    from ..model.program_spec import ProgramSpec
+    from ..txn.program import ProgramSpec
     from .member_options import MemberOptions
 
 _CHOICES = "--merge takes them into the cluster, --discard-local sets them aside"

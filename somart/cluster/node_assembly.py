@@ -31,9 +31,9 @@ from .timer_leadership import TimerLeadership
 
 if TYPE_CHECKING:
     from ..backends.cluster_engine import ClusterEngine
-    from ..model.program_spec import ProgramSpec
     from ..protocols.raft.service import ServiceConfig
     from ..txn.event_hub import EventHub
+    from ..txn.program import ProgramSpec
 
 
 @dataclass(frozen=True, slots=True)

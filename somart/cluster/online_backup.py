@@ -19,9 +19,9 @@ from .backup import BackupSnapshot
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from ..model.program_spec import ProgramSpec
     from ..protocols.raft.errors import ConsensusFailure
     from ..protocols.replica.id_allocator import IdAllocator
+    from ..txn.program import ProgramSpec
     from .bootstrap import ClusterNode
 
 KEEPER_SECONDS = 3.0
@@ -142,7 +142,7 @@ async def _fetch_shards(engine: ClusterEngine, part: TableBackup) -> None:
     They are read slightly later than the rest of the snapshot.
     """
     remote, name = engine.elsewhere.remote, part.table.name
-    if remote is not None and engine.sharded(part.table) and not remote.whole(name):
+    if remote is not None and part.table.remote and not remote.whole(name):
         read = partial(remote.entries, name, True)
         part.take(await await_response(read, engine.elsewhere.waiter))
 

@@ -14,7 +14,7 @@ from .membership.member_table import ALIVE, READY
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from ..model.program_spec import ProgramSpec
+    from ..txn.program import ProgramSpec
     from .member_options import MemberOptions
 
 ID_FILE = "node.id"

@@ -72,13 +72,10 @@ class CellLocks:
             (lock for lock in self._cells.values() if lock.statistics().owner is task), None
         )
 
-    def together(self) -> _LockContext:
-        """Return a context that holds the app-wide lock in shared mode."""
-        return _LockContext(self, alone=False)
-
-    def alone(self) -> _LockContext:
-        """Return a context that holds the app-wide lock exclusively."""
-        return _LockContext(self, alone=True)
+    def hold(self, cell: Cell | None, alone: bool) -> _LockContext:
+        """Return a context that holds a cell's lock and the app-wide one; nothing without a
+        cell."""
+        return _LockContext(self, None if cell is None else self.of(cell), alone)
 
     async def enter(self, alone: bool) -> None:
         """Acquire the app-wide lock, without a checkpoint in the usual, uncontended case."""
@@ -119,17 +116,30 @@ class CellLocks:
 
 
 class _LockContext:
-    """An async context manager that holds the app-wide lock, shared or exclusively."""
+    """An async context manager that takes both locks, without a checkpoint if they are free."""
 
-    def __init__(self, turns: CellLocks, alone: bool) -> None:
-        self._turns = turns
+    def __init__(self, locks: CellLocks, lock: trio.Lock | None, alone: bool) -> None:
+        self._locks = locks
+        self._lock = lock
         self._alone = alone
 
     async def __aenter__(self) -> None:
-        await self._turns.enter(self._alone)
+        if (lock := self._lock) is None:
+            return
+        if lock.locked():
+            await lock.acquire()
+        else:
+            lock.acquire_nowait()
+        try:
+            await self._locks.enter(self._alone)
+        except BaseException:
+            lock.release()
+            raise
 
     async def __aexit__(self, *_: object) -> None:
-        self._turns.leave(self._alone)
+        if self._lock is not None:
+            self._locks.leave(self._alone)
+            self._lock.release()
 
 
 def _current_task() -> trio.lowlevel.Task:

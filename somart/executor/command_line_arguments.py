@@ -6,8 +6,9 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from ..model.program_spec import HandlerInfo, ProgramSpec
+from ..model.program_spec import HandlerInfo
 from ..txn.cell import Cell
+from ..txn.program import ProgramSpec
 from ..values import Value
 from ..values.json_codec import parse_json
 

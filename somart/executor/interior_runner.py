@@ -6,9 +6,10 @@ from collections.abc import Iterator, Sequence
 from typing import TextIO
 
 from ..errors import no_handler
-from ..model.program_spec import ProgramSpec, RuntimeConnect, RuntimeEmit, RuntimeStart
+from ..model.program_spec import RuntimeConnect, RuntimeEmit, RuntimeStart
 from ..txn.async_slot import SharedSlot
 from ..txn.cell import Cell, Handler
+from ..txn.program import ProgramSpec
 from ..txn.slot import Slot
 from ..values import Value, text
 from .app import App

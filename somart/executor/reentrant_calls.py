@@ -10,15 +10,9 @@ from __future__ import annotations
 
 import secrets
 from contextvars import ContextVar
-from typing import TYPE_CHECKING
+from typing import Any, cast
 
 from ..txn.transaction import CURRENT, ReadOnlyTransaction, Transaction
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-
-    from ..backends.tables.table import Table
-    from ..storage.rows import Key
 
 HEADER = "Soma-Call"
 MAX_DEPTH = 32
@@ -50,7 +44,7 @@ def header_for(host: str, port: int) -> str | None:
         return None
     if type(transaction) is ReadOnlyTransaction:  # holds no lock, so its calls can wait for one
         return ", ".join(_CHAIN.get()) or None
-    calls = transaction.app.calls
+    calls: ReentrantCalls = cast("Any", transaction.app).calls
     local = host in ("localhost", "::1") or host.startswith("127.")
     if not local and port not in calls.ports:
         return None
@@ -82,36 +76,3 @@ class ReentrantCalls:
         if not chain:
             return None
         return next((self._running[t] for t in reversed(chain) if t in self._running), None)
-
-
-class CallerReads:
-    """Keeps the callers' valid reads valid across the commit of a reentrant call."""
-
-    def __init__(self, call: Transaction) -> None:
-        self._kept: list[tuple[Transaction, list[tuple[Table, Key]], list[Table], list[Table]]] = []
-        for caller in _callers(call):
-            keys = [
-                (table, key)
-                for table, pending in call.writes.items()
-                for key in pending.data
-                if caller.key_reads.get((table, key)) == table.revision(key)
-            ]
-            shapes = [t for t in call.writes if caller.shape_reads.get(t) == t.shape]
-            values = [t for t in call.writes if caller.value_reads.get(t) == t.version]
-            self._kept.append((caller, keys, shapes, values))
-
-    def refresh(self) -> None:
-        """Update the callers' reads to the new revisions, after the commit has been applied."""
-        for caller, keys, shapes, values in self._kept:
-            if keys:
-                caller.key_reads.update({(table, key): table.revision(key) for table, key in keys})
-            if shapes:
-                caller.shape_reads.update({table: table.shape for table in shapes})
-            caller.value_reads.update({table: table.version for table in values})
-
-
-def _callers(call: Transaction) -> Iterator[Transaction]:
-    caller = call.caller
-    while caller is not None:
-        yield caller
-        caller = caller.caller

@@ -15,9 +15,11 @@ from ..context import trace_context
 from ..context.call_context import call_scope
 from ..errors import UNAVAILABLE, SomaError, as_soma_error
 from ..executor import reentrant_calls
+from ..executor.transaction_loop import memory_only
 from ..model.error_location import locate
 from ..model.program_spec import HandlerInfo
-from ..model.program_spec import served_cell as served_cell
+from ..txn.cell import handler_info
+from ..txn.program import served_cell as served_cell
 from ..txn.sessions import CURRENT_SESSION, Session
 from ..txn.transaction import CURRENT, Transaction
 from ..validation.handler_signature import CATCH_ALL, ContractRegistry, ValidationError
@@ -57,7 +59,8 @@ from .static_files import StaticFolder
 from .trusted_proxies import TrustedProxies
 
 if TYPE_CHECKING:
-    from ..executor.app import App, Ended
+    from ..executor.app import App
+    from ..executor.transaction_loop import Ended
     from ..txn.cell import Cell
 
 
@@ -270,16 +273,16 @@ class Site:
         """
         table = self.app.sessions.table
         token = (
-            self.gate.session_token(request, sender) if table is not None and table.agreed else None
+            self.gate.session_token(request, sender) if table is not None and table.strong else None
         )
         if token is None:
             return
 
-        async def lookup() -> bool:
+        def lookup() -> bool:
             return self.app.sessions.is_revoked(CURRENT.get(), token.session)
 
         await self._wait_until_open()
-        await self.app.run(self.app.top_level[0], True, lookup)
+        await self.app.run(self.app.top_level[0], False, lookup)
 
     def _is_revoked(self, session: Session) -> bool:
         """Return whether this node knows of a revocation of the session."""
@@ -331,6 +334,8 @@ class Site:
         elif self._answers is not None and HEADER in request.headers:
             identity = self._identify_request(info, request, sender, caller)
             is_async, body = True, self._answers.idempotent(body, identity)
+        if info.memory_only or not info.is_async:
+            body = body if handler_info(body) else memory_only(body)
         by = (caller and caller.user) or self.gate.address(request, sender)
         token = self.gate.session_token(request, sender)
         previous = CURRENT_SESSION.set(token and token.session)

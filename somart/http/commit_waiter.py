@@ -18,7 +18,7 @@ from ..base import limits
 from ..errors import SomaError
 
 if TYPE_CHECKING:
-    from ..storage.interface import Engine
+    from ..storage.interface import Store
     from .connection import HttpConnection
 
 
@@ -29,7 +29,7 @@ class CommitWaiter:
     without another event loop iteration.
     """
 
-    def __init__(self, engine: Engine) -> None:
+    def __init__(self, engine: Store) -> None:
         self._engine = engine
         self._waiting: deque[tuple[int, HttpConnection]] = deque()
         self._task: trio.lowlevel.Task | None = None
@@ -47,13 +47,10 @@ class CommitWaiter:
 
     def at_once(self, ticket: int) -> tuple[bool, Exception | None]:
         """Try to flush a lone client's commit inline. Return (settled, failure or None)."""
-        if not self._engine.try_flush_inline(ticket):
-            return False, None
         try:
-            self._engine.check(ticket)
+            return self._engine.flush(ticket, if_fast=True), None
         except SomaError as error:
             return True, error
-        return True, None
 
     def add(self, ticket: int, connection: HttpConnection) -> None:
         """Call `connection.settled` once the ticket is durable or has failed."""

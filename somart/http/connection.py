@@ -18,7 +18,7 @@ from .socket_streams import HOLD, LEAVE, LINGER_SECONDS, MORE, Disconnected, Pip
 from .sse import LAST_ID, EventStream
 
 if TYPE_CHECKING:
-    from ..executor.app import Ended
+    from ..executor.transaction_loop import Ended
     from .server import HttpServer
 
 _CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
@@ -195,6 +195,7 @@ class HttpConnection:
             return  # the connection has closed
         (request, ended, started), self._running = self._running, None
         if isinstance(failure, Conflict):  # the task retries it, since a retry may wait
+            self._server.site.app.count_conflict(ended, failure)
             self._parser.requests.append(request)
             self._pipe.release(LEAVE)
             return

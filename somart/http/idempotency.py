@@ -18,10 +18,10 @@ from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..backends.placement import ANSWERS, strong_tables_of
-from ..backends.tables.table import Table
 from ..errors import SomaError
 from ..model.program_spec import HandlerInfo
 from ..model.slot_properties import SlotRules, rules_of
+from ..storage.interface import TableHandle
 from ..storage.rows import TableEntry
 from ..txn.sessions import Session
 from ..txn.transaction import CURRENT, SESSION, Transaction
@@ -32,8 +32,8 @@ from .message import Request, RequestRejected, Response
 from .response_builder import reply
 
 if TYPE_CHECKING:
-    from ..model.program_spec import ProgramSpec
-    from ..storage.interface import Engine
+    from ..storage.interface import Store
+    from ..txn.program import ProgramSpec
 
 HEADER = b"idempotency-key"
 NEAR = f"{ANSWERS}.near"
@@ -115,7 +115,7 @@ class IdempotencyStore:
     """The stored responses of a program. Create it before the engine opens its data."""
 
     def __init__(
-        self, spec: ProgramSpec, engine: Engine, upgrading: Callable[[], bool] | None = None
+        self, spec: ProgramSpec, engine: Store, upgrading: Callable[[], bool] | None = None
     ) -> None:
         """`upgrading` returns whether the cluster still has members of version 0.1.0."""
         self._upgrading = upgrading
@@ -125,7 +125,7 @@ class IdempotencyStore:
         self._engine = engine
         self._strong_names = strong_tables_of(spec)
         self._near = engine.table(NEAR, rules)
-        self._strong: Table | None = None
+        self._strong: TableHandle | None = None
         if ANSWERS in self._strong_names:
             self._strong = engine.table(ANSWERS, rules)
 
@@ -150,7 +150,7 @@ class IdempotencyStore:
 
     def _find(self, transaction: Transaction, row: str) -> Sequence[Any] | None:
         for table in (self._near, self._strong):
-            entry = None if table is None else transaction.read(table, row)
+            entry = None if table is None else transaction.get(table, row)
             if entry is not None and entry.expires > self._engine.clock():
                 record: Sequence[Any] = entry.value
                 return record
@@ -181,7 +181,7 @@ class IdempotencyStore:
             legacy = [identity.legacy_fingerprint, *record[1:]]
             transaction.write(table, identity.legacy_row, TableEntry(legacy, now, now + KEPT_MS))
 
-    def _table_for(self, transaction: Transaction) -> Table:
+    def _table_for(self, transaction: Transaction) -> TableHandle:
         """Return the table that commits together with the handler's other writes."""
         strong, wrote = self._strong, transaction.writes
         if strong is None or (wrote and not any(t.name in self._strong_names for t in wrote)):

@@ -11,7 +11,6 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import replace
-from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ..base import limits
@@ -37,8 +36,8 @@ from .due_queue import JobQueue, JobSchedule
 if TYPE_CHECKING:
     import trio
 
-    from ..backends.tables.table import Table
     from ..executor.app import App
+    from ..storage.interface import TableHandle
     from ..storage.rows import Key
     from ..txn.cell import Cell, Handler
 
@@ -69,7 +68,7 @@ class JobOwnership(Protocol):
 class JobRef(NamedTuple):
     """The table and key under which a job is stored."""
 
-    table: Table
+    table: TableHandle
     key: Key
 
 
@@ -102,7 +101,7 @@ class JobDispatcher:
         self._owners = {table: cell for cell, table in app.outboxes.items()}
         self._rng = rng or random.Random()
         self._agenda: JobQueue[JobRef] = JobQueue()
-        self._unread: dict[Table, bool] = {}
+        self._unread: dict[TableHandle, bool] = {}
         self._changed: trio.Event | None = None
         self._latest = 0
         """The time of the last look."""
@@ -113,7 +112,7 @@ class JobDispatcher:
     def watch(self) -> None:
         """Looks at all that is stored, and hears of every change from now on."""
         for table in self._app.outboxes.values():
-            table.observer = self._on_row_change
+            self._app.engine.watch(table, self._on_row_change)
             self._unread[table] = True
         self._app.operator_actions.on_change.append(self._rescan)
 
@@ -122,7 +121,7 @@ class JobDispatcher:
         self._unread.update(dict.fromkeys(self._owners, True))
         self._wake()
 
-    def _on_row_change(self, table: Table, key: Key | None) -> None:
+    def _on_row_change(self, table: TableHandle, key: Key | None) -> None:
         """A row has changed; without a key the whole table has to be read again."""
         if key is None:
             self._unread[table] = True
@@ -144,11 +143,13 @@ class JobDispatcher:
             self._cancel_unowned()
         for table in list(self._unread):
             try:
-                table.ready()
+                rows = self._app.engine.hints().scan(table)
             except SomaError:
                 continue  # it is damaged, as the node has said
             del self._unread[table]
-            for key, _ in table.scan():
+            for key, _ in sorted(
+                rows, key=lambda row: (row[1].value.get("made", 0), row[1].revision)
+            ):
                 self._schedule_job(JobRef(table, key))
 
     def _cancel_unowned(self) -> None:
@@ -192,7 +193,7 @@ class JobDispatcher:
 
     def _job_at(self, place: JobRef) -> Job | None:
         """The call as far as it is; None when it is gone, or this version cannot read it."""
-        entry = place.table.entry(place.key)
+        entry = self._app.engine.hints().get(*place)
         if entry is None:
             self._kept.pop(place, None)
             return None
@@ -257,7 +258,7 @@ class JobDispatcher:
         token = CALL_KEY.set(job_id_of(place.key))
         try:
             await self._wait_durable(place)
-            entry, call = place.table.entry(place.key), self._job_at(place)
+            entry, call = self._app.engine.hints().get(*place), self._job_at(place)
             if entry is not None and call is not None:
                 name = f"later {call.cell}.{call.runs}"
                 with trace_context.start_span(
@@ -275,7 +276,10 @@ class JobDispatcher:
 
     async def _wait_durable(self, place: JobRef) -> None:
         """Nobody may hear of what a crash would take back."""
-        await self._app.engine.wait_durable(place.table.ticket)
+        store = self._app.engine
+        reader = store.hints()
+        reader.get(*place)
+        await store.wait_durable(store.confirm(reader))
 
     async def _advance(self, place: JobRef, entry: TableEntry, call: Job) -> None:
         """One try of a call. What comes of it is committed; raises SomaError if that fails."""
@@ -348,7 +352,7 @@ class JobDispatcher:
         """Whether a call still is to be carried out, as the cluster has it: a leader that others
         have deposed gets no answer, and asks nobody."""
         owner = self._owners[place.table]
-        found = await self._commit(owner, lambda: CURRENT.get().read(place.table, place.key))
+        found = await self._commit(owner, lambda: CURRENT.get().get(place.table, place.key))
         return found is not None
 
     async def _update_job(self, place: JobRef, entry: TableEntry, call: Job | None) -> None:
@@ -398,23 +402,15 @@ class JobDispatcher:
 
 
 async def transact(app: App, owner: Cell, body: Callable[[], Any], is_async: bool = False) -> Value:
-    """Runs a function as a transaction of a cell. In a cluster what it reads is validated, as for
-    a handler that waits. Raises SomaError."""
-
-    async def waiting() -> Value:
-        value = body()
-        return await value if isawaitable(value) else value
-
-    if is_async or app.engine.tracks:
-        return await app.run(owner, True, waiting)
-    return await app.run(owner, False, body)
+    """Run a function as a transaction of a cell. Raises SomaError."""
+    return await app.run(owner, is_async, body)
 
 
 def _replace(place: JobRef, entry: TableEntry, call: Job | None) -> bool:
     """Within a transaction: puts another call in the place of this one, or takes it away. False if
     somebody else has changed it since."""
     transaction = CURRENT.get()
-    present = transaction.read(place.table, place.key)
+    present = transaction.get(place.table, place.key)
     if present is None:
         return False
     if present.value != entry.value:
@@ -441,7 +437,7 @@ def _schedule_of(call: Job, now: int) -> JobSchedule:
 
 
 def _is_cancelled(place: JobRef) -> bool:
-    present = CURRENT.get().read(place.table, place.key)
+    present = CURRENT.get().get(place.table, place.key)
     return present is not None and bool(decode_job(present.value).cancelled)
 
 

@@ -73,7 +73,7 @@ async def _update_jobs(
 
         def rewrite(owner: Cell = owner, place: JobRef = place, name: str = name) -> None:
             transaction = CURRENT.get()
-            present = transaction.read(place.table, place.key)
+            present = transaction.get(place.table, place.key)
             if present is not None:
                 call = change(decode_job(present.value))
                 entry = None if call is None else TableEntry(call.row())
@@ -86,8 +86,7 @@ async def _update_jobs(
 
 def _all_jobs(app: App) -> Iterator[tuple[JobRef, Job]]:
     for table in app.outboxes.values():
-        table.ready()
-        for key, entry in table.scan():
+        for key, entry in app.engine.hints().scan(table):
             yield JobRef(table, key), decode_job(entry.value)
 
 

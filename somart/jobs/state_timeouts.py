@@ -86,8 +86,7 @@ class StateTimeout:
         """Yield all pending timeouts of this block."""
         since = self._machine.since
         assert since is not None
-        since.ready()
-        for instance, entry in since.scan():
+        for instance, entry in self._app.engine.hints().stream(since):
             if entry.value["state"] == self._info.state:
                 _, at = self._attempt_state(entry)
                 if at:
@@ -107,13 +106,11 @@ class StateTimeout:
         machine = self._machine
         since = machine.since
         assert since is not None
-        machine.table.ready()
-        since.ready()
-        found = []
-        for number, (instance, entry) in enumerate(machine.table.scan(), 1):
-            if entry.value == self._info.state and not since.has(instance):
+        hints, found = self._app.engine.hints(), []
+        for number, (instance, entry) in enumerate(hints.stream(machine.table), 1):
+            if entry.value == self._info.state and hints.get(since, instance) is None:
                 found.append(instance)
-            if number % limits.ROWS_PER_PAGE == 0 and not machine.table.resident:
+            if number % limits.ROWS_PER_PAGE == 0:
                 await trio.lowlevel.checkpoint()
         for start in range(0, len(found), limits.STAYS_AT_ONCE):
             some = found[start : start + limits.STAYS_AT_ONCE]
@@ -164,7 +161,7 @@ class StateTimeout:
         """Return an entity's arrival record, or None if it is not in the state."""
         since, state = self._machine.since, self._info.state
         assert since is not None
-        entry = CURRENT.get().read(since, instance)
+        entry = CURRENT.get().get(since, instance)
         if entry is None or entry.value["state"] != state:
             return None
         return entry if self._machine.status(instance) == state else None

@@ -12,10 +12,10 @@ from collections.abc import Callable, Sequence
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING, Any
 
-from ..backends.tables.table import Table
 from ..base import limits
 from ..base.timer_ticks import due_table
 from ..model.slot_properties import SlotRules
+from ..storage.interface import TableHandle
 from ..storage.rows import TableEntry
 from ..txn.transaction import CURRENT
 from ..values import Value
@@ -31,7 +31,7 @@ class TimerDueTimes:
 
     def __init__(self, app: App) -> None:
         self._app = app
-        self._tables: dict[Cell, Table] = {}
+        self._tables: dict[Cell, TableHandle] = {}
         self._known: dict[str, int] = {}
         """Each timer's due time as this process knows it. A different stored value means that
         another node has run the block.
@@ -164,7 +164,5 @@ class TimerDueTimes:
         """Return the stored due time, or 0 if there is none."""
         if not self.keeps(timer):
             return 0
-        table = self._tables[timer.cell]
-        table.ready()
-        entry = table.entry(timer.key)
+        entry = self._app.engine.hints().get(self._tables[timer.cell], timer.key)
         return 0 if entry is None else int(entry.value)

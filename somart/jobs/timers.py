@@ -19,7 +19,6 @@ from ..errors import DEPOSED, SomaError
 from ..executor.admin.operator_actions import TIMER as PAUSABLE
 from ..model.error_location import locate
 from ..model.program_spec import TimerInfo
-from ..storage.interface import DURABLE
 from .state_timeouts import StateTimeout
 from .timer_state import TimerDueTimes
 
@@ -253,31 +252,7 @@ async def sweep(app: App) -> None:
     import trio
 
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(_build_indexes, app)
+        nursery.start_soon(app.engine.maintain)
         while True:
             await trio.sleep(limits.SWEEP_SECONDS)
-            app.engine.sweep()
             app.call_metrics.mark()
-
-
-async def _build_indexes(app: App) -> None:
-    """Build indexes and sweep in batches, leaving at least half of the time to requests."""
-    import trio
-
-    while True:
-        begin = trio.current_time()
-        more = app.engine.index_some() or await _sweep_batch(app)
-        taken = trio.current_time() - begin
-        await trio.sleep(taken if more else limits.INDEX_PAUSE_SECONDS)
-
-
-async def _sweep_batch(app: App) -> bool:
-    """Delete a batch of expired entries. Return whether there may be more."""
-    ticket = app.engine.sweep_on()
-    if ticket == DURABLE:
-        return False
-    try:
-        await app.engine.wait_durable(ticket)
-    except SomaError:  # the engine reports disk errors itself
-        return False
-    return True

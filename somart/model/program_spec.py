@@ -90,19 +90,14 @@ is the parent's `soma_runtime` (a tuple of `RuntimeEntry`, `None` when there is 
 from __future__ import annotations
 
 import os
-import sys
 from bisect import bisect_right
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ..errors import wrong_arity
 
 if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..txn.cell import Cell
     from .calendar_schedule import Calendar
 
 LIVE_KINDS = ("cell", "agent")
@@ -448,71 +443,3 @@ class SourceMap:
         """Return a line of a cell file, or an empty string if the file or line is unknown."""
         lines = self.sources.get(file, "").split("\n")
         return lines[line - 1].rstrip("\r") if 0 < line <= len(lines) else ""
-
-
-@dataclass(frozen=True)
-class ProgramSpec:
-    """A whole program. `cells` are the top-level cells of every kind but test, in source order."""
-
-    name: str
-    cells: tuple[type[Cell], ...]
-    tests: tuple[type[Cell], ...] = ()
-    manifest: ManifestSpec = field(default_factory=ManifestSpec)
-    source_map: SourceMap = field(default_factory=SourceMap)
-    variants: Mapping[str, Any] = field(default_factory=dict)
-    package: str | None = None
-    app_class: Callable[..., App] | None = None
-    evidence: Mapping[str, CellEvidence] = field(default_factory=dict)
-    records: Mapping[str, tuple[tuple[str, str], ...]] = field(default_factory=dict)
-    """The fields and declared field types of each record type, by name."""
-
-    modules: str = ""
-    """The directory of the Python modules of a program that was compiled in memory."""
-
-    @property
-    def python_folder(self) -> str:
-        """The directory of the Python modules that the handlers call."""
-        return self.modules or str((self.folder or Path()) / PYTHON_FOLDER)
-
-    @property
-    def folder(self) -> Path | None:
-        """The package directory, or None for a program that was compiled in memory."""
-        file = getattr(sys.modules.get(self.package or ""), "__file__", None)
-        return None if file is None else Path(file).parent
-
-    @cached_property
-    def live(self) -> tuple[type[Cell], ...]:
-        """The top-level plain and agent cells."""
-        return tuple(cell for cell in self.cells if cell.soma_kind in LIVE_KINDS)
-
-    @cached_property
-    def all_cells(self) -> tuple[type[Cell], ...]:
-        """All cells including interior ones, depth first, with test cells last."""
-        found: list[type[Cell]] = []
-
-        def walk(cell: type[Cell]) -> None:
-            found.append(cell)
-            for child in cell.soma_children:
-                walk(child)
-
-        for cell in (*self.cells, *self.tests):
-            walk(cell)
-        return tuple(found)
-
-    @cached_property
-    def has_interior(self) -> bool:
-        """Whether a live cell has an interior or a `runtime` section, which changes how `run`
-        works.
-        """
-        return any(cell.soma_children or cell.soma_runtime is not None for cell in self.live)
-
-    def cell(self, name: str) -> type[Cell] | None:
-        """Return the first top-level cell with this Soma name, or None."""
-        return next((cell for cell in self.cells if cell.soma_name == name), None)
-
-
-def served_cell(spec: ProgramSpec) -> type[Cell] | None:
-    """Return the first cell with `on request`, else the first with any handler, else None."""
-    with_handlers = [cell for cell in spec.live if cell.soma_handlers]
-    with_request = (cell for cell in with_handlers if "request" in cell.soma_handlers)
-    return next(with_request, with_handlers[0] if with_handlers else None)

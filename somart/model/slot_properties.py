@@ -31,6 +31,8 @@ class SlotRules:
     max_key_bytes: int | None = None
     max_value_bytes: int | None = None
     max_element_bytes: int | None = None
+    keep_newest: int | None = None
+    """For a log: the store deletes the oldest records beyond this number."""
 
     @property
     def timed(self) -> bool:

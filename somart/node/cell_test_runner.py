@@ -15,8 +15,9 @@ from ..backends.sqlite.engine import StandaloneEngine
 from ..base import limits
 from ..errors import SomaError, type_error
 from ..executor.app import App
-from ..model.program_spec import ProgramSpec, TestAssert, TestProperty
+from ..model.program_spec import TestAssert, TestProperty
 from ..std.randomness import generator
+from ..txn.program import ProgramSpec
 from ..values import Value, text
 
 if TYPE_CHECKING:

@@ -17,11 +17,11 @@ from ..executor.app import App
 from ..http.routing import start_hook
 from ..jobs.dispatcher import JobDispatcher
 from ..jobs.timers import run_timers, sweep
-from ..model.program_spec import served_cell
+from ..txn.program import served_cell
 
 if TYPE_CHECKING:
     from ..backends.sqlite.engine import StandaloneEngine
-    from ..model.program_spec import ProgramSpec
+    from ..txn.program import ProgramSpec
 
 LOG = logging.getLogger("soma")
 """Receives the messages that a node would write to stderr; the host application routes them."""

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from opentelemetry.sdk.resources import Resource
     from opentelemetry.trace import Span as SdkSpan
 
-    from ..model.program_spec import ProgramSpec
+    from ..txn.program import ProgramSpec
 
 _ENDPOINTS = tuple(f"OTEL_EXPORTER_OTLP_{signal}ENDPOINT" for signal in ("", "TRACES_", "METRICS_"))
 _INTERVAL = "OTEL_METRIC_EXPORT_INTERVAL"

@@ -54,7 +54,7 @@ from ..protocols.wire.transport_security import (
     bus_security_of,
     check_bus_security,
 )
-from ..storage.interface import Engine
+from ..storage.interface import Store
 from .options import DEFAULT_HOST, MAX_PORT, ServeOptions, make_parser, options_of
 from .otel_exporter import telemetry_of
 from .shutdown_signals import ShutdownController, SignalHandlers, run_on_deep_stack
@@ -62,8 +62,8 @@ from .startup_banner import banner, display_host
 
 if TYPE_CHECKING:
     from ..cluster.bootstrap import ClusterNode
-    from ..model.program_spec import ProgramSpec
     from ..txn.cell import Cell
+    from ..txn.program import ProgramSpec
 
 ROOM_SECONDS = 1.0
 """Interval between checks for free space on a full disk."""
@@ -268,7 +268,7 @@ class ServerNode:
         self._member = self._join(stopper)
         if self._member is not None:
             self._log.node = self._member.id
-        engine: Engine
+        engine: Store
         if self._member is None:
             engine = self._engine = StandaloneEngine(self._options.data, cache=self._options.cache)
         else:
@@ -287,7 +287,7 @@ class ServerNode:
                 await listener.aclose()
             app.close()
 
-    async def _open_app(self, engine: Engine, stopper: ShutdownController) -> App:
+    async def _open_app(self, engine: Store, stopper: ShutdownController) -> App:
         """Create the app. If that needs a write and the disk is full, wait for free space."""
         told = False
         while True:

@@ -16,7 +16,6 @@ from ..cluster.single_node import NodeAddresses
 from ..executor.app import App
 from ..jobs.dispatcher import JobOwnership
 from ..jobs.timers import TimerGate
-from ..model.program_spec import ProgramSpec
 from ..protocols.raft.messages import ServiceMessage
 from ..protocols.raft.service import ServiceConfig
 from ..protocols.replica.hash_ring import HashRing
@@ -24,8 +23,8 @@ from ..protocols.replica.key_versions import ABSENT
 from ..protocols.wire.handshake import Hello
 from ..protocols.wire.io_actions import Output
 from ..protocols.wire.messages import Message
-from ..storage.interface import Conflict
-from ..txn.transaction import Transaction
+from ..storage.interface import Commit, Conflict
+from ..txn.program import ProgramSpec
 from .client_operations import RUNNING, RecordedWrite
 from .disk_adapter import SimulatedDrive
 from .machine import ProcessContext
@@ -43,7 +42,7 @@ class WriteRecorder:
     def __init__(self, shared: Callable[[], ReplicatedStore]) -> None:
         self._shared = shared
 
-    def commit(self, commit: Callable[[Transaction], int], transaction: Transaction) -> int:
+    def commit(self, commit: Callable[[Commit], int], transaction: Any) -> int:
         operation = RUNNING.get()
         if operation is None:
             return commit(transaction)

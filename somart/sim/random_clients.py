@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from ..executor.app import App
 from ..jobs.dispatcher import JobDispatcher
-from ..model.program_spec import ProgramSpec
+from ..txn.program import ProgramSpec
 from ..values import Value
 from .client_operations import ERROR, OK, RUNNING, UNKNOWN, ClientOperation
 from .machine import Machine

@@ -12,8 +12,8 @@ from ..errors import SomaError
 from ..executor.app import App
 from ..jobs.dispatcher import JobOwnership
 from ..jobs.timers import TimerGate
-from ..model.program_spec import ProgramSpec
 from ..std.clock import ClockOverride
+from ..txn.program import ProgramSpec
 from ..values import Value
 from .client_operations import ERROR, OK, RUNNING, UNKNOWN, ClientOperation
 from .disk_adapter import SimulatedDrive

@@ -16,8 +16,8 @@ from ..executor.app import App
 from ..model.slot_properties import PLAIN
 from ..storage.rows import Key, TableEntry
 from ..txn.cell import Cell
-from ..txn.slot import Slot, drive
-from ..txn.transaction import CURRENT, Transaction
+from ..txn.slot import Slot
+from ..txn.transaction import CURRENT, Transaction, drive
 from .machine import Machine
 
 Report = Callable[[str, str], None]
@@ -60,9 +60,7 @@ class StateObserver:
                 if any(declared.name in info.slots for info in cell.soma_invariants.values()):
                     self._watch_slot(app, cell, getattr(cell, declared.attribute))
 
-    def _watch_state_machine(
-        self, machine: Machine, table: Table, app: App, report: Report
-    ) -> None:
+    def _watch_state_machine(self, machine: Machine, table: Any, app: App, report: Report) -> None:
         loaded = False
         process: Any = machine.process
 
@@ -124,8 +122,8 @@ class StateObserver:
 
 
 def _violated_invariants(process: Any, touched: Sequence[tuple[Cell, Slot, Key]]) -> list[str]:
-    wrong = []
-    token = CURRENT.set(Transaction(process.app))
+    wrong, store = [], process.app.engine
+    token = CURRENT.set(Transaction(process.app, getattr(store, "local", store).hints()))
     try:
         for cell, slot, key in touched:
             for info in cell.soma_invariants.values():
@@ -142,7 +140,7 @@ def _violated_invariants(process: Any, touched: Sequence[tuple[Cell, Slot, Key]]
     return wrong
 
 
-def _after_put(table: Table, told: Callable[[Key, TableEntry], None]) -> None:
+def _after_put(table: Any, told: Callable[[Key, TableEntry], None]) -> None:
     """Call `told` for each entry that is put in a table, including while it loads."""
 
     def observe(_table: Table, key: Key | None) -> None:

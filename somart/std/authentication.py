@@ -12,11 +12,12 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from ..errors import type_error
+from ..executor.app import current_app
 from ..http.auth import passwords
 from ..storage.rows import TableEntry
 from ..txn.replay_recording import observe
 from ..txn.sessions import CURRENT_SESSION
-from ..txn.transaction import CURRENT, current_app
+from ..txn.transaction import CURRENT
 from ..values.value_types import Value
 from .randomness import generator
 
@@ -32,7 +33,7 @@ def sign_in(*args: Value) -> None:
     if type(roles) is not list or any(type(role) is not str for role in roles):
         raise type_error("sign_in(user, roles) takes the roles as a List of Strings")
     transaction = CURRENT.get()
-    transaction.sign(TableEntry(transaction.app.sessions.start(transaction, user, tuple(roles))))
+    transaction.sign(TableEntry(current_app().sessions.start(transaction, user, tuple(roles))))
 
 
 def sign_out(*args: Value) -> None:
@@ -41,11 +42,11 @@ def sign_out(*args: Value) -> None:
     if args:
         if type(args[0]) is not str or not args[0]:
             raise type_error("sign_out(user) takes the name of a user as a String")
-        transaction.app.sessions.revoke_user(transaction, args[0])
+        current_app().sessions.revoke_user(transaction, args[0])
         if session is None or session.user != args[0]:
             return
     elif session is not None:
-        transaction.app.sessions.revoke(transaction, session)
+        current_app().sessions.revoke(transaction, session)
     transaction.sign(None)
 
 

@@ -13,7 +13,8 @@ from weakref import WeakKeyDictionary
 
 from ..context.call_context import BUS
 from ..errors import SomaError, type_error
-from ..txn.transaction import check_final, current_app
+from ..executor.app import current_app
+from ..txn.transaction import check_final
 from ..values.json_codec import parse_if_json
 from ..values.string_format import text
 from ..values.value_types import Value
@@ -59,7 +60,8 @@ def _links_of(app: App) -> Links:
     if not app.links.running:
         app.links.running = True
         trio.lowlevel.spawn_system_task(app.links.run, name="links")
-    return app.links
+    links: Links = app.links
+    return links
 
 
 def _unprotected_links(app: App) -> Links:

@@ -1,1 +1,1 @@
-"""Tables, indexes, the row cache and the encoding of stored values."""
+"""The storage interface between transactions and backends, and the data that crosses it."""

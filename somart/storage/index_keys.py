@@ -9,8 +9,9 @@ different types, so it also records the type flags (*sorts*) of each column.
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable
 
-from ..model.query import STATE, STATE_OF
+from ..model.query import STATE, STATE_OF, QueryCondition, is_state
 from ..values import Value, text
 from ..values.number_coercion import is_formatted_number
 from ..values.numbers import I64_MAX, I64_MIN, int_to_float, parse_float
@@ -115,3 +116,34 @@ def column_index_key(column: str, key: str | int, row: Value, state: str) -> tup
         return index_key(row.get(column))
     entity = row.get(field)
     return (state, TEXT) if entity == key or text(entity) == key else (ABSENT, OTHER)
+
+
+def may_satisfy(one: Place, op: str, other: Place) -> bool:
+    """Compare index keys. Equal keys may represent unequal values, so they satisfy any `op`."""
+    if one == other or op == "==":
+        return one == other
+    below = (isinstance(one, str), one) < (isinstance(other, str), other)
+    return below == op.startswith("<")
+
+
+def may_match(
+    conditions: Iterable[QueryCondition], key: str | int, row: Value, state: Callable[[], str]
+) -> bool:
+    """Return whether a row may satisfy all conditions, or one of them may raise an error for it.
+
+    `state` returns the state of the row's entity, and is called only if that decides.
+    """
+    matches = True
+    for column, op, value in sorted(conditions, key=lambda one: is_state(one.column)):
+        needs_state = matches and is_state(column)
+        place, sort = column_index_key(column, key, row, state() if needs_state else "")
+        if not comparable(sort, op, value):
+            return True
+        matches = matches and may_satisfy(place, op, index_key(value)[0])
+    return matches
+
+
+def sort_key(field: str, row: Value) -> tuple[bool, Place]:
+    """Return a key that sorts rows as an index on `field` does."""
+    place = column_index_key(field, "", row, "")[0]
+    return isinstance(place, str), place

@@ -1,116 +1,322 @@
-"""The interface of a storage engine, which holds committed state.
+"""The interface that every storage backend implements (decision 055).
 
-`commit` takes a transaction with its reads and writes, makes it visible to later transactions
-immediately, and returns a ticket. The caller may see the result once the ticket is durable.
+A transaction reads through a `Reader`, which records what it has read, and buffers its writes.
+`Store.commit` validates the reads, applies the writes and returns a ticket. The result may be shown
+to anyone once the ticket is durable.
+
+Reads are synchronous. A backend that does not have the data at hand raises `NotFetched`; the caller
+waits for the fetch and repeats the read. `tests/backends/test_store_conformance.py` is the
+specification.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Protocol
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
-from ..backends.tables.table import Table
+from ..model.query import Columns, QueryCondition
 from ..model.slot_properties import SlotRules
-from ..txn.transaction import Transaction
-from .rows import Key
+from .rows import Event, Item, Key, TableEntry, TableWrites
+
+if TYPE_CHECKING:
+    from .entities import Entities, MachineLayout
 
 DURABLE = 0
 """The ticket of a commit that has nothing to wait for."""
 
 
 class Conflict(Exception):
-    """Data that a transaction read has changed, so it must be retried. Programs never see this."""
+    """Data that a transaction read has changed, so it must run again. Programs never see this.
+
+    `table` names the table on which it conflicted, if that is known.
+    """
+
+    def __init__(self, table: str = "") -> None:
+        self.table = table
 
 
 class Busy(Conflict):
-    """A write conflict with another transaction of this node, which has since finished.
+    """Another transaction of this node uses the same `row`.
 
-    Such transactions take turns, so the retry does not count towards the retry limit.
+    The reruns queue up for the row, so they do not count towards the retry limit.
     """
 
+    def __init__(self, table: str, row: Hashable) -> None:
+        self.table = table
+        self.row = row
 
-class Engine(Protocol):
-    """The storage engine of a standalone process or a cluster node. Not thread-safe.
 
-    `tracks` means that read sets are needed even when no other transaction runs on this node.
-    `fences` means that consensus manages the due times of strong cells.
+class NotFetched(BaseException):
+    """A read needs data from elsewhere. It succeeds when it is repeated after `await fetch()`.
+
+    `fetch` raises SomaError if the data cannot be obtained. This is not an `Exception`, so that no
+    error handling between the read and the code that waits can swallow it.
     """
 
-    tracks: bool
-    fences: bool
+    def __init__(self, fetch: Callable[[], Awaitable[None]]) -> None:
+        self.fetch = fetch
 
-    def clock(self) -> int:
-        """Milliseconds since the epoch, for ttl and retain."""
 
-    def table(self, name: str, rules: SlotRules, log: bool = False) -> Table:
-        """The table of that name; the same object for the same name."""
+class TableHandle(Protocol):
+    """Identifies a table. Its rows are reached only through a `Reader`."""
 
-    def record_key(self, table: Table) -> Key:
-        """The key of the next record of a log: later ones are greater."""
+    name: str
+    rules: SlotRules
+    log: bool
+    """Whether its keys come from `Store.record_key`."""
+    strong: bool
+    """Whether transactions on it are strictly serializable across nodes."""
+    remote: bool
+    """Whether reads of it may raise `NotFetched`."""
+    merges_increments: bool
+    """Whether concurrent additions on several nodes are summed (see `IncrementEntry`)."""
+    many: int
+    on_many: Callable[[int], None]
+    """Called for each write once a transaction has written `many` keys. May raise SomaError."""
 
-    def sharded(self, table: Table) -> bool:
-        """Whether keys of a table may lie on other nodes only."""
+    @property
+    def durable(self) -> bool:
+        """Whether its rows survive a restart."""
 
-    def sums(self, table: Table) -> bool:
-        """Whether additions of several nodes to an Int in a table are summed."""
 
-    async def fetch(self, transaction: Transaction, table: Table, key: Key) -> None:
-        """Makes the transaction see a key of a sharded table. Raises SomaError when no owner of
-        the key answers."""
+class KeyRange(NamedTuple):
+    """The first `limit` keys between `after` and `before`, both exclusive. None is unbounded.
 
-    async def fetch_all(self, transaction: Transaction, table: Table, values: bool) -> None:
-        """The same for all keys, or with `values` for all entries."""
+    `last` selects the last `limit` keys of the table instead, and takes no bounds.
+    """
 
-    async def fetch_count(self, transaction: Transaction, table: Table) -> None:
-        """The same for the number of keys only."""
+    after: Key | None = None
+    before: Key | None = None
+    limit: int | None = None
+    last: bool = False
 
-    def id_after(self, table: Table, last: int) -> int:
-        """The id that follows one in a counter, 0 if there was none. Raises SomaError when this
-        node has none left."""
+
+ALL = KeyRange()
+
+
+class Query(NamedTuple):
+    """The first `limit` rows that may satisfy `conditions` and that `accept` does not reject.
+
+    Rows are sorted by the field `order`, if there is one, and then by key. Conditions are judged by
+    index keys (`index_keys.py`), so the caller must test the rows again. State columns refer to the
+    table `machine`, where an entity without a row is in state `initial`.
+    """
+
+    conditions: Sequence[QueryCondition]
+    order: str = ""
+    descending: bool = False
+    limit: int | None = None
+    accept: Callable[[Key, TableEntry], bool] | None = None
+    machine: TableHandle | None = None
+    initial: str = ""
+
+
+class QueryResult(NamedTuple):
+    """The rows that a query found, and the type flags of all values in its `order` column."""
+
+    rows: list[Item]
+    sorts: int = 0
+
+
+class Reader(Protocol):
+    """A view of the store that records its reads, for validation at commit.
+
+    Expired rows are invisible, and only `get` finds reserved keys. Results belong to the caller.
+    Each method may raise SomaError, and `NotFetched` for a `remote` table. `table` is a handle from
+    the same store.
+    """
+
+    @property
+    def has_reads(self) -> bool:
+        """Whether it has recorded a read that a concurrent commit could invalidate."""
+
+    def get(self, table: Any, key: Key) -> TableEntry | None:
+        """Return the entry of a key, or None."""
+
+    def keys(self, table: Any, wanted: KeyRange = ALL) -> list[Key]:
+        """Return the keys in a range, in ascending order."""
+
+    def scan(self, table: Any, wanted: KeyRange = ALL) -> list[Item]:
+        """Return the keys in a range with their entries, in ascending order."""
+
+    def stream(self, table: Any) -> Iterable[Item]:
+        """Return the same as `scan` of all keys; lazily if the table is larger than memory."""
+
+    def query(self, table: Any, query: Query) -> QueryResult | None:
+        """Answer a query by an index, or return None if the caller has to scan the table."""
+
+    def tally(self, table: Any, column: str) -> list[tuple[str, int]] | None:
+        """Count the rows per string value of an indexed field, ordered by each value's first key.
+
+        Returns None if the caller has to scan the table.
+        """
+
+    def count(self, table: Any, local: bool = False) -> int:
+        """Return the number of keys. With `local`, a sharded table counts this node's share."""
+
+    def has(self, table: Any, key: Key, local: bool = False) -> bool:
+        """Return whether `count` has counted a key. This records no further read."""
+
+    def key_version(self, table: Any, local: bool = False) -> Hashable:
+        """Return a value that changes whenever the result of `has` does for some key."""
+
+    def estimate(self, table: Any) -> int:
+        """Return the approximate number of keys, without waiting and without recording a read."""
+
+    def touch(self, table: Any, key: Key) -> None:
+        """Record a use of a row, for its table's eviction policy."""
+
+    def victims(self, table: Any) -> Iterator[Key]:
+        """Return the keys in the order in which the table's policy evicts them."""
+
+    def tolerate(self, writes: Mapping[Any, TableWrites]) -> Callable[[], None]:
+        """Keep the reads valid across the commit of `writes`; call the result right after it."""
+
+    def abort(self) -> None:
+        """Undo the effect of `touch`, because the transaction will not commit."""
+
+
+class Commit(Protocol):
+    """A finished transaction: the reader that `Store.begin` returned, and its effects."""
+
+    @property
+    def base(self) -> Any: ...
+
+    @property
+    def writes(self) -> Mapping[Any, TableWrites]: ...
+
+    @property
+    def events(self) -> Sequence[Event]: ...
+
+    events_replicated: bool
+    """Set by a store that delivers the events to the other nodes together with the writes."""
+
+
+class RunPlan:
+    """What is known about a transaction before it runs. It is kept across the runs of one call.
+
+    * `name`: identifies the handler, so that a store can learn which ones contend.
+    * `atomic`: nothing else runs on this node between its start and its commit.
+    * `read_only`: it is declared to write nothing, or its last run wrote nothing.
+    * `nested`: another transaction waits for it, so it must not queue behind any.
+    * `exclusive`: no other transaction of this node begins until it has committed.
+    * `runs`: how often it has run. `conflicts` counts those that ended in a `Conflict` other than
+      `Busy`, and `conflict` is the last of either kind.
+    * `admission`: for the store's own use between `admit` and `leave`.
+    """
+
+    __slots__ = (
+        "admission",
+        "atomic",
+        "conflict",
+        "conflicts",
+        "exclusive",
+        "name",
+        "nested",
+        "read_only",
+        "runs",
+    )
+
+    def __init__(
+        self, name: Hashable, atomic: bool, read_only: bool = False, nested: bool = False
+    ) -> None:
+        self.name = name
+        self.atomic = atomic
+        self.read_only = read_only
+        self.nested = nested
+        self.exclusive = False
+        self.runs = self.conflicts = 0
+        self.conflict: Conflict | None = None
+        self.admission: Any = None
+
+
+class Store(Protocol):
+    """A storage backend, as one node sees it. It is not thread-safe."""
+
+    @property
+    def fences(self) -> bool:
+        """Whether consensus manages the due times of strong cells."""
+
+    @property
+    def has_remote_tables(self) -> bool:
+        """Whether any table is `remote`."""
+
+    # --- schema and lifetime ----------------------------------------------------------------------
+
+    def table(
+        self, name: str, rules: SlotRules, log: bool = False, *, scanned: bool = False
+    ) -> TableHandle:
+        """Declare a table; the same name gives the same handle. `scanned`: often read whole."""
+
+    def index(
+        self, table: Any, indexes: Sequence[Columns], machine: Any = None, initial: str = ""
+    ) -> None:
+        """Declare the indexes of a table. See `Query` for `machine` and `initial`."""
+
+    def entities(self, table: Any, layout: MachineLayout) -> Entities:
+        """Declare that a table holds the states of a state machine's entities."""
 
     def open(self) -> None:
-        """Makes durable tables usable. Raises SomaError when the data cannot be used."""
+        """Make the declared tables usable. Raises SomaError if the data cannot be used."""
 
-    def commit(self, transaction: Transaction, /) -> int:
-        """Validates and applies; gives a ticket. Raises Conflict, or SomaError for bad values."""
-
-    def confirm(self, transaction: Transaction) -> int:
-        """The ticket of a transaction that failed: its error may be seen once all is true that it
-        has read."""
-
-    def flush(self) -> None:
-        """Makes all commits durable, without an event loop."""
-
-    def try_flush_inline(self, ticket: int) -> bool:
-        """For the only client that there is: writes its commit now, unless that takes long or
-        others have a say in it. Whether the ticket is settled then; `check` says how."""
-
-    def check(self, ticket: int) -> None:
-        """Raises SomaError when the commit with this ticket could not be stored."""
-
-    async def wait_durable(self, ticket: int, /) -> None:
-        """Returns when the ticket is durable. Raises SomaError when it could not be stored, and
-        Conflict when other nodes were first."""
-
-    def pause_after(self, conflicts: int) -> float:
-        """Seconds to wait before a handler runs again that other nodes have been quicker than so
-        many times in a row."""
-
-    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
-        """Has `tell` called when waiting for the ticket will take no longer than a commit; False:
-        that is so now. Tickets of commits are durable in their order; those that other nodes
-        decide on are not, and must not hold others back."""
-
-    def sweep(self) -> None:
-        """Forgets expired entries, also in storage."""
-
-    def sweep_on(self) -> int:
-        """Deletes some more expired entries, where a table on disk had too many for one write.
-        Gives the ticket to wait for before the next ones; `DURABLE` if there were none."""
-
-    def index_some(self) -> bool:
-        """Goes on for some milliseconds with indexes that do not have all rows yet, and with the
-        deletion of rows that others have replaced. Whether there is more to do."""
+    async def maintain(self) -> None:
+        """Delete expired rows and build indexes in the background, until cancelled."""
 
     def close(self) -> None:
-        """Flushes and gives up the data directory."""
+        """Make all commits durable and release the storage."""
+
+    # --- time, ids and changes --------------------------------------------------------------------
+
+    def clock(self) -> int:
+        """Return the time by which rows expire and work is due, in Unix milliseconds."""
+
+    def id_after(self, table: Any, last: int) -> int:
+        """Return the id that follows `last` in a counter. Raises SomaError if none is left."""
+
+    def record_key(self, table: Any) -> Key:
+        """Return a key for a new record of a log, greater than those of earlier records."""
+
+    def watch(self, table: Any, listener: Callable[[Any, Key | None], None]) -> None:
+        """Call `listener` with the table and each key that changes, or None if any may have.
+
+        A notification is a hint: the change may not be durable yet, and stored rows that are
+        loaded are not reported. The listener must not block or commit.
+        """
+
+    def hints(self) -> Reader:
+        """Return a reader of this node's latest data. Its reads are never validated."""
+
+    # --- transactions -----------------------------------------------------------------------------
+
+    def admits(self, plan: RunPlan) -> bool:
+        """Return whether a first run may begin without `admit`."""
+
+    async def admit(self, plan: RunPlan) -> None:
+        """Wait until a run is unlikely to conflict. Raises SomaError if the store is down."""
+
+    def begin(self, plan: RunPlan) -> Reader:
+        """Return the reader for one run of a transaction."""
+
+    def commit(self, transaction: Commit, /) -> int:
+        """Validate and apply a transaction, and return a ticket. Raises Conflict or SomaError."""
+
+    def confirm(self, reader: Any) -> int:
+        """Return a ticket for the reads of a run that writes nothing. Raises Conflict."""
+
+    def leave(self, plan: RunPlan) -> None:
+        """End what `admit` began, after `commit` or `confirm` and whatever their outcome."""
+
+    async def wait_durable(self, ticket: int, /) -> None:
+        """Wait until a ticket is durable. Raises Conflict, or SomaError if the commit failed."""
+
+    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
+        """Call `tell` once only local I/O remains to wait for, or return False if that is so now.
+
+        Other nodes may take seconds to decide, which must not delay later tickets.
+        """
+
+    def flush(self, ticket: int = DURABLE, if_fast: bool = False) -> bool:
+        """Make local commits durable without an event loop, and return whether that was done.
+
+        Raises SomaError if the commit of `ticket` failed.
+        """

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from .index_keys import Place, column_index_key
+from .index_keys import Place, column_index_key, may_satisfy
 from .rows import TableEntry, is_reserved_key
 
 Key = str | int
@@ -67,27 +67,19 @@ class RangeRead(NamedTuple):
             place, sort = column_index_key(bound.column, key, row.value, status)
             if sort & ~bound.sorts:
                 return True
-            within = within and _may_satisfy(place, bound.op, bound.place)
+            within = within and may_satisfy(place, bound.op, bound.place)
         if within and (order := self.order) is not None:
             place, sort = column_index_key(order.column, key, row.value, status)
             if sort & ~order.sorts:
                 return True
             if self.last is not None and place != order.place:
-                return _may_satisfy(place, order.op, order.place)
+                return may_satisfy(place, order.op, order.place)
         return within and self._covers_key(key)
 
     def _covers_key(self, key: Key) -> bool:
         follows, precedes = ("<", ">") if self.backwards else (">", "<")
         if self.after is not None and (
-            key == self.after or not _may_satisfy(key, follows, self.after)
+            key == self.after or not may_satisfy(key, follows, self.after)
         ):
             return False
-        return self.last is None or _may_satisfy(key, precedes, self.last)
-
-
-def _may_satisfy(one: Place, op: str, other: Place) -> bool:
-    """Compare index keys. Equal keys may represent unequal values, so they satisfy any `op`."""
-    if one == other or op == "==":
-        return one == other
-    below = (isinstance(one, str), one) < (isinstance(other, str), other)
-    return below == op.startswith("<")
+        return self.last is None or may_satisfy(key, precedes, self.last)

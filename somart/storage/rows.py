@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Callable, Hashable, Sequence
+from typing import Any, Protocol
 
 from ..context.call_context import CallContext
 
@@ -58,6 +58,71 @@ class TransitionEntry(TableEntry):
         self.expires = 0
         self.revision = 1
         self.news = news
+
+
+Item = tuple[Key, TableEntry]
+
+
+class Event(Protocol):
+    """A signal or published event, which is delivered if its transaction commits."""
+
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def args(self) -> tuple[Any, ...]: ...
+
+    @property
+    def published(self) -> bool: ...
+
+
+class TableWrites:
+    """Uncommitted writes to one table. None in `data` stands for a deleted key."""
+
+    __slots__ = ("_counter", "data")
+
+    def __init__(self) -> None:
+        self.data: dict[Key, TableEntry | None] = {}
+        self._counter: _GrowthCounter | None = None
+
+    def put(self, key: Key, entry: TableEntry | None) -> None:
+        """Add or replace the write of a key."""
+        self.data[key] = entry
+        if self._counter is not None:
+            self._counter.uncounted[key] = None
+
+    def discard(self, key: Key) -> None:
+        """Remove the write of a key."""
+        del self.data[key]
+        if self._counter is not None:
+            self._counter.uncounted[key] = None
+
+    def growth(self, version: Hashable, exists: Callable[[Key], bool]) -> int:
+        """Return by how much the writes change the number of keys, given the committed ones.
+
+        While `version` stays the same, only the keys written since the last call are examined.
+        """
+        counter, data = self._counter, self.data
+        if counter is None or counter.version != version:
+            counter = self._counter = _GrowthCounter(version, dict.fromkeys(data))
+        for key in list(counter.uncounted):
+            change = 0
+            if key in data and not is_reserved_key(key):
+                change = (data[key] is not None) - exists(key)
+            counter.total += change - counter.changes.get(key, 0)
+            counter.changes[key] = change
+            del counter.uncounted[key]
+        return counter.total
+
+
+class _GrowthCounter:
+    __slots__ = ("changes", "total", "uncounted", "version")
+
+    def __init__(self, version: Hashable, uncounted: dict[Key, None]) -> None:
+        self.version = version
+        self.uncounted = uncounted
+        self.changes: dict[Key, int] = {}
+        self.total = 0
 
 
 def is_reserved_key(key: Key) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import time
 from bisect import bisect_right
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from time import perf_counter
@@ -147,6 +147,9 @@ class CallMetrics:
         self.since = clock()
         self.handlers: dict[HandlerName, HandlerMetrics] = {}
         self.errors: dict[ErrorSite, ErrorGroup] = {}
+        self.reruns: Counter[HandlerName] = Counter()
+        self.conflicts: Counter[tuple[HandlerName, str]] = Counter()
+        """The number of conflicts by handler and table. The table is empty if it is unknown."""
         self._marks: deque[_MetricsSnapshot] = deque([_MetricsSnapshot(perf_counter(), {})])
         self._next_mark = self._marks[0].at + limits.MARK_SECONDS
 
@@ -167,6 +170,14 @@ class CallMetrics:
         tally.ill = error is not None
         if error is not None:
             self._record_failure(HandlerName(*name), tally, error)
+
+    def count_rerun(self, cause: CallContext | None, table: str | None = None) -> None:
+        """Count a run that must be repeated: for a conflict on `table`, or to fetch remote data."""
+        if cause is not None:
+            name = HandlerName(cause.cell, cause.handler)
+            self.reruns[name] += 1
+            if table is not None:
+                self.conflicts[name, table] += 1
 
     @contextmanager
     def steps(self, cause: CallContext) -> Iterator[None]:

@@ -34,10 +34,10 @@ from .entity_state_machine import Machine, MachineDecl
 from .event_hub import Event
 from .job_outbox import Job, cancel, due_at, enqueue_job
 from .slot import SlotDecl
-from .transaction import CURRENT, Mark
+from .transaction import CURRENT, Mark, fetched
 
 if TYPE_CHECKING:
-    from ..executor.app import App
+    from .host import Host
 
 F = TypeVar("F", bound=Callable[..., Any])
 Handler = tuple[HandlerInfo, Callable[..., Any]]
@@ -161,7 +161,7 @@ class Cell:
     soma_slots: ClassVar[dict[str, SlotDecl[Any]]] = {}
     soma_machines: ClassVar[dict[str, MachineDecl]] = {}
 
-    app: App
+    app: Host
     soma_interior: tuple[Cell, ...] = ()
     soma_bound: Sequence[Machine] = ()
     _soma_parent: Cell | None = None
@@ -184,7 +184,7 @@ class Cell:
         cls.soma_slots = {m.name: m for m in members if isinstance(m, SlotDecl)}
         cls.soma_machines = {m.name: m for m in members if isinstance(m, MachineDecl)}
 
-    def __init__(self, app: App, parent: Cell | None = None) -> None:
+    def __init__(self, app: Host, parent: Cell | None = None) -> None:
         self.app = app
         self._soma_parent = parent
         self._soma_receivers = {}
@@ -323,7 +323,7 @@ class Cell:
         return self._soma_machine().status(instance)
 
     async def get_status_async(self, instance: Value) -> str:
-        return self._soma_machine().status(instance)
+        return await fetched(self.get_status, instance)
 
     def valid_transitions(self, instance: Value) -> list[Value]:
         """Return the targets of the entity's current state; empty if there is no state machine."""
@@ -331,7 +331,7 @@ class Cell:
         return machines[0].targets(instance) if machines else []
 
     async def valid_transitions_async(self, instance: Value) -> list[Value]:
-        return self.valid_transitions(instance)
+        return await fetched(self.valid_transitions, instance)
 
     def _soma_machine(self) -> Machine:
         machines = self.soma_bound or self.app.only_machine
@@ -354,19 +354,19 @@ class Cell:
         if table is None:
             return 1
         transaction = CURRENT.get()
-        entry = transaction.read(table, "next_id")
+        entry = transaction.get(table, "next_id")
         number = self.app.engine.id_after(table, 0 if entry is None else int(entry.value))
         transaction.write(table, "next_id", TableEntry(number))
         return number
 
     async def next_id_async(self) -> int:
-        return self.next_id()
+        return await fetched(self.next_id)
 
 
-def is_outside(method: Callable[..., Any]) -> bool:
-    """Return whether `method` implements an `[outside]` handler."""
-    info = getattr(method, _DECLARATION, None)
-    return type(info) is HandlerInfo and info.outside
+def handler_info(body: Callable[..., Any]) -> HandlerInfo | None:
+    """Return the declaration of the handler that `body` implements, or None."""
+    info = getattr(body, _DECLARATION, None)
+    return info if type(info) is HandlerInfo else None
 
 
 _DELEGATED = "delegate error: "

@@ -3,27 +3,29 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, overload
 
-from ..backends.history.disk_state_counts import DiskStateCounts
-from ..backends.history.entity_history import EntityHistory
-from ..backends.history.state_counts import InitialStateTracker
-from ..backends.tables.table import Table
+from ..context.call_context import CallContext
 from ..errors import illegal_transition, type_error
 from ..model.program_spec import Arrow, Prop
 from ..model.slot_properties import SlotRules
+from ..storage.entities import MachineLayout
+from ..storage.interface import TableHandle
 from ..storage.rows import TableEntry
 from ..values import Value, operand_type_name, text
-from .transaction import CURRENT
+from .transaction import CURRENT, fetched
 
 if TYPE_CHECKING:
-    from ..executor.app import App
     from .cell import Cell
+    from .host import Host
 
 
 SINCE = ".#since"
 """The name suffix of the tables that record when entities entered their states."""
+
+_NOBODY = CallContext("", "")
 
 
 class Machine:
@@ -36,31 +38,19 @@ class Machine:
         rules = SlotRules(persistent=cell.app.persistent)
         name = f"{cell.soma_path}.#machine.{decl.name}"
         self.table = engine.table(name, rules)
-        self.table.by_key = True
         self._timed = timed_states(type(cell), decl)
-        self.since = engine.table(name + SINCE, rules) if self._timed else None
+        self.since = engine.table(name + SINCE, rules, scanned=True) if self._timed else None
         """When entities entered states that have a state timeout (`jobs/state_timeouts.py`)."""
-        if self.since is not None:
-            self.since.looked_through = True
-        self.past = EntityHistory(
-            engine, self.table, cell.soma_path, cell.app.spec.manifest.history
-        )
-        self.state_counts = DiskStateCounts(
-            self.table, engine.clock, decl.initial, decl.states, decl.final, self.past.is_manual
-        )
-        self.home = home = _entity_table(cell)
-        """The slot table in which entities with no transition yet are found."""
-        if home is not None and home.state_counts is None:
-            home.state_counts = InitialStateTracker(
-                self.state_counts, self.state_counts.excludes_initial, engine.clock
-            )
+        history, home = cell.app.spec.manifest.history, _entity_table(cell)
+        layout = MachineLayout(cell.soma_path, decl.initial, decl.states, decl.final, home, history)
+        self.entities = engine.entities(self.table, layout)
         self._limit = _max_instances(decl.props)
 
     def status(self, instance: Value) -> str:
         """Return an entity's current state, which is the initial state if it is unknown."""
         transaction, name = CURRENT.get(), text(instance)
         transaction.entity = name
-        entry = transaction.read(self.table, name)
+        entry = transaction.get(self.table, name)
         return self.decl.initial if entry is None else str(entry.value)
 
     def targets(self, instance: Value) -> list[Value]:
@@ -76,11 +66,11 @@ class Machine:
 
     async def transition_async(self, instance: Value, to: Value) -> dict[str, Value]:
         """Transition an entity like `transition`, for guards or effects that may suspend."""
-        names, arrow = self._begin(instance, to)
+        names, arrow = await fetched(self._begin, instance, to)
         if arrow.guard is not None:
-            allowed = getattr(self.cell, arrow.guard)(**names)
+            allowed = await fetched(partial(getattr(self.cell, arrow.guard), **names))
             self._check_guard(names, await allowed if isawaitable(allowed) else allowed)
-        self._store(names)
+        await fetched(self._store, names)
         if arrow.effect is not None:
             outcome = getattr(self.cell, arrow.effect)(**names)
             if isawaitable(outcome):
@@ -124,16 +114,16 @@ class Machine:
         transaction, instance = CURRENT.get(), names["_id"]
         if (
             self._limit is not None
-            and transaction.read(self.table, instance) is None
+            and transaction.get(self.table, instance) is None
             and transaction.count(self.table) >= self._limit
         ):
             raise illegal_transition(
                 f"max_instances({self._limit}) of state machine '{self.decl.name}' reached: "
                 f'transition("{instance}") refused'
             )
-        now = self.cell.app.engine.clock()
-        entry = self.past.entry(transaction, instance, names["_to"], now)
-        transaction.write(self.table, instance, entry)
+        app, cause = self.cell.app, transaction.cause or _NOBODY
+        move = instance, names["_to"], app.engine.clock(), cause, app.node
+        transaction.write(self.table, instance, self.entities.entry(transaction, move))
         if names["_to"] in self._timed:
             self.arrived(instance, names["_to"])
         elif self.since is not None and names["_from"] in self._timed:
@@ -145,24 +135,11 @@ class Machine:
         stay = {"state": state, "since": self.cell.app.engine.clock(), "runs": {}}
         CURRENT.get().write(self.since, instance, TableEntry(stay))
 
-    def sample_state_durations(self, state: str) -> None:
-        """Estimate the usual time in each state from a sample of histories.
-
-        This runs at most once, and only if no entity has left `state` since the process started.
-        """
-        state_counts = self.state_counts
-        if state_counts.usual(state) is not None or state_counts.learnt:
-            return
-        stays = self.past.stays(sorted(state_counts.sample()), self.cell.app.engine.clock())
-        for known, times in stays.items():
-            state_counts.learn(known, times)
-        state_counts.learnt = True
-
     def _targets(self, current: str) -> list[Value]:
         return [arrow.target for arrow in self.decl.arrows if arrow.source in (current, "*")]
 
 
-def _entity_table(cell: Cell) -> Table | None:
+def _entity_table(cell: Cell) -> TableHandle | None:
     """Return the table of the slot that most likely holds the cell's entities.
 
     That is the cell's shard, else its first Map of records, else its first Map.
@@ -175,8 +152,7 @@ def _entity_table(cell: Cell) -> Table | None:
         found.sort(key=lambda slot: slot.name != scale.shard)
     if not found:
         return None
-    slot = getattr(cell, found[0].attribute)
-    table: Table = getattr(slot, "local", slot).table
+    table: TableHandle = getattr(cell, found[0].attribute).table
     return table
 
 
@@ -185,7 +161,7 @@ def timed_states(cell: type[Cell], decl: MachineDecl) -> frozenset[str]:
     return frozenset(info.state for info in cell.soma_timers if info.state in decl.states)
 
 
-def volatile_machines(app: App) -> tuple[str, ...]:
+def volatile_machines(app: Host) -> tuple[str, ...]:
     """Return the state machines whose states are lost on restart.
 
     If the program has no persistent slot, those are all but the ones in strong memory.

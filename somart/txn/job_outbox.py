@@ -7,19 +7,17 @@ the result, or updates it for the next attempt.
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from hashlib import blake2b
-from itertools import islice
 from math import isfinite
 from typing import TYPE_CHECKING, Any
 
-from ..backends.tables.table import Table
 from ..base import limits
 from ..errors import SomaError, type_error
 from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
+from ..storage.interface import KeyRange, Store, TableHandle
 from ..storage.rows import Key, TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, text
@@ -116,26 +114,33 @@ class Job:
 
 
 class FailedJobs:
-    """The failed jobs of an outbox, kept up to date by callbacks from its table."""
+    """The failed jobs of an outbox, kept up to date by the store's change feed."""
 
-    def __init__(self) -> None:
-        self.rows: dict[Key, Mapping[str, Any]] = {}
+    def __init__(self, store: Store, table: TableHandle) -> None:
+        self._store = store
+        self._table = table
+        self._rows: dict[Key, Mapping[str, Any]] | None = None
+        store.watch(table, self._changed)
 
-    def clear(self) -> None:
-        """Forget all rows, before the table is reloaded."""
-        self.rows.clear()
+    @property
+    def rows(self) -> Mapping[Key, Mapping[str, Any]]:
+        """The rows of the jobs that have failed at least once. Raises SomaError."""
+        if self._rows is None:
+            found = self._store.hints().stream(self._table)
+            self._rows = {key: entry.value for key, entry in found if _has_failed(entry)}
+        return self._rows
 
-    def loaded(self, rows: Mapping[Key, TableEntry]) -> None:
-        """Add rows that the table has loaded."""
-        for key, entry in rows.items():
-            self.changed(key, None, entry)
-
-    def changed(self, key: Key, _old: TableEntry | None, new: TableEntry | None) -> None:
-        """Apply the insertion, update or deletion of a row."""
-        if new is not None and (new.value.get("stopped") or new.value.get("tried")):
-            self.rows[key] = new.value
+    def _changed(self, table: TableHandle, key: Key | None) -> None:
+        if key is None or self._rows is None:
+            self._rows = None
+        elif (entry := self._store.hints().get(table, key)) is not None and _has_failed(entry):
+            self._rows[key] = entry.value
         else:
-            self.rows.pop(key, None)
+            self._rows.pop(key, None)
+
+
+def _has_failed(entry: TableEntry) -> bool:
+    return bool(entry.value.get("stopped") or entry.value.get("tried"))
 
 
 def error_of(outcome: Value) -> Mapping[str, Value] | None:
@@ -162,12 +167,12 @@ def decode_job(row: Mapping[str, Any]) -> Job:
     return Job(**{**fields, "policy": RetryPolicy(*row["policy"])})
 
 
-def enqueue_job(transaction: Transaction, table: Table, mark: str, call: Job) -> None:
+def enqueue_job(transaction: Transaction, table: TableHandle, mark: str, call: Job) -> None:
     """Enqueue a job that runs if the transaction commits. `mark` must be unique to the job.
 
     Raises SomaError if the outbox is full.
     """
-    if table.visible() >= limits.STORED_CALLS:
+    if transaction.estimate(table) >= limits.STORED_CALLS:
         raise SomaError(
             f"{limits.STORED_CALLS} stored calls wait already: look at `soma calls` for what keeps"
             " them"
@@ -188,39 +193,23 @@ def _key_prefix(cell: str, handler: str, args: Sequence[Value]) -> str:
 
 def cancel(
     transaction: Transaction,
-    table: Table,
+    table: TableHandle,
     call: tuple[str, str, list[Value]],
-    running: Container[tuple[Table, Key]],
+    running: Container[tuple[TableHandle, Key]],
 ) -> None:
     """Cancel the jobs that match `call` (cell, handler, arguments).
 
     A running job finishes its current attempt, and its outcome is reported as usual.
     """
-    for key in _keys_with_prefix(transaction, table, f"{_key_prefix(*call)}."):
-        entry = transaction.read(table, key)
-        found = None if entry is None else decode_job(entry.value)
-        if found is None or found.stage != CALL or found.cancelled:
+    prefix = _key_prefix(*call)
+    for key, entry in transaction.scan(table, KeyRange(f"{prefix}.", f"{prefix}/")):
+        found = decode_job(entry.value)
+        if found.stage != CALL or found.cancelled:
             continue
         if (found.cell, found.handler, found.args) == call:
             late = CANCELLED_LATE if (table, key) in running else CANCELLED
             row = replace(found, cancelled=late, stopped=False).row()
             transaction.write(table, key, TableEntry(row))
-
-
-def _keys_with_prefix(transaction: Transaction, table: Table, start: str) -> Iterator[Key]:
-    """Yield the keys with the prefix `start`, including those that the transaction wrote."""
-    table.ready()
-    keys = table.keys()
-    found = {}
-    for key in islice(keys, bisect_left(keys, start), None):
-        if not str(key).startswith(start):
-            break
-        found[key] = True
-    pending = transaction.writes.get(table)
-    for key in () if pending is None else pending.data:
-        if str(key).startswith(start):
-            found[key] = True
-    yield from found
 
 
 def due_at(now: int, delay: Value, instant: Value) -> int:

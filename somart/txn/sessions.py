@@ -13,14 +13,14 @@ from contextvars import ContextVar
 from types import CodeType
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..backends.tables.table import Table
 from ..model.slot_properties import SlotRules
+from ..storage.interface import TableHandle
 from ..storage.rows import TableEntry
 from .transaction import Transaction
 
 if TYPE_CHECKING:
-    from ..model.program_spec import ProgramSpec
-    from ..storage.interface import Engine
+    from ..storage.interface import Store
+    from .program import ProgramSpec
 
 REVOCATIONS = "#revocations"
 
@@ -77,10 +77,10 @@ def _names_in(code: CodeType) -> Iterator[str]:
 class SessionRegistry:
     """Starts and revokes the sessions of one app. Create it before the engine opens its data."""
 
-    def __init__(self, spec: ProgramSpec, engine: Engine) -> None:
+    def __init__(self, spec: ProgramSpec, engine: Store) -> None:
         self._clock = engine.clock
         self._lifetime = int(lifetimes_of(spec)[1] * _HOUR_MS)
-        self.table: Table | None = None
+        self.table: TableHandle | None = None
         if revokes_sessions(spec):
             # Persistent in any program, because a cookie outlives a restart.
             self.table = engine.table(REVOCATIONS, SlotRules(persistent=True, ttl=self._lifetime))
@@ -108,7 +108,7 @@ class SessionRegistry:
         )
 
     def _read(self, transaction: Transaction, key: str) -> int:
-        entry = None if self.table is None else transaction.read(self.table, key)
+        entry = None if self.table is None else transaction.get(self.table, key)
         return 0 if entry is None else int(entry.value)
 
     def _write(self, transaction: Transaction, key: str, value: int) -> None:

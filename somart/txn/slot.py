@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Iterable, Sequence
-from functools import partial
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from itertools import chain
 from types import NoneType
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast, overload
 
 from .. import ops
-from ..backends.tables.eviction import EvictionCursor, EvictionOrder
-from ..backends.tables.index_scan import IndexScanner
-from ..backends.tables.indexes import TableIndexes
-from ..backends.tables.table import Table
 from ..base import limits
 from ..errors import (
     FAILURES,
@@ -22,15 +19,17 @@ from ..errors import (
 )
 from ..model.program_spec import Prop
 from ..model.query import Asked, Columns, is_state
-from ..model.row_fields import sort_rows, top_rows
 from ..model.slot_properties import rules_of
+from ..storage.interface import ALL, KeyRange, NotFetched, TableHandle
 from ..storage.rows import IncrementEntry, TableEntry
 from ..storage.value_codec import encode, storable
 from ..values import Lambda, Value, text
 from ..values.json_codec import looks_like_json
 from ..values.number_coercion import as_int
 from ..values.slot_keys import key_for_write
-from .transaction import CURRENT, PendingWrites, Transaction
+from .eviction_cursor import EvictionCursor
+from .slot_queries import SlotQueries, first_by_scan
+from .transaction import CURRENT, Transaction, drive
 
 if TYPE_CHECKING:
     from .async_slot import SharedSlot
@@ -38,23 +37,14 @@ if TYPE_CHECKING:
     from .entity_state_machine import Machine
 
 S = TypeVar("S", "Slot", "SharedSlot")
+_UNDONE: tuple[type[BaseException], ...] = (*FAILURES, NotFetched)
+"""The exceptions after which an operation must have had no effect."""
+
 Values = list[Any]
 Keys = list[str]
 Invariant = Callable[[int, str, str], Any]
 Make = Callable[[Any, int, int], TableEntry]
 """Builds a table entry from a value, its write time and its expiry time."""
-
-
-def drive(result: Any, what: str = "an invariant") -> Any:
-    """Return `result`, running it first if it is a coroutine. The coroutine must not suspend."""
-    if not isinstance(result, Coroutine):
-        return result
-    try:
-        result.send(None)
-    except StopIteration as end:
-        return end.value
-    result.close()
-    raise RuntimeError(f"{what} must not wait")
 
 
 class Slot:
@@ -67,19 +57,21 @@ class Slot:
         self.rules = rules_of(decl.props)
         self._table = engine.table(base, self.rules)
         self._log = engine.table(f"{base}#log", self.rules, log=True)
-        self._history: Table | None = None
+        self._history: TableHandle | None = None
         if self.rules.versioned:
-            self._history = engine.table(f"{base}#versions", self.rules, log=True)
+            rules = replace(self.rules, keep_newest=limits.VERSIONS_PER_SLOT)
+            self._history = engine.table(f"{base}#versions", rules, log=True)
         self._clock = engine.clock
         self._record_key = engine.record_key
-        self._sums = engine.sums(self._table) and not (self.rules.timed or self.rules.immutable)
-        self._invariants: list[Invariant] = [
-            getattr(cell, info.method)
-            for info in cell.soma_invariants.values()
-            if decl.name in info.slots
-        ]
+        self._sums = self._table.merges_increments and not (
+            self.rules.timed or self.rules.immutable
+        )
+        invariants = [info for info in cell.soma_invariants.values() if decl.name in info.slots]
+        self._invariants: list[Invariant] = [getattr(cell, info.method) for info in invariants]
+        # Counting conflicts with every insertion and deletion, so it is done only where needed.
+        self._counts = any(_uses_slot_length(invariant) for invariant in self._invariants)
         self._asked = decl.indexes
-        self._reader: IndexScanner | None = None
+        self._queries: SlotQueries | None = None
         self._parses = not _holds_strings(decl.type_text)
         self._timed = self.rules.timed
         self._evicts = self.rules.evict is not None
@@ -93,29 +85,23 @@ class Slot:
 
     def index(self, machine: Machine | None) -> None:
         """Create the indexes that the program's queries need. `machine` supplies state columns."""
-        if not self._asked or self._engine.sharded(self._table):
+        if not self._asked:
             return
-        states = any(is_state(column) for columns in self._asked for column in columns)
-        if machine is None or not states:
-            indexes = TableIndexes(self._table, self._asked)
-        else:
-            indexes = TableIndexes(self._table, self._asked, machine.table, machine.decl.initial)
-        self._reader = IndexScanner(indexes)
+        states, initial = None, ""
+        if machine is not None and any(map(is_state, chain.from_iterable(self._asked))):
+            states, initial = machine.table, machine.decl.initial
+        self._engine.index(self._table, self._asked, states, initial)
+        self._queries = SlotQueries(self._table, states, initial)
 
     @property
-    def table(self) -> Table:
+    def table(self) -> TableHandle:
         """The table of keyed values."""
         return self._table
 
     @property
-    def log(self) -> Table:
+    def log(self) -> TableHandle:
         """The table of records added by `append`."""
         return self._log
-
-    @property
-    def reads_before_set(self) -> bool:
-        """Whether `set` depends on the key's previous entry."""
-        return not self._free
 
     # --- reading ---------------------------------------------------------------------------------
 
@@ -127,13 +113,11 @@ class Slot:
         """
         if key.__class__ is not str:
             key = text(key)
-        if self._timed:
-            self._expire()
-        entry = CURRENT.get().read(self._table, key)
+        entry = CURRENT.get().get(self._table, key)
         if entry is None:
             return None
         if self._evicts:
-            CURRENT.get().use(self._table, key)
+            CURRENT.get().touch(self._table, key)
         value = entry.value
         return (
             looks_like_json(value) if self._parses and value.__class__ is str and value else value
@@ -141,12 +125,10 @@ class Slot:
 
     def has(self, key: Value) -> bool:
         """Return whether the key exists, even if its value is unit."""
-        self._expire()
-        return CURRENT.get().read(self._table, text(key)) is not None
+        return CURRENT.get().get(self._table, text(key)) is not None
 
     def len(self) -> int:
         """Return the number of visible keys plus the number of log records."""
-        self._expire()
         transaction = CURRENT.get()
         return transaction.count(self._table) + transaction.count(self._log)
 
@@ -156,34 +138,23 @@ class Slot:
         A non-negative `most` limits the result to the first keys after `after`, or to the `last`
         ones.
         """
-        self._expire()
-        number = -1 if most is None else as_int(most)
-        if number < 0 or type(after) not in (str, NoneType):
-            return CURRENT.get().keys(self._table)
-        return CURRENT.get().page_of_keys(self._table, number, last, after)
+        wanted = _page(most, last) if type(after) in (str, NoneType) else ALL
+        return CURRENT.get().keys(
+            self._table, ALL if wanted is ALL else wanted._replace(after=after)
+        )
 
     def values(self, most: Value = None, last: bool = False) -> Values:
         """Return the values as stored, in the order of `keys`."""
-        self._expire()
-        number = -1 if most is None else as_int(most)
-        if number < 0:
-            return [entry.value for _, entry in CURRENT.get().entries(self._table)]
-        return [entry.value for _, entry in CURRENT.get().page(self._table, number, last)]
+        return [entry.value for _, entry in CURRENT.get().scan(self._table, _page(most, last))]
 
     def among(self, *conditions: Asked, few: bool = False) -> Iterable[Any]:
         """Return the values that may satisfy all conditions, using an index to skip the others.
 
         `few` means that the caller may stop early. It must then not write while iterating.
         """
-        if self._reader is not None:
-            self._expire()
-            found = self._reader.among(CURRENT.get(), conditions, few)
-            if found is not None:
-                return found
-            if not self._table.resident:
-                read = self._reader.scan_pages if few else self._reader.scan_snapshot
-                return read(CURRENT.get())
-        return self.values()
+        if self._queries is None:
+            return self.values()
+        return self._queries.among(CURRENT.get(), conditions, few)
 
     def first(
         self,
@@ -197,51 +168,26 @@ class Slot:
 
         `conditions` express the same test in a form that an index can use.
         """
-        number = as_int(most)
-        passes = None if test is None else test.fn
-        if self._reader is not None:
-            self._expire()
-            found = self._reader.first(CURRENT.get(), number, (by, descending), passes, conditions)
-            if found is not None:
-                return found
-            if not self._table.resident and number >= 0:
-                all_rows = self._reader.scan_snapshot(CURRENT.get())
-                passing = (row for row in all_rows if passes is None or ops.truthy(passes(row)))
-                if by:
-                    return top_rows(passing, by, descending, number)
-                return [row for place, row in enumerate(passing) if place < number]
-        rows = self.values()
-        if passes is not None:
-            rows = [row for row in rows if ops.truthy(passes(row))]
-        if by:
-            rows = sort_rows(rows, by, descending)
-        return rows[:number] if number >= 0 else rows
+        number, passes = as_int(most), None if test is None else test.fn
+        if self._queries is None:
+            return first_by_scan(CURRENT.get(), self._table, number, (by, descending), passes)
+        return self._queries.first(CURRENT.get(), number, (by, descending), passes, conditions)
 
     def counted(self, column: str) -> Values | None:
         """Return the result of a count-only `agg` by `column`, or None without a usable index."""
-        if self._reader is None:
-            return None
-        self._expire()
-        found = self._reader.tally(CURRENT.get(), column)
+        found = CURRENT.get().tally(self._table, column)
         if found is None:
             return None
         return [{column: value, "count": n, f"{column}_count": n} for value, n in found]
 
     def list(self, most: Value = None, last: bool = False) -> Values:
         """Return the log's records in order, or the values if the log is empty."""
-        self._expire()
-        number = -1 if most is None else as_int(most)
-        transaction = CURRENT.get()
-        if number < 0:
-            log = transaction.entries(self._log)
-        else:
-            log = transaction.page(self._log, number, last)
+        log = CURRENT.get().scan(self._log, _page(most, last))
         return [entry.value for _, entry in log] if log else self.values(most, last)
 
     def as_map(self) -> dict[str, Any]:
         """Return the slot as a Map, which is what a bare slot name means in a guard."""
-        self._expire()
-        return {key: entry.value for key, entry in CURRENT.get().entries(self._table)}
+        return {key: entry.value for key, entry in CURRENT.get().scan(self._table)}
 
     def backend(self) -> str:
         """Return the name of the storage backend, `memory` or `sqlite`."""
@@ -289,14 +235,13 @@ class Slot:
         transaction = CURRENT.get()
         pending = transaction.writes.get(self._table)
         own = pending is not None and key in pending.data
-        entry = transaction.read(self._table, key)
+        entry = transaction.get(self._table, key) if own else None
         if own and not isinstance(entry, IncrementEntry):
             return TableEntry  # already set in this transaction, so it stays a plain write
         amount, default = after - before, before if absent else 0
-        base = None if transaction.far is None else transaction.far.states.get((self._table, key))
         if isinstance(entry, IncrementEntry):
             amount, default = amount + entry.amount, entry.default
-        return lambda value, _written, _expires: IncrementEntry(value, amount, default, base)
+        return lambda value, _written, _expires: IncrementEntry(value, amount, default)
 
     def _put(self, key: str, value: Value, make: Make) -> None:
         transaction = CURRENT.get()
@@ -307,7 +252,7 @@ class Slot:
         try:
             self._set(transaction, key, value, make)
             self._check(f'set("{key}")', key)
-        except FAILURES:
+        except _UNDONE:
             transaction.rollback(mark)
             raise
         transaction.release()
@@ -317,10 +262,9 @@ class Slot:
 
         Raises SomaError if `retain` or an invariant forbids it.
         """
-        self._expire()
         key = text(key)
         transaction = CURRENT.get()
-        entry = transaction.read(self._table, key)
+        entry = transaction.get(self._table, key)
         if entry is None:
             return False
         mark = transaction.guard()
@@ -329,7 +273,7 @@ class Slot:
             self._save_version(transaction, key, entry)
             transaction.write(self._table, key, None)
             self._check(f'delete("{key}")', key)
-        except FAILURES:
+        except _UNDONE:
             transaction.rollback(mark)
             raise
         transaction.release()
@@ -342,21 +286,19 @@ class Slot:
         mark = transaction.guard()
         try:
             stored = storable(value)
-            self._expire()
             self._limit_element(stored)
             self._ensure_capacity(transaction, "append()", log_first=True)
             self._add(transaction, self._log, key, self._entry(stored), new=True)
             self._check("append()", "")
-        except FAILURES:
+        except _UNDONE:
             transaction.rollback(mark)
             raise
         transaction.release()
         return None
 
     def _set(self, transaction: Transaction, key: str, value: Value, make: Make) -> None:
-        self._expire()
         self._limit_sizes(key, value)
-        old = transaction.read(self._table, key)
+        old = transaction.get(self._table, key)
         if old is None:
             self._ensure_capacity(transaction, f'set("{key}")', log_first=False)
         elif self.rules.immutable:
@@ -366,28 +308,18 @@ class Slot:
         else:
             self._save_version(transaction, key, old)
             if self._evicts:
-                transaction.use(self._table, key)
+                transaction.touch(self._table, key)
         self._add(transaction, self._table, key, self._entry(value, make), old is None)
 
     @staticmethod
     def _add(
-        transaction: Transaction, table: Table, key: Any, entry: TableEntry, new: bool
+        transaction: Transaction, table: TableHandle, key: Any, entry: TableEntry, new: bool
     ) -> None:
         transaction.write(table, key, entry)
-        if new and table.order is not None:
-            _eviction_cursor(transaction.writes[table], table, table.order).add(key)
+        if new and table.rules.evict is not None:
+            _eviction_cursor(transaction, table).add(key)
 
     # --- properties ------------------------------------------------------------------------------
-
-    def _expire(self) -> None:
-        if self._timed:
-            now = self._clock()
-            for table in (self._table, self._log):
-                table.ready()
-                if table.agreed:
-                    _delete_expired(table, now)
-                else:
-                    table.expire(now)
 
     def _entry(self, value: Value, make: Make = TableEntry) -> TableEntry:
         if not self._timed:
@@ -412,20 +344,6 @@ class Slot:
             number = self._record_key(self._history)
             record = {"key": key, "value": old.value, "replaced_at": self._clock()}
             transaction.write(self._history, number, TableEntry(record))
-            if self._history.textual:
-                self._trim_history(transaction, self._history)
-                return
-            oldest = number - limits.VERSIONS_PER_SLOT
-            if oldest > 0 and transaction.read(self._history, oldest) is not None:
-                transaction.write(self._history, oldest, None)
-
-    @staticmethod
-    def _trim_history(transaction: Transaction, history: Table) -> None:
-        """Delete the oldest versions in batches, as listing a cluster's timestamp keys is slow."""
-        spare = transaction.count(history) - limits.VERSIONS_PER_SLOT
-        if spare >= limits.VERSIONS_TRIMMED:
-            for oldest in transaction.keys(history)[:spare]:
-                transaction.write(history, oldest, None)
 
     def _limit_sizes(self, key: str, value: Value) -> None:
         if not self.rules.has_size_limits:
@@ -450,7 +368,7 @@ class Slot:
         capacity = self.rules.capacity
         if capacity is None:
             return
-        used = transaction.count(self._table) + transaction.count(self._log)
+        used = transaction.count(self._table, local=True) + transaction.count(self._log, local=True)
         while used >= capacity:
             if not (self._evicts and self._evict(transaction, log_first)):
                 raise require_failed(
@@ -462,16 +380,10 @@ class Slot:
         tables = (self._log, self._table) if log_first else (self._table, self._log)
         return any(self._evict_from(transaction, table) for table in tables)
 
-    def _evict_from(self, transaction: Transaction, table: Table) -> bool:
-        order = table.order
-        assert order is not None, "`evict` gives a table an order"
-        order.release(self._clock())
-        pending = transaction.writes.get(table)
-        room = EvictionCursor(order) if pending is None else _eviction_cursor(pending, table, order)
-        key = room.take(table.rng, partial(transaction.read, table), self._retained)
+    def _evict_from(self, transaction: Transaction, table: TableHandle) -> bool:
+        key = _eviction_cursor(transaction, table).take(transaction, self._retained)
         if key is not None:
             transaction.write(table, key, None)
-            transaction.writes[table].room = room
         return key is not None
 
     # --- invariants ------------------------------------------------------------------------------
@@ -479,17 +391,18 @@ class Slot:
     def _check(self, what: str, key: str) -> None:
         """Raise SomaError if an invariant of the slot's memory block is now false."""
         if self._invariants:
-            transaction, near = CURRENT.get(), CURRENT.get().near
-            transaction.near = True  # an invariant must not wait for other nodes
+            transaction = CURRENT.get()
+            # If an invariant needs remote data, the whole write is undone and repeated.
+            before, transaction.no_wait = transaction.no_wait, True
             try:
                 self._check_invariants(what, key)
             finally:
-                transaction.near = near
+                transaction.no_wait = before
 
     def _check_invariants(self, what: str, key: str) -> None:
         for invariant in self._invariants:
             try:
-                holds = drive(invariant(self.len(), self.name, key))
+                holds = drive(invariant(self.len() if self._counts else 0, self.name, key))
             except FAILURES as error:
                 # An invariant does not apply to values of another type, such as the `()` of a
                 # missing key. Any other error leaves it unchecked, so the write must fail.
@@ -556,13 +469,29 @@ class SlotDecl(Generic[S]):
         return cast("S", bound)
 
 
-def _eviction_cursor(pending: PendingWrites, table: Table, order: EvictionOrder) -> EvictionCursor:
-    """Return the eviction cursor. It is rebuilt after a rollback, which may undo evictions."""
-    if pending.room is None:
-        own = pending.data.items()
-        added = (key for key, entry in own if entry is not None and not table.has(key))
-        pending.room = EvictionCursor(order, added)
-    return pending.room
+def _page(most: Value, last: bool) -> KeyRange:
+    """Return the range of the first or `last` keys; all keys if `most` is unit or negative."""
+    number = -1 if most is None else as_int(most)
+    return ALL if number < 0 else KeyRange(limit=number, last=last)
+
+
+def _eviction_cursor(transaction: Transaction, table: TableHandle) -> EvictionCursor:
+    if transaction.cursors is None:
+        transaction.cursors = {}
+    cursor = transaction.cursors.get(table)
+    if cursor is None:
+        cursor = transaction.cursors[table] = EvictionCursor(transaction, table)
+    return cursor
+
+
+def _uses_slot_length(invariant: Callable[..., Any]) -> bool:
+    """Return whether a compiled invariant uses its first parameter, `_slot_len`."""
+    from dis import get_instructions
+
+    code = invariant.__code__
+    name = code.co_varnames[1]
+    operands = (one.argval for one in get_instructions(code))
+    return any(one == name or (type(one) is tuple and name in one) for one in operands)
 
 
 def _holds_strings(type_text: str) -> bool:
@@ -574,12 +503,3 @@ def _replicated_slot(decl: SlotDecl[Any], cell: Cell) -> SharedSlot:
     from .async_slot import SharedSlot
 
     return SharedSlot(decl, cell)
-
-
-def _delete_expired(table: Table, now: int) -> None:
-    """Delete the table's expired entries in the current transaction."""
-    transaction = CURRENT.get()
-    for key in table.overdue(now):
-        entry = transaction.read(table, key)
-        if entry is not None and entry.expires and entry.expires <= now:
-            transaction.write(table, key, None)

@@ -1,36 +1,31 @@
-"""A handler's transaction: buffered writes, a journal for savepoints, and a read set.
+"""A handler's transaction: buffered writes on top of a store's reader, with savepoints.
 
 Each external call is one transaction, which includes the handlers that it calls. Reads see the
-transaction's own writes, and the engine applies the writes atomically after the handler returns.
+transaction's own writes, and the store applies the writes atomically after the handler returns.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from contextvars import ContextVar
-from operator import itemgetter
-from types import MappingProxyType
-from typing import TYPE_CHECKING, Any
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any, TypeVar
 
-from ..backends.tables.table import Table
-from ..base import limits
 from ..context.call_context import CAUSE, CallContext
 from ..errors import FINAL, SomaError, type_error
-from ..storage.rows import Key, TableEntry, is_reserved_key
-from .event_hub import Event
+from ..storage.interface import NotFetched, Reader, TableHandle
+from ..storage.overlay import Overlay
+from ..storage.rows import Key, TableEntry, TableWrites
 
 if TYPE_CHECKING:
-    from ..backends.tables.eviction import EvictionCursor, EvictionOrder
-    from ..backends.tables.index_scan import IndexRead
-    from ..executor.app import App
-    from ..storage.range_reads import RangeRead
+    from .event_hub import Event
+    from .eviction_cursor import EvictionCursor
+    from .host import Host
 
 CURRENT: ContextVar[Transaction] = ContextVar("somart_transaction")
 
 _MISSING: Any = object()
-_NOTED_BY_NOBODY: Any = MappingProxyType({})
-_STALE = -1
 SESSION: Key = "session"
 _NO_WRITES = (
     "an [outside] handler writes nothing: return what is to be stored, and store it in the handler"
@@ -38,18 +33,49 @@ _NO_WRITES = (
 )
 
 Mark = tuple[int, int]
+T = TypeVar("T")
 
 
 class NeedsTask(Exception):
-    """An `InlineTransaction` must restart in a task.
+    """An `inline` transaction is about to do something irrevocable, and must restart in a task."""
 
-    It is about to query other nodes or do something irrevocable. Programs never see this exception.
+
+async def fetched(read: Callable[..., T], *args: Any) -> T:
+    """Call `read` until it no longer raises `NotFetched`, waiting for the data in between.
+
+    `read` must have no effect when it raises. Other handlers run during the wait.
     """
+    while True:
+        try:
+            return read(*args)
+        except NotFetched as missing:
+            await fetch(missing)
 
 
-def current_app() -> App:
-    """Return the app whose handler is running. Raises LookupError outside a handler."""
-    return CURRENT.get().app
+async def fetch(missing: NotFetched) -> None:
+    """Wait for the data of a read, or raise `missing` again where nothing may wait."""
+    transaction = CURRENT.get(None)
+    if transaction is not None:
+        if transaction.no_wait:
+            raise missing
+        transaction.has_fetched = True
+    if transaction is None or transaction.final:  # a rerun would repeat its external effect
+        await missing.fetch()
+    else:
+        async with transaction.app.unlocked():
+            await missing.fetch()
+
+
+def drive(result: Any, what: str = "an invariant") -> Any:
+    """Return `result`, running it first if it is a coroutine. The coroutine must not suspend."""
+    if result.__class__ is not CoroutineType:
+        return result
+    try:
+        result.send(None)
+    except StopIteration as end:
+        return end.value
+    result.close()
+    raise RuntimeError(f"{what} must not wait")
 
 
 @asynccontextmanager
@@ -71,9 +97,7 @@ def check_final(name: str) -> None:
     transaction = CURRENT.get(None)
     if transaction is None:
         return
-    if (
-        type(transaction) is InlineTransaction
-    ):  # it may be restarted later, which would repeat the effect
+    if transaction.inline:  # a restart would repeat the effect
         raise NeedsTask
     transaction.final = True
     if transaction.trial:
@@ -81,98 +105,13 @@ def check_final(name: str) -> None:
         raise SomaError(f"{name}(): {reason}", FINAL)
 
 
-class PendingWrites:
-    """A transaction's writes to one table. None stands for a deleted key.
+class Transaction(Overlay):
+    """One run of a call. Without a reader (`base`), its reads are hints and it cannot commit.
 
-    `delta` is their change to the number of visible keys, valid while the table's key set still has
-    version `shape`. `room` is the eviction cursor, once one is needed.
-    """
-
-    __slots__ = ("data", "delta", "room", "shape")
-
-    def __init__(self, shape: int) -> None:
-        self.data: dict[Key, TableEntry | None] = {}
-        self.delta = 0
-        self.shape = shape
-        self.room: EvictionCursor | None = None
-
-
-class PageRead:
-    """A transaction's read of the first or last entries or keys of a table.
-
-    It stays valid while they are unchanged. `asked` holds the arguments for `Table.items`.
-    """
-
-    __slots__ = ("_asked", "_seen", "_table", "_values", "_version")
-
-    def __init__(self, table: Table, asked: tuple[Key | None, int, bool], values: bool) -> None:
-        self._table = table
-        self._asked = asked
-        self._values = values
-        self._version = table.version
-        self._seen = self._read()
-
-    def _read(self) -> list[Any]:
-        if not self._values:
-            return self._table.keys(*self._asked)
-        return [(key, entry.revision) for key, entry in self._table.items(*self._asked)]
-
-    def valid(self) -> bool:
-        """Return whether repeating the read would give the same result."""
-        return self._table.version == self._version or self._read() == self._seen
-
-    @property
-    def tables(self) -> tuple[Table, ...]:
-        """The tables that were read."""
-        return (self._table,)
-
-    def span(self) -> RangeRead:
-        """Describe this read for validation on other nodes."""
-        from ..storage.range_reads import RangeRead
-
-        after, most, backwards = self._asked
-        seen = tuple(key for key, _ in self._seen) if self._values else tuple(self._seen)
-        last = seen[-1] if 0 < most == len(seen) else None
-        return RangeRead(self._table.name, seen, last, after, backwards, self._values)
-
-
-class RemoteReads:
-    """The data that a transaction has fetched from other nodes, cached for repeatable reads.
-
-    It holds single keys with their replication states, whole tables and row counts.
-    """
-
-    __slots__ = ("counts", "full", "keys", "states", "tables")
-
-    def __init__(self) -> None:
-        self.keys: dict[tuple[Table, Key], TableEntry | None] = {}
-        self.states: dict[tuple[Table, Key], Any] = {}
-        self.tables: dict[Table, Table] = {}
-        self.full: set[Table] = set()
-        """The tables whose values were fetched as well as their keys."""
-        self.counts: dict[Table, int] = {}
-
-    def knows(self, table: Table, key: Key) -> bool:
-        """Return whether the key has been fetched, so that `entry` can return it."""
-        return (table, key) in self.keys or (table in self.full and not is_reserved_key(key))
-
-    def entry(self, table: Table, key: Key) -> TableEntry | None:
-        """Return the fetched entry of a key for which `knows` is true."""
-        if (table, key) in self.keys:
-            return self.keys[table, key]
-        return self.tables[table].entry(key)
-
-
-class Transaction:
-    """The buffered changes of one invocation.
-
-    * `tracking`: others may interleave with it, so its reads are recorded and validated at commit.
-    * `wait_for`: the commit whose writes it has read, which must be durable before it responds.
     * `caller`: the call under whose lock it runs (see `executor/reentrant_calls.py`).
-    * `far`: the data fetched from other nodes, or None.
-    * `near`: set while only local data may be read, because nothing may wait.
-    * `agreed`: other nodes receive its events through the Raft log.
-    * `uses`: the eviction ranks of the entries that it accessed, before and after.
+    * `inline`: it runs outside any task, and must restart in one if it needs remote data.
+    * `no_wait`: a read of remote data raises `NotFetched`, for an enclosing operation to handle.
+    * `has_fetched`: it has waited for remote data.
     * `session`: under `SESSION`, the session that the response starts, or None for a sign-out.
     * `trial`: it is a dry run, and will be rolled back.
     * `final`: it has done something irrevocable.
@@ -182,76 +121,91 @@ class Transaction:
     """
 
     __slots__ = (
-        "agreed",
         "app",
         "caller",
         "cause",
+        "cursors",
         "entity",
         "epoch",
         "events",
-        "far",
+        "events_replicated",
         "final",
+        "has_fetched",
+        "inline",
         "journal",
         "journaling",
-        "key_reads",
         "marked",
-        "near",
-        "part_reads",
+        "no_wait",
         "retryable",
         "session",
-        "shape_reads",
         "token",
-        "tracking",
         "trial",
-        "uses",
-        "value_reads",
-        "wait_for",
-        "writes",
     )
 
     def __init__(
         self,
-        app: App,
-        tracking: bool = False,
+        app: Host,
+        base: Reader | None = None,
         caller: Transaction | None = None,
         cause: CallContext | None = None,
     ) -> None:
         self.app = app
-        self.tracking = tracking
+        self.base = app.engine.hints() if base is None else base
+        self.writes = {}
         self.caller = caller
         self.cause = CAUSE.get() if cause is None else cause
         self.token: str | None = None
-        self.writes: dict[Table, PendingWrites] = {}
-        self.journal: list[tuple[PendingWrites, Key, Any]] = []
-        self.journaling = False
-        self.marked = False
+        self.journal: list[tuple[TableWrites, Key, Any]] = []
+        self.journaling = self.marked = False
         self.epoch = 0
         self.events: list[Event] = []
-        self.wait_for = 0
-        self.far: RemoteReads | None = None
-        self.near = False
-        self.agreed = False
-        self.uses: dict[tuple[EvictionOrder, Key], tuple[int | None, int | None]] | None = None
-        self.session: PendingWrites | None = None
-        self.trial = False
-        self.final = False
-        self.retryable = False
+        self.events_replicated = False
+        self.cursors: dict[TableHandle, EvictionCursor] | None = None
+        self.session: TableWrites | None = None
+        self.inline = self.no_wait = self.has_fetched = False
+        self.trial = self.final = self.retryable = False
         self.entity: str | None = None
-        self.key_reads: dict[tuple[Table, Key], int] = {} if tracking else _NOTED_BY_NOBODY
-        self.shape_reads: dict[Table, int] = {} if tracking else _NOTED_BY_NOBODY
-        self.value_reads: dict[Table, int] = {}
-        self.part_reads: list[IndexRead | PageRead] = []
+
+    @property
+    def has_writes(self) -> bool:
+        """Whether it has any writes."""
+        return any(pending.data for pending in self.writes.values())
 
     @property
     def has_effects(self) -> bool:
         """Whether it has any writes or events."""
-        return bool(self.events) or any(pending.data for pending in self.writes.values())
+        return bool(self.events) or self.has_writes
 
     def may_retry(self) -> bool:
-        """Return whether others may run meanwhile: it can be retried, or has tracked no reads."""
-        if self.retryable and not self.final:
-            return True
-        return not (self.key_reads or self.shape_reads or self.value_reads or self.part_reads)
+        """Return whether others may run meanwhile: it can be retried, or has recorded no reads."""
+        return (self.retryable and not self.final) or not self.base.has_reads
+
+    def write(self, table: TableHandle, key: Key, entry: TableEntry | None) -> None:
+        """Buffer a write, or a deletion if `entry` is None."""
+        pending = self.writes.get(table)
+        if pending is None:
+            pending = self.writes[table] = TableWrites()
+        if self.journaling:
+            before = pending.data.get(key, _MISSING)
+            if not (before.__class__ is TableEntry and before.revision == -self.epoch):
+                self.journal.append((pending, key, before))
+        if entry is not None:
+            entry.revision = -self.epoch  # marks it as journaled since the last savepoint
+        pending.put(key, entry)
+        if len(pending.data) >= table.many:
+            table.on_many(len(pending.data))
+
+    def sign(self, entry: TableEntry | None) -> None:
+        """Sign a user in, or out if `entry` is None, once the handler succeeds.
+
+        Like a write, this is undone by `rollback`.
+        """
+        pending = self.session
+        if pending is None:
+            pending = self.session = TableWrites()
+        if self.journaling:
+            self.journal.append((pending, SESSION, pending.data.get(SESSION, _MISSING)))
+        pending.put(SESSION, entry)
 
     # --- savepoints ------------------------------------------------------------------------------
 
@@ -278,257 +232,23 @@ class Transaction:
     def rollback(self, mark: Mark) -> None:
         """Undo the writes and events since `mark`, in time linear in their number."""
         journal = self.journal
+        if len(journal) > mark[0]:
+            self.cursors = None  # evictions may be undone
         while len(journal) > mark[0]:
             pending, key, before = journal.pop()
             if before is _MISSING:
-                del pending.data[key]
+                pending.discard(key)
             else:
-                pending.data[key] = before
-            pending.shape = _STALE
-            pending.room = None
+                pending.put(key, before)
         self.epoch += 1
         del self.events[mark[1] :]
 
-    # --- sessions ---------------------------------------------------------------------------------
-
-    def sign(self, entry: TableEntry | None) -> None:
-        """Sign a user in, or out if `entry` is None, once the handler succeeds.
-
-        Like a write, this is undone by `rollback`.
-        """
-        pending = self.session
-        if pending is None:
-            pending = self.session = PendingWrites(_STALE)
-        if self.journaling:
-            self.journal.append((pending, SESSION, pending.data.get(SESSION, _MISSING)))
-        pending.data[SESSION] = entry
-
-    # --- single keys -----------------------------------------------------------------------------
-
-    def read(self, table: Table, key: Key) -> TableEntry | None:
-        """Return the entry of a key as this transaction sees it."""
-        pending = self.writes.get(table)
-        if pending is not None:
-            own: TableEntry | None = pending.data.get(key, _MISSING)
-            if own is not _MISSING:
-                return own
-        if self.far is not None and self.far.knows(table, key):
-            return self.far.entry(table, key)
-        if table.loading:
-            table.ready()
-        if table.ticket > self.wait_for:
-            self.wait_for = table.ticket
-        find = table.entry  # an attribute, not a method: calling it through a local is faster
-        entry = find(key)
-        if self.tracking:
-            self.key_reads.setdefault((table, key), 0 if entry is None else entry.revision)
-        return entry
-
-    def write(self, table: Table, key: Key, entry: TableEntry | None) -> None:
-        """Buffer a write, or a deletion if `entry` is None."""
-        pending = self.writes.get(table)
-        if pending is None:
-            if table.loading:
-                table.ready()
-            pending = self.writes[table] = PendingWrites(_STALE)
-        data = pending.data
-        before = data.get(key, _MISSING)
-        if self.journaling and not (
-            before.__class__ is TableEntry and before.revision == -self.epoch  # already journaled
-        ):
-            self.journal.append((pending, key, before))
-        if entry is not None:
-            entry.revision = -self.epoch
-        if pending.shape != _STALE:  # a count is cached, so keep it up to date
-            seen = self._seen(table)
-            if pending.shape == seen.shape and not is_reserved_key(key):
-                was = seen.has(key) if before is _MISSING else before is not None
-                pending.delta += (entry is not None) - was
-        data[key] = entry
-        if len(data) >= table.many:
-            table.on_many(len(data))
-
-    def use(self, table: Table, key: Key) -> None:
-        """Record an access to an entry for its table's eviction policy."""
-        order = table.order
-        if order is None:
-            return
-        if self.uses is None:
-            self.uses = {}
-        first, _ = self.uses.get((order, key)) or (order.rank(key), None)
-        order.used(key)
-        self.uses[order, key] = first, order.rank(key)
-
-    def discard_accesses(self) -> None:
-        """Undo a failed handler's effect on eviction order, except for entries accessed since."""
-        for (order, key), (before, after) in (self.uses or {}).items():
-            if order.rank(key) == after:
-                order.restore_rank(key, before)
-        self.uses = None
-
-    # --- whole tables ----------------------------------------------------------------------------
-
-    def count(self, table: Table) -> int:
-        """Return the number of visible keys."""
-        seen = self._read_shape(table)
-        pending = self.writes.get(table)
-        if pending is None:
-            if self.far is not None and table in self.far.counts and seen is table:
-                return table.visible() if self.near else self.far.counts[table]
-            return seen.visible()
-        if pending.shape != seen.shape:
-            self._recount(seen, pending)
-        return seen.visible() + pending.delta
-
-    def keys(self, table: Table) -> list[Key]:
-        """Return a new list of the visible keys, in ascending order."""
-        seen = self._read_shape(table)
-        pending = self.writes.get(table)
-        if pending is None or not pending.data:
-            return list(seen.keys())
-        data = pending.data
-        found = seen.keys()
-        found = [key for key in found if key not in data]
-        known = len(found)
-        found += [
-            key for key, entry in data.items() if entry is not None and not is_reserved_key(key)
-        ]
-        if len(found) > known:
-            found.sort()
-        return found
-
-    def entries(self, table: Table) -> list[tuple[Key, TableEntry]]:
-        """Return the visible keys with their entries, in ascending key order."""
-        seen = self._read_shape(table)
-        if self.tracking:
-            self.value_reads.setdefault(table, table.version)
-        pending = self.writes.get(table)
-        found = seen.items()
-        if pending is None or not pending.data:
-            return found
-        data = pending.data
-        found = [item for item in found if item[0] not in data]
-        known = len(found)
-        found += [
-            (k, entry) for k, entry in data.items() if entry is not None and not is_reserved_key(k)
-        ]
-        if len(found) > known:
-            found.sort(key=itemgetter(0))
-        return found
-
-    def page(
-        self, table: Table, most: int, backwards: bool, after: Key | None = None
-    ) -> list[tuple[Key, TableEntry]]:
-        """Return the first `most` entries after a key, or the last ones, in ascending key order."""
-        own = self._track_page(table, most, backwards, after, values=True)
-        found = self._seen(table).items(after, most + len(own), backwards)
-        if own:
-            return _overlay_writes(dict(found), own, most, backwards, after)
-        return found[::-1] if backwards else found
-
-    def page_of_keys(
-        self, table: Table, most: int, backwards: bool, after: Key | None = None
-    ) -> list[Key]:
-        """Return the keys that `page` would, without reading their values."""
-        own = self._track_page(table, most, backwards, after, values=False)
-        found = self._seen(table).keys(after, most + len(own), backwards)
-        if own:
-            return [
-                key for key, _ in _overlay_writes(dict.fromkeys(found), own, most, backwards, after)
-            ]
-        return found[::-1] if backwards else found
-
-    def _track_page(
-        self, table: Table, most: int, backwards: bool, after: Key | None, values: bool
-    ) -> dict[Key, TableEntry | None]:
-        """Record a page read, and return the transaction's own writes to the table."""
-        own = self.look(table)
-        too_many = not self.tracking or len(self.part_reads) >= limits.SPANS
-        if self.far is not None or (table.agreed and too_many):
-            if values:
-                self.track_table(table)
-            else:
-                self._read_shape(table)
-        elif self.tracking:
-            self.part_reads.append(PageRead(table, (after, most + len(own), backwards), values))
-        return own
-
-    def look(self, table: Table) -> dict[Key, TableEntry | None]:
-        """Prepare for a partial read of `table`, and return the transaction's own writes to it."""
-        table.ready()
-        if table.ticket > self.wait_for:
-            self.wait_for = table.ticket
-        pending = self.writes.get(table)
-        return {} if pending is None else pending.data
-
-    def track_table(self, table: Table) -> None:
-        """Add the whole table to the read set, so that any change to it is a conflict."""
-        self._read_shape(table)
-        self.value_reads.setdefault(table, table.version)
-
-    def track_keys(self, table: Table) -> None:
-        """Add the table's key set to the read set, so that inserts and deletes conflict."""
-        self._read_shape(table)
-
-    def _seen(self, table: Table) -> Table:
-        """Return the copy of the table fetched from other nodes if it applies, else the table."""
-        return table if self.far is None or self.near else self.far.tables.get(table, table)
-
-    def _read_shape(self, table: Table) -> Table:
-        table.ready()
-        if table.ticket > self.wait_for:
-            self.wait_for = table.ticket
-        if self.tracking:
-            self.shape_reads.setdefault(table, table.shape)
-        return self._seen(table)
-
-    @staticmethod
-    def _recount(table: Table, pending: PendingWrites) -> None:
-        pending.delta = sum(
-            (entry is not None) - table.has(key)
-            for key, entry in pending.data.items()
-            if not is_reserved_key(key)
-        )
-        pending.shape = table.shape
-
-    # --- validation ------------------------------------------------------------------------------
-
-    def valid(self) -> bool:
-        """Return whether everything in the read set is unchanged."""
-        if not self.tracking:
-            return True
-        for (table, key), revision in self.key_reads.items():
-            if table.revision(key) != revision:
-                return False
-        if any(table.shape != shape for table, shape in self.shape_reads.items()):
-            return False
-        if any(table.version != version for table, version in self.value_reads.items()):
-            return False
-        return all(read.valid() for read in self.part_reads)
-
-
-def _overlay_writes(
-    found: dict[Key, Any],
-    own: dict[Key, TableEntry | None],
-    most: int,
-    backwards: bool,
-    after: Key | None,
-) -> list[tuple[Key, TableEntry]]:
-    """Return a page merged with the transaction's own writes."""
-    for key, entry in own.items():
-        if entry is None:
-            found.pop(key, None)
-        elif not is_reserved_key(key) and (after is None or key > after):
-            found[key] = entry
-    keys = sorted(found)
-    chosen = keys[max(0, len(keys) - most) :] if backwards else keys[:most]
-    return [(key, found[key]) for key in chosen]
-
-
-class InlineTransaction(Transaction):
-    """A transaction that runs outside any task, although some memory is only on other nodes."""
-
-    __slots__ = ()
+    def restart(self) -> None:
+        """Discard all effects but keep what was read, so that the body can run again."""
+        self.writes, self.journal, self.events = {}, [], []
+        self.journaling = self.marked = False
+        self.cursors = self.session = None
+        self.abort()
 
 
 class ReadOnlyTransaction(Transaction):
@@ -536,7 +256,7 @@ class ReadOnlyTransaction(Transaction):
 
     __slots__ = ()
 
-    def write(self, table: Table, key: Key, entry: TableEntry | None) -> None:
+    def write(self, table: TableHandle, key: Key, entry: TableEntry | None) -> None:
         """Raise SomaError, because `[outside]` handlers cannot write."""
         raise type_error(_NO_WRITES)
 

@@ -32,7 +32,8 @@ from .declared_types import (
 )
 
 if TYPE_CHECKING:
-    from ..model.program_spec import HandlerInfo, ProgramSpec
+    from ..model.program_spec import HandlerInfo
+    from ..txn.program import ProgramSpec
 
 _DECIMAL = re.compile(r"[+-]?[0-9]{1,30}")
 MAX_UNKNOWN_FIELDS = 20

@@ -228,7 +228,7 @@ def test_a_step_that_was_rejected_is_in_no_history(disk: FailingDisk, tmp_path: 
     with App(SPEC, StandaloneEngine(tmp_path / "data")) as app:
 
         def states() -> list[str]:
-            return [step.state for step in app.Book.loan.past.of("a", app.engine.clock())]
+            return [step.state for step in app.Book.loan.entities.past.of("a", app.engine.clock())]
 
         app.call("Book", "move", ["a", "lent"])
         disk.fault = lambda *_: full()

@@ -11,7 +11,7 @@ from somac.cli import run_command
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somac.migration_check import MigrationFinding, compare
 from somart.cluster.membership.program_fingerprint import difference, digests_of
-from somart.model.program_spec import ProgramSpec
+from somart.txn.program import ProgramSpec
 
 OLD = """
 cell type Level { variants { Low High(Int) } }

@@ -26,10 +26,10 @@ from somart.cluster.membership.member_table import first_record
 from somart.cluster.membership.swim import Membership
 from somart.cluster.replication.core import ClusterCore
 from somart.cluster.replication.member_records import stored_cluster, stored_members, stored_record
-from somart.model.program_spec import ProgramSpec
 from somart.protocols.wire.cluster_config import ClusterConfig
 from somart.protocols.wire.io_actions import Dial, DropLink, LogLine, Send, Undial
 from somart.protocols.wire.messages import Message
+from somart.txn.program import ProgramSpec
 
 START = 1_700_000_000_000
 _encode = msgpack.Encoder().encode

@@ -228,7 +228,7 @@ def test_everything_is_there_after_a_restart(tmp_path: Path) -> None:
     solo(read, tmp_path)
 
 
-def test_expired_entries_go_by_transaction() -> None:
+def test_expired_entries_are_hidden_until_the_leader_deletes_them() -> None:
     async def body(node: Solo) -> None:
         await node.call("put", "brief", "x", 1)
         node.clock.now += 4_000
@@ -238,12 +238,11 @@ def test_expired_entries_go_by_transaction() -> None:
         table.expire(node.clock.now)
         assert table.has("x")  # no clock decides on its own
         assert await node.call("get", "brief", "x") is None
+        revision = node.engine.order.revision
+        assert table.has("x")  # a reader writes nothing
+        await node.engine.wait_durable(node.engine.sweep_on())
         assert not table.has("x")
-        await node.call("put", "brief", "y", 1)
-        node.clock.now += 6_000
-        node.engine.sweep()
-        while table.has("y"):
-            await trio.lowlevel.checkpoint()
+        assert node.engine.order.revision == revision + 1
 
     solo(body)
 

@@ -6,6 +6,7 @@ import pytest
 from core_network import CoreNetwork, cluster
 
 from somart.protocols.wire.messages import Batch, Message
+from somart.storage.interface import RunPlan
 from somart.storage.rows import TableEntry
 from somart.txn.transaction import Transaction
 
@@ -88,7 +89,7 @@ def test_a_batch_leaves_when_it_is_durable_and_its_acknowledgement_too() -> None
     one._flush = lambda life: None  # type: ignore[method-assign]  # the disk of n1 stands still
     said: list[str] = []
     net.watch = lambda a, b, message: said.append(type(message).__name__) is None
-    transaction = Transaction(one.app)
+    transaction = Transaction(one.app, one.engine.begin(RunPlan("", atomic=True)))
     found = one.engine.shared.replicated("Shop.notes")
     assert found is not None
     transaction.write(found[0], "k", TableEntry("v"))

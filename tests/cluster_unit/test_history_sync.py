@@ -10,8 +10,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from somart import SomaError
-from somart.backends.history.entity_history import KEEP, HistoryRecord
+from somart.backends.history.entity_history import KEEP
 from somart.protocols.wire.messages import VersionWire, Write, _Message
+from somart.storage.entities import HistoryRecord
 
 NAMES = "abc"
 DEEDS = st.one_of(
@@ -33,7 +34,7 @@ class EarlierWrite(_Message, frozen=True):
 
 
 def history(node: Node, entity: str) -> list[HistoryRecord]:
-    return node.app.Shop.soma_bound[0].past.of(entity, node.engine.clock())
+    return node.app.Shop.soma_bound[0].entities.past.of(entity, node.engine.clock())
 
 
 def move(node: Node, entity: str) -> None:

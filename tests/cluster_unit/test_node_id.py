@@ -9,8 +9,8 @@ import pytest
 
 from somart.cluster.bootstrap import BootError, ClusterNode, node_id
 from somart.cluster.single_node import ID_FILE, in_cluster
-from somart.model.program_spec import ProgramSpec
 from somart.node.options import ServeOptions
+from somart.txn.program import ProgramSpec
 
 
 class At:

@@ -222,29 +222,22 @@ class Store(Cell):
         return await getattr(self, slot).set(key, value)
 
 
-def test_invariants_do_not_wait_for_other_nodes() -> None:
+def test_invariants_wait_for_other_nodes() -> None:
     spec = ProgramSpec("store", (Store,))
     engines = [ClusterEngine(spec, name, clock=ManualClock(), shell=Bystander()) for name in "ab"]
     node, owner = (App(spec, engine) for engine in engines)
-
-    class Elsewhere(Owners):
-        def __init__(self) -> None:
-            self.asked = []
-            self.silent = False
-
-        def get(self, table: str, key: str, answer: GotOne) -> None:
-            self.asked.append(key)
-            answer(engines[1].shared.replica.write_of(table, key))
-
-    remote = Elsewhere()
+    remote = Owners(engines[1].shared)
     engines[0].elsewhere.attach(remote, engines[0].shared.replica)
-    owner.call("Store", "put", ["stock", "a", 1])
-    node.call("Store", "put", ["stock", "b", 1])  # one entry here, as far as the invariant sees
     with pytest.raises(SomaError, match="invariant"):
         node.call("Store", "put", ["stock", "b", -1])
-    with pytest.raises(SomaError, match="invariant"):
-        node.call("Store", "put", ["stock", "c", 1])
-    assert remote.asked == ["b", "b", "c"]
+    assert remote.asked == ["b", "count", "count"]  # each is fetched once: the slot and its log
+    owner.call("Store", "put", ["stock", "a", 1])
+    with pytest.raises(SomaError, match="invariant"):  # the other entry is on the other node
+        node.call("Store", "put", ["stock", "b", 1])
+    node.call("Store", "put", ["stock", "a", 2])
+    remote.silent = True
+    with pytest.raises(SomaError, match="no answer"):
+        node.call("Store", "put", ["stock", "a", 3])
 
 
 class Counter(Cell):

@@ -8,7 +8,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart.backends.placement import placements_of, strong_tables_of
-from somart.model.program_spec import ProgramSpec
+from somart.txn.program import ProgramSpec
 
 TEXT = """
 cell Desk {

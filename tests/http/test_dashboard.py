@@ -12,7 +12,7 @@ import pytest
 from somac.cli.compile_pipeline import compile_in_memory, read_runnable
 from somac.cli.dashboard_proofs import evidence_of
 from somart.http.dashboard.page import dashboard_page
-from somart.model.program_spec import ProgramSpec
+from somart.txn.program import ProgramSpec
 
 SOURCE = """
 cell Till {

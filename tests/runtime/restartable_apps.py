@@ -13,8 +13,8 @@ import pytest
 from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
-from somart.model.program_spec import ProgramSpec
 from somart.testing import TestApp
+from somart.txn.program import ProgramSpec
 
 BEGIN = datetime(2030, 5, 1, 9, tzinfo=UTC)
 

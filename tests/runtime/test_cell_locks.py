@@ -12,7 +12,8 @@ import trio.testing
 
 from somart import App, Cell, ProgramSpec, SlotDecl, Value, handler
 from somart import std as so
-from somart.txn.transaction import check_final, current_app
+from somart.executor.app import current_app
+from somart.txn.transaction import check_final
 
 
 class Shop(Cell):

@@ -84,7 +84,7 @@ def test_the_numbers_are_those_of_the_rows(actions: list[tuple[str, str]], cache
                     node.disk.full = False
                 there[lamp] = action, node.clock.now
         node.catch_up()
-    state_counts = node.machine.state_counts
+    state_counts = node.machine.entities.counts
     assert state_counts.counted
     assert +Counter(state_counts.counts) == Counter(state for state, _ in there.values())
     lit = {lamp: since for lamp, (state, since) in there.items() if state == "lit"}
@@ -99,7 +99,7 @@ def test_only_the_oldest_waiting_entities_are_in_memory_and_the_rest_load(
     node.catch_up()
     for lamp in lamps:
         node.turn(lamp, "lit")
-    state_counts = node.machine.state_counts
+    state_counts = node.machine.entities.counts
     for lamp in lamps:
         node.clock.now += limits.RECOUNT_MS
         state_counts.oldest("lit")
@@ -130,4 +130,4 @@ def test_an_entity_that_moves_before_it_is_stored_counts_once() -> None:
     node = Node(limits.CACHE_BYTES)
     node.turn("a", "lit")
     node.app.call("Lamps", "buy", ["a"])
-    assert node.machine.state_counts.counts == {"dark": 0, "lit": 1, "broken": 0}
+    assert node.machine.entities.counts.counts == {"dark": 0, "lit": 1, "broken": 0}

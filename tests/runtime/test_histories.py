@@ -16,11 +16,11 @@ from hypothesis import strategies as st
 from restartable_apps import compiled
 
 from somart import App, SomaError, StandaloneEngine
-from somart.backends.history.entity_history import HistoryRecord
 from somart.executor.admin.entity_view import describe_entity
 from somart.executor.admin.node_overview import state_of
 from somart.executor.admin.operator_actions import TIMER, manual_transition
 from somart.jobs.timers import decide_timer, schedule_of
+from somart.storage.entities import HistoryRecord
 
 SOURCE = """
 cell Lamps {
@@ -68,7 +68,7 @@ def opened(tmp_path: Path) -> Callable[..., App]:
 
 
 def history(app: App, entity: str) -> list[HistoryRecord]:
-    return app.Lamps.soma_bound[0].past.of(entity, app.engine.clock())
+    return app.Lamps.soma_bound[0].entities.past.of(entity, app.engine.clock())
 
 
 def test_each_transition_is_kept_with_its_handler_and_survives_a_restart(
@@ -128,7 +128,7 @@ def test_the_numbers_are_those_of_the_entities(actions: list[tuple[str, str]]) -
                 there.setdefault(entity, "dark")
             elif action == "sell" and app.Lamps.soma_bound[0].table.entry(entity) is None:
                 there.pop(entity, None)  # who has moved is still in a state
-        counted = app.Lamps.soma_bound[0].state_counts.counts
+        counted = app.Lamps.soma_bound[0].entities.counts.counts
         assert {state: n for state, n in counted.items() if n} == Counter(there.values())
 
 

@@ -66,7 +66,7 @@ class Node:
         return after
 
     def histories(self) -> dict[str, list[int]]:
-        past = self.app.Lamps.soma_bound[0].past
+        past = self.app.Lamps.soma_bound[0].entities.past
         return {lamp: [step.at for step in past.of(lamp, self.now)] for lamp in LAMPS}
 
     def rows(self, table: str) -> dict[str, str]:
@@ -203,7 +203,7 @@ def test_without_a_disk_histories_take_bounded_memory(monkeypatch: pytest.Monkey
         for _ in range(300):
             app.call("Lamps", "turn", ["a", 1])
         machine = app.Lamps.soma_bound[0]
-        assert len(machine.past.of("a", app.engine.clock())) == KEEP
+        assert len(machine.entities.past.of("a", app.engine.clock())) == KEEP
         assert sum(map(len, machine.table.beside._shares)) < 1_000
 
 

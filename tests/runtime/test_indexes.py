@@ -22,10 +22,11 @@ from somart.backends.sqlite.database import Database
 from somart.backends.sqlite.disk_health import storage_error
 from somart.backends.tables import index_file
 from somart.backends.tables.index_redo_log import IndexLog
-from somart.backends.tables.index_scan import IndexScanner
 from somart.backends.tables.indexes import TableIndexes
+from somart.backends.tables.reader import TableReader
 from somart.base import limits
 from somart.jobs.timers import sweep
+from somart.storage.interface import RunPlan
 from somart.storage.range_reads import RangeRead
 from somart.txn.replay_recording import Recording
 from somart.txn.transaction import CURRENT, Transaction
@@ -214,9 +215,9 @@ def play(app: App, todo: list[tuple[str, tuple[Any, ...]]]) -> Iterator[tuple[st
                     transaction.rollback(mark)
                 elif name in QUESTIONS:
                     by_index = outcome(getattr(shop, name), args)
-                    reader, shop.orders._reader = shop.orders._reader, None
+                    reader, shop.orders._queries = shop.orders._queries, None
                     yield name, by_index, outcome(getattr(shop, name), args)
-                    shop.orders._reader = reader
+                    shop.orders._queries = reader
                 elif name in PAGES:
                     plainly = outcome(getattr(shop, f"plain_{name}"), args)
                     yield name, outcome(getattr(shop, name), args), plainly
@@ -239,7 +240,7 @@ def test_an_index_answers_as_the_plain_pipeline_does(
         for name, by_index, by_all in play(app, todo):
             assert by_index == by_all, name
         shop: Any = app.cells["Shop"]
-        assert not shop.orders._reader.indexes.broken
+        assert not shop.orders.table.secondary.broken
 
 
 def trees(indexes: TableIndexes) -> dict[Any, list[Any]]:
@@ -266,10 +267,10 @@ def anew(indexes: TableIndexes) -> dict[Any, list[Any]]:
 def killed(app: App, folder: str) -> str:
     """Return the data as if the process were killed now, with commits not yet on disk."""
     left = f"{folder}+"
-    engine, indexes = app.engine, app.cells["Shop"].orders._reader.indexes  # type: ignore
+    engine, indexes = app.engine, app.cells["Shop"].orders.table.secondary  # type: ignore
     flush = engine.flush
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(engine, "flush", lambda: None)
+        patch.setattr(engine, "flush", lambda *_: None)
         for number in range(2):
             app.call("Shop", "put", ("k1", {"id": "k1", "customer": "lost", "total": number}))
             file = indexes._file
@@ -331,7 +332,7 @@ def test_an_index_on_disk_matches_the_plain_pipeline(
                 else:
                     app.close()
                 app = App(STORED, StandaloneEngine(folder, cache=cache))
-        kept = app.cells["Shop"].orders._reader.indexes  # type: ignore[attr-defined]
+        kept = app.cells["Shop"].orders.table.secondary  # type: ignore[attr-defined]
         kept.ready()
         if not kept.table.resident:
             assert trees(kept) == anew(kept)
@@ -346,7 +347,7 @@ def fill(app: App, rows: int) -> TableIndexes:
         row = {"id": f"k{number:03}", "customer": f"c{number % 7}", "total": number, "due": -number}
         app.call("Shop", "put", (f"k{number:03}", row))
     shop: Any = app.cells["Shop"]
-    indexes = shop.orders._reader.indexes
+    indexes = shop.orders.table.secondary
     assert isinstance(indexes, TableIndexes)
     return indexes
 
@@ -375,7 +376,7 @@ def test_the_next_process_has_the_indexes_if_nobody_else_wrote(
             connection.execute("DELETE FROM Shop_orders WHERE key = 'k001'")
             connection.commit()
     with App(STORED, StandaloneEngine(folder, cache=0)) as app:
-        indexes = app.cells["Shop"].orders._reader.indexes  # type: ignore[attr-defined]
+        indexes = app.cells["Shop"].orders.table.secondary  # type: ignore[attr-defined]
         assert (indexes._left is not None) == (then == "nothing")
         assert len(app.call("Shop", "of", ("c1",))) == (2 if then == "by hand" else 3)
         assert len(app.call("Shop", "in_state", ("running",))) == 1
@@ -393,7 +394,7 @@ def test_the_log_of_a_killed_process_has_index_keys_that_json_lacks(
             app.call("Shop", "put", (key, {"id": key, "customer": "c", "total": total, "due": 0}))
         copytree(tmp_path / "data", tmp_path / "left")
     with App(STORED, StandaloneEngine(tmp_path / "left", cache=0)) as app:
-        indexes = app.cells["Shop"].orders._reader.indexes  # type: ignore[attr-defined]
+        indexes = app.cells["Shop"].orders.table.secondary  # type: ignore[attr-defined]
         assert indexes._left is not None
         assert trees(indexes) == anew(indexes)
 
@@ -401,7 +402,7 @@ def test_the_log_of_a_killed_process_has_index_keys_that_json_lacks(
 def taken_over(folder: Path) -> bool:
     """Whether the next process keeps the indexes that it finds. Either way they are right."""
     with App(STORED, StandaloneEngine(folder, cache=0)) as app:
-        indexes = app.cells["Shop"].orders._reader.indexes  # type: ignore[attr-defined]
+        indexes = app.cells["Shop"].orders.table.secondary  # type: ignore[attr-defined]
         kept = indexes._left is not None
         indexes.ready()
         assert trees(indexes) == anew(indexes)
@@ -421,7 +422,7 @@ def test_a_log_may_tell_of_more_than_was_stored(
         with monkeypatch.context() as patch:
             for number, (name, args) in enumerate(calls):
                 if number == stored:
-                    patch.setattr(app.engine, "flush", lambda: None)
+                    patch.setattr(app.engine, "flush", lambda *_: None)
                 app.call("Shop", name, args)
         app.engine._journal.announce()
         for copy in ("whole", "cut"):
@@ -495,7 +496,7 @@ def test_indexes_stay_whole_when_rows_and_states_go_to_disk(tmp_path: Path) -> N
         assert not indexes.table.resident
         assert not indexes.machine.resident
     with App(STORED, StandaloneEngine(tmp_path, cache=40_000)) as app:
-        indexes = app.cells["Shop"].orders._reader.indexes  # type: ignore[attr-defined]
+        indexes = app.cells["Shop"].orders.table.secondary  # type: ignore[attr-defined]
         assert indexes._left is not None
         assert trees(indexes) == anew(indexes)
 
@@ -518,7 +519,7 @@ def test_indexes_stay_whole_when_a_write_fails(
     assert app.call("Shop", "claim") == "k001"
     assert trees(indexes) == anew(indexes)
     with App(STORED, StandaloneEngine(killed(app, folder), cache=cache)) as app:
-        indexes = app.cells["Shop"].orders._reader.indexes  # type: ignore[attr-defined]
+        indexes = app.cells["Shop"].orders.table.secondary  # type: ignore[attr-defined]
         assert indexes._left is not None
         assert trees(indexes) == anew(indexes)
 
@@ -548,7 +549,7 @@ def test_a_node_makes_indexes_before_anybody_asks(
     with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
         shop: Any = app.cells["Shop"]
         shop.orders.table.ready()
-        indexes = shop.orders._reader.indexes
+        indexes = shop.orders.table.secondary
 
         async def main() -> None:
             async with trio.open_nursery() as nursery:
@@ -575,13 +576,13 @@ def test_a_search_of_a_table_on_disk_ends_at_the_first_row(
 ) -> None:
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 4)
     pages: list[Any] = []
-    page = Transaction.page
+    page = TableReader.scan
 
     def noted(*args: Any, **more: Any) -> Any:
         pages.append(args)
         return page(*args, **more)
 
-    monkeypatch.setattr(Transaction, "page", noted)
+    monkeypatch.setattr(TableReader, "scan", noted)
     with App(STORED, StandaloneEngine(tmp_path, cache=0)) as app:
         for number in range(40):
             app.call("Shop", "put", (f"k{number:02}", {"id": f"k{number:02}", "customer": "ann"}))
@@ -595,15 +596,15 @@ def test_a_search_of_a_table_on_disk_ends_at_the_first_row(
 def test_indexes_are_used(monkeypatch: pytest.MonkeyPatch) -> None:
     """Else the law above would hold of nothing."""
     answered: dict[str, bool] = {}
-    for method in ("among", "first", "tally"):
-        ask = getattr(IndexScanner, method)
+    for method in ("query", "tally"):
+        ask = getattr(TableReader, method)
 
         def noted(*args: Any, ask: Any = ask, **more: Any) -> Any:
             found = ask(*args, **more)
             answered[name] = found is not None
             return found
 
-        monkeypatch.setattr(IndexScanner, method, noted)
+        monkeypatch.setattr(TableReader, method, noted)
     takes = {"c": "ann", "n": 2, "row": {"customer": "ann"}, "most": 2, "state": "queued"}
     with App(SHOP, StandaloneEngine()) as app:
         for number in range(9):
@@ -640,7 +641,7 @@ def test_a_recorded_call_takes_its_times_as_before() -> None:
 
 def read_alone(app: App, name: str, args: tuple[Any, ...]) -> Transaction:
     """A transaction that has asked something, while others may commit."""
-    transaction = Transaction(app, tracking=True)
+    transaction = Transaction(app, app.engine.begin(RunPlan("", atomic=False)))
     token = CURRENT.set(transaction)
     try:
         getattr(app.cells["Shop"], name)(*args)
@@ -683,13 +684,13 @@ def test_only_rows_that_were_read_conflict(
             row = ANN if number % 2 else BOB
             app.call("Shop", "put", (f"k{number}", {"id": f"k{number}", **row}))
         transaction = read_alone(app, name, args)
-        assert transaction.valid()
-        spans = [read.span() for read in transaction.part_reads]
+        assert not transaction.base.reads.conflict()
+        spans = [read.span() for read in transaction.base.reads.parts]
         what, key, *more = change
         if what == "put":
             more = [{"id": key, **more[0]}]
         app.call("Shop", what, (key, *more))
-        assert transaction.valid() is valid
+        assert (transaction.base.reads.conflict() is None) is valid
         assert disturbed(app, spans, key) is not valid, "other replicas judge as this node does"
 
 

@@ -251,7 +251,7 @@ def test_the_oldest_versions_go_first(opened: Open, monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr("somart.base.limits.VERSIONS_PER_SLOT", 3)
     app = opened(Prop("versioned"))
     do(app, lambda s: [s.set("k", number) for number in range(10)])
-    kept = do(app, lambda s: CURRENT.get().entries(s._history))
+    kept = do(app, lambda s: CURRENT.get().scan(s._history))
     assert [entry.value["value"] for _, entry in kept] == [6, 7, 8]
 
 

@@ -15,6 +15,7 @@ from test_indexes import disturbed
 
 from somart import App, SomaError, StandaloneEngine
 from somart.base import limits
+from somart.storage.interface import RunPlan
 from somart.txn.transaction import CURRENT, Transaction
 
 PROGRAM = """
@@ -89,7 +90,7 @@ def outcome(call: Callable[..., Any], *args: Any) -> str:
 @contextmanager
 def under_way(app: App, own: list[Change]) -> Iterator[Transaction]:
     """A transaction that has written something, and is not committed."""
-    transaction = Transaction(app, tracking=True)
+    transaction = Transaction(app, app.engine.begin(RunPlan("", atomic=False)))
     token = CURRENT.set(transaction)
     try:
         for name, *args in own:
@@ -117,13 +118,13 @@ def take_turn(
         with under_way(app, own) as transaction:
             answer = outcome(getattr(shop, f"ask{number}"), *args)
         assert answer == plainly(number)
-        asked.append((transaction, answer, [read.span() for read in transaction.part_reads]))
+        asked.append((transaction, answer, [read.span() for read in transaction.base.reads.parts]))
     with suppress(SomaError):
         app.call("Shop", other[0], other[1:])
     for number, (transaction, answer, spans) in enumerate(asked):
-        assert not transaction.valid() or answer == plainly(number)
-        transaction.part_reads.clear()  # other replicas know of these by their spans alone
-        if transaction.valid() and not disturbed(app, spans, other[1]):
+        assert transaction.base.reads.conflict() or answer == plainly(number)
+        transaction.base.reads.parts.clear()  # other replicas know of these by their spans alone
+        if not transaction.base.reads.conflict() and not disturbed(app, spans, other[1]):
             assert answer == plainly(number)
 
 

@@ -8,7 +8,6 @@ from typing import Any
 
 import trio
 
-from somart.model.program_spec import ProgramSpec
 from somart.protocols.wire.cluster_config import ClusterConfig
 from somart.sim.client_operations import ClientOperation
 from somart.sim.cluster_clients import ClusterWorkload
@@ -16,6 +15,7 @@ from somart.sim.cluster_node import SimulatedMember
 from somart.sim.machine import Machine
 from somart.sim.simulation import Simulation, SimulationSettings
 from somart.sim.trio_scheduler import WorldClock, deterministic_scheduling
+from somart.txn.program import ProgramSpec
 
 STEP_MS = 100
 

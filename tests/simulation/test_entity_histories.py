@@ -44,7 +44,7 @@ def run(tmp_path, monkeypatch):
 
 def histories(stage, machine):
     member = stage.member(machine)
-    past = member.app.Lamps.soma_bound[0].past
+    past = member.app.Lamps.soma_bound[0].entities.past
     return {lamp: past.of(lamp, member.engine.clock()) for lamp in LAMPS}
 
 

@@ -15,12 +15,12 @@ from somart import std
 from somart.cluster.bus.channel import perform_handshake
 from somart.errors import SomaError
 from somart.executor.app import App
-from somart.model.program_spec import ProgramSpec
 from somart.protocols.wire.cluster_config import ClusterConfig
 from somart.protocols.wire.handshake import Hello
 from somart.protocols.wire.messages import Message, Signal
 from somart.protocols.wire.transport_security import BusSecurity
 from somart.txn.cell import Cell, handler
+from somart.txn.program import ProgramSpec
 from somart.values import Value
 
 

@@ -12,11 +12,11 @@ from dataclasses import replace
 from urllib.parse import quote
 
 from ...errors import type_error
-from ...model.program_spec import ProgramSpec
 from ...model.slot_properties import SlotRules
 from ...protocols.raft.proposal import Key, TransactionId
 from ...protocols.raft.service import Done, Ready
 from ...storage.value_codec import check_key
+from ...txn.program import ProgramSpec
 from ..sqlite.engine import StandaloneEngine, wall_clock
 from ..strong.order_interface import Make, ScheduleFence
 from ..strong.tables import StrongTables
@@ -38,7 +38,7 @@ class EtcdBackend:
     Raises OSError if the TLS files cannot be used.
     """
 
-    carries_events = False
+    carries_events = groups_commits = False
 
     def __init__(
         self,
@@ -139,6 +139,9 @@ class EtcdBackend:
     def read(self, ready: Ready) -> None:
         """See `Sequencer.read`."""
         self.order.read(ready)
+
+    def changes_since(self, revision: int) -> None:
+        """Return None: the mirror keeps no changes."""
 
     def overdue(self, table: Table) -> list[Key]:
         """The node that leads deletes what has expired."""

@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from functools import partial
+from collections.abc import Callable
 from typing import Protocol, TypeVar
 
 from ...errors import SomaError
-from ...protocols.conflict_resolution import HlcTimestamp
 from ...protocols.wire.messages import Write
-from ...storage.rows import Key, TableEntry
-from ...txn.transaction import InlineTransaction, NeedsTask, RemoteReads, Transaction
-from ..tables.table import Table
-from .replica_state import Replica, entry_of_write, from_wire, state_of
+from .replica_state import Replica
 
 T = TypeVar("T")
 GotOne = Callable[[Write | SomaError | None], None]
@@ -85,112 +80,13 @@ async def await_response(
 
 
 class RemoteFetcher:
-    """Queries other nodes on behalf of transactions, for tables that are not fully local."""
+    """The connection of readers to the replication core, which is created after them."""
 
-    def __init__(self, clock: Callable[[], int], waiter: Callable[[], Waiter]) -> None:
-        self._clock = clock
+    def __init__(self, waiter: Callable[[], Waiter]) -> None:
         self.waiter = waiter
         self.remote: RemoteReader | None = None
-        self._replica: Replica | None = None
+        self.replica: Replica | None = None
 
     def attach(self, remote: RemoteReader, replica: Replica) -> None:
         """From now on there is somebody to ask. The replica learns the stamps of the answers."""
-        self.remote, self._replica = remote, replica
-
-    async def _ask(
-        self, transaction: Transaction, ask: Callable[[Callable[[T | SomaError], None]], None]
-    ) -> T:
-        if type(transaction) is InlineTransaction:
-            raise NeedsTask
-        return await await_response(ask, self.waiter)
-
-    async def fetch(self, transaction: Transaction, table: Table, key: Key) -> None:
-        """Makes the transaction see a key of a sharded table; asks other nodes if need be. Raises
-        SomaError when no owner of the key answers."""
-        remote, name = self.remote, table.name
-        if remote is None or is_key_cached(transaction, table, key) or remote.settled(name, key):
-            return
-        write = await self._ask(transaction, partial(remote.get, name, key))
-        if write is not None and self._replica is not None:
-            self._replica.observe(HlcTimestamp(*write.version.stamp))
-        transaction.wait_for = max(transaction.wait_for, table.ticket)  # it may be of this node
-        cache_key_result(transaction, table, key, write, self._clock())
-
-    async def fetch_all(self, transaction: Transaction, table: Table, values: bool) -> None:
-        """The same for all keys, or with `values` for all entries."""
-        remote, far = self.remote, transaction.far
-        if remote is None or remote.whole(table.name):
-            return
-        if far is not None and table in far.tables and (table in far.full or not values):
-            return
-        writes = await self._ask(transaction, partial(remote.entries, table.name, values))
-        cache_entries(transaction, table, writes, values, self._clock())
-
-    async def fetch_count(self, transaction: Transaction, table: Table) -> None:
-        """The same for the number of keys only."""
-        remote, pending = self.remote, transaction.writes.get(table)
-        if pending is not None and pending.data:  # which of them are new is to be known
-            await self.fetch_all(transaction, table, False)
-        elif remote is not None and not remote.whole(table.name):
-            far = remote_cache_of(transaction)
-            if table not in far.counts:
-                far.counts[table] = await self._ask(transaction, partial(remote.count, table.name))
-
-
-# --- what a transaction sees of it ---------------------------------------------------------------
-
-_KEY_ONLY = TableEntry(None)
-_VIEW_SHAPE = -2
-"""No table ever has this shape: numbers that a transaction kept for one do not hold for a view."""
-
-
-def remote_cache_of(transaction: Transaction) -> RemoteReads:
-    """Where a transaction keeps what other nodes have told it."""
-    if transaction.far is None:
-        transaction.far = RemoteReads()
-    return transaction.far
-
-
-def is_key_cached(transaction: Transaction, table: Table, key: Key) -> bool:
-    """Whether asking would change nothing: written, or told before."""
-    pending = transaction.writes.get(table)
-    if pending is not None and key in pending.data:
-        return True
-    return transaction.far is not None and (table, key) in transaction.far.keys
-
-
-def cache_key_result(
-    transaction: Transaction, table: Table, key: Key, write: Write | None, now: int
-) -> None:
-    """Lets the transaction see the answer about one key."""
-    far = remote_cache_of(transaction)
-    entry = None if write is None else _unexpired_entry(write, now)
-    far.keys[table, key] = entry
-    if write is not None:
-        far.states[table, key] = state_of(from_wire(write.version), entry)
-
-
-def cache_entries(
-    transaction: Transaction, table: Table, writes: Iterable[Write], values: bool, now: int
-) -> None:
-    """Lets the transaction see the answer about all keys; what it has read before stays."""
-    far = remote_cache_of(transaction)
-    if values:
-        far.full.add(table)
-    view = Table(table.name, log=table.log)
-    view.textual = table.textual
-    for write in writes:
-        entry = _unexpired_entry(write, now) if values else _KEY_ONLY
-        if entry is not None and write.kind is not None:
-            view.put(write.key, entry)
-    for (other, key), known in far.keys.items():
-        if other is table and known is not None:
-            view.put(key, known)
-        elif other is table:
-            view.drop(key)
-    view.shape = _VIEW_SHAPE
-    far.tables[table] = view
-
-
-def _unexpired_entry(write: Write, now: int) -> TableEntry | None:
-    return None if 0 < write.expires <= now else entry_of_write(write)
+        self.remote, self.replica = remote, replica

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Protocol
 
 from ...base import limits
 from ...errors import SomaError, too_many_bytes
-from ...model.program_spec import ProgramSpec
 from ...protocols.conflict_resolution import BEGINNING, HlcTimestamp
 from ...protocols.replica.counter_deltas import TABLE as OWN_TABLE
 from ...protocols.replica.counter_deltas import LocalIncrements
@@ -33,14 +32,16 @@ from ...protocols.replica.key_versions import (
 from ...protocols.wire.clocks import Clock
 from ...protocols.wire.cluster_config import ClusterConfig
 from ...protocols.wire.messages import Write, size_of
-from ...storage.interface import DURABLE, Conflict
-from ...storage.rows import IncrementEntry, Key, TableEntry, TransitionEntry
+from ...storage.interface import DURABLE, Commit, Conflict
+from ...storage.rows import IncrementEntry, Key, TableEntry, TableWrites, TransitionEntry
 from ...storage.value_codec import check_key
-from ...txn.transaction import PendingWrites, Transaction
+from ...txn.program import ProgramSpec
 from ..placement import Placement, counters_of, placements_of
 from ..sqlite.engine import StandaloneEngine
 from ..sqlite.group_commit import Told
 from ..sqlite.undo_log import Undo
+from ..tables.read_set import ReadSet
+from ..tables.reader import TableReader
 from ..tables.table import Table
 from .remote_reads import RemoteFetcher, RemoteReader
 from .replica_state import (
@@ -53,6 +54,7 @@ from .replica_state import (
     version_ordinal,
     write_from,
 )
+from .sharded_reader import ShardedReader
 from .standalone_import import (
     VersionedTable,
     adopt,
@@ -125,6 +127,7 @@ class ReplicatedStore:
         self._elsewhere = elsewhere
         self._id_source = id_source
         self.placements: Mapping[str, Placement] = placements_of(spec)
+        self.has_sharded_tables = any(one.copies is not None for one in self.placements.values())
         self._counters: dict[Table, bool] = {}
         self._counter_names = frozenset(counters_of(spec))
         self.replica = Replica(self.placements, clock, self)
@@ -167,7 +170,8 @@ class ReplicatedStore:
         if table.name in self._counter_names:
             self._counters[table] = True
         if placement is not None:
-            table.textual = placement.stamped
+            table.textual, table.merges_increments = placement.stamped, True
+            table.remote = placement.copies is not None
             self._versioning.add(table)
             if table.durable:
                 self._local.internal_table(_version_table_name(table.name))
@@ -191,14 +195,23 @@ class ReplicatedStore:
             versions.ready()
         return versions
 
-    def sharded(self, table: Table) -> bool:
-        """Whether the keys of a table may lie on other nodes only."""
-        placement = self.placements.get(table.name)
-        return placement is not None and placement.copies is not None
+    def reader(self, reads: ReadSet | None = None) -> TableReader:
+        """Return a reader of this node's tables, which also fetches the keys of sharded ones."""
+        if self.has_sharded_tables:
+            return ShardedReader(self.clock, reads, self._elsewhere)
+        return TableReader(self.clock, reads)
 
-    def sums(self, table: Table) -> bool:
-        """Whether additions of several nodes to an Int in a table are summed: in all replicated."""
-        return table in self._versions
+    @staticmethod
+    def attach_remote_states(reader: TableReader, writes: Mapping[Table, TableWrites]) -> None:
+        """Give the increments of remote keys the replication states that they were read with."""
+        for (table, key), state in reader.states.items() if type(reader) is ShardedReader else ():
+            entry = writes[table].data.get(key) if table in writes else None
+            if isinstance(entry, IncrementEntry):
+                entry.base = state
+
+    def is_id_counter(self, table: Table) -> bool:
+        """Return whether a table holds the last id that this node took from the cluster's ids."""
+        return table in self._counters
 
     def id_after(self, table: Table, last: int) -> int:
         """The id that follows one in a counter; those of cells with `scale` are the cluster's."""
@@ -306,8 +319,8 @@ class ReplicatedStore:
 
     # --- commits ---------------------------------------------------------------------------------
 
-    def commit(self, transaction: Transaction) -> int:
-        """Applies in memory and tells the core; the ticket says what the answer waits for."""
+    def commit(self, transaction: Commit) -> int:
+        """Apply a validated transaction in memory, notify the core, and return its ticket."""
         ticket = self._commit(transaction)
         for table, pending in transaction.writes.items():
             if table not in self._counters:
@@ -319,13 +332,12 @@ class ReplicatedStore:
                     self._id_source.used(table.name, int(entry.value))
         return ticket
 
-    def _commit(self, transaction: Transaction) -> int:
+    def _commit(self, transaction: Commit) -> int:
         if not any(table in self._versions for table in transaction.writes):
             return self._local.commit(transaction)
-        if not transaction.valid() or (
-            transaction.far is not None and self._saw_lost_commit(transaction)
-        ):
-            raise Conflict
+        reader: TableReader = transaction.base
+        if type(reader) is ShardedReader and self._commits.is_lost(reader.wait_for):
+            raise Conflict  # it may have fetched a commit of this node that the disk has refused
         plan = self._plan(transaction)
         changes = self._local.changes(transaction)
         writes = [self._to_write(change, changes) for change in plan]
@@ -339,16 +351,12 @@ class ReplicatedStore:
                 beside.add(write.past, expected)
         ticket = self._finish(changes, plan, rows, undo)
         assert ticket in (expected, DURABLE), "on_batch must not make a commit of its own"
-        ticket = max(ticket, transaction.wait_for)
+        ticket = max(ticket, reader.wait_for)
         return ticket if ticket > self._commits.settled or self._commits.failed else DURABLE
 
-    def _saw_lost_commit(self, transaction: Transaction) -> bool:
-        """Whether the disk has refused a commit that the transaction may have seen."""
-        return self._commits.is_lost(transaction.wait_for)
-
-    def _plan(self, transaction: Transaction) -> list[KeyChange]:
+    def _plan(self, transaction: Commit) -> list[KeyChange]:
         """What the transaction writes to replicated tables, with versions: one stamp for all."""
-        found: list[tuple[Table, VersionTable, PendingWrites, Key, Version | None]] = []
+        found: list[tuple[Table, VersionTable, TableWrites, Key, Version | None]] = []
         latest = BEGINNING
         for table, pending in transaction.writes.items():
             versions = self._versions.get(table)
@@ -367,7 +375,7 @@ class ReplicatedStore:
         self,
         table: Table,
         versions: VersionTable,
-        pending: PendingWrites,
+        pending: TableWrites,
         key: Key,
         held: Version | None,
         version: Version,

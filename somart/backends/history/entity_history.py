@@ -9,19 +9,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, Protocol
 
 from ...base.limits import HISTORY_KEEP
-from ...context.call_context import BY_HAND, CallContext
+from ...context.call_context import BY_HAND
 from ...model.slot_properties import SlotRules
+from ...storage.entities import HistoryRecord, parse_history_row, parse_record
+from ...storage.overlay import Overlay
 from ...storage.rows import Move, TableEntry, TransitionEntry
-from ...txn.transaction import Transaction
 from ..tables.table import Table
 from .line_codec import encode_origin, join_lines, line_timestamp, time_of
 from .write_buffer import HistoryBuffer
-
-if TYPE_CHECKING:
-    from ...storage.interface import Engine
 
 HISTORY = ".#history"
 """The name suffix of tables with one history row per entity. They are used only where nothing but
@@ -34,26 +32,21 @@ which each is retained.
 """
 
 _DAY_MS = 86_400_000
-_NOBODY = CallContext("", "")
 
 
-class HistoryRecord(NamedTuple):
-    """A transition: its Unix time in ms, new state, handler, caller and cluster node. Unknown
-    fields are empty.
-    """
+class TableSource(Protocol):
+    """The engine that creates a history's tables."""
 
-    at: int
-    state: str
-    handler: str = ""
-    by: str = ""
-    node: str = ""
+    def clock(self) -> int: ...
+
+    def table(self, name: str, rules: SlotRules) -> Table: ...
 
 
 class EntityHistory:
     """The histories of the entities of one state machine, whose states are stored in `states`."""
 
     def __init__(
-        self, engine: Engine, states: Table, cell: str, settings: Mapping[str, Any]
+        self, engine: TableSource, states: Table, cell: str, settings: Mapping[str, Any]
     ) -> None:
         self._states = states
         self._cell = cell
@@ -66,14 +59,14 @@ class EntityHistory:
         if not states.rows_only:
             states.beside = self._backlog
 
-    def entry(self, transaction: Transaction, instance: str, state: str, now: int) -> TableEntry:
-        """Return the entry to write for an entity that enters `state`.
+    def entry(self, transaction: Overlay, move: Move) -> TableEntry:
+        """Return the entry to write for an entity's transition.
 
         The history record is either attached to the entry or written to the transaction here.
         """
+        instance, state, now, _, _ = move
         if self._keep < 1:
             return TableEntry(state, now)
-        move = instance, state, now, transaction.cause or _NOBODY, transaction.app.node
         states = self._states
         if states.rows_only:
             return self._append_to_row(transaction, move)
@@ -84,9 +77,9 @@ class EntityHistory:
             return TransitionEntry(state, now, (*own.news, move)[-self._keep :])
         return TransitionEntry(state, now, (move,))
 
-    def _append_to_row(self, transaction: Transaction, move: Move) -> TableEntry:
+    def _append_to_row(self, transaction: Overlay, move: Move) -> TableEntry:
         instance, state, now, cause, node = move
-        row = transaction.read(self.table, instance)
+        row = transaction.get(self.table, instance)
         past = f"{'' if row is None else row.value}{now}\t{state}\t"
         past += encode_origin(self._cell, cause.cell, cause.handler, cause.by, node)
         kept = join_lines(past.split("\n")[-self._keep - 1 : -1])
@@ -128,25 +121,10 @@ class EntityHistory:
         return found
 
 
-def parse_history_row(row: str) -> list[HistoryRecord]:
-    """Parse a history row, in which each line has a time followed by the other fields."""
-    found = []
-    for line in row.split("\n"):
-        at, *words = line.split("\t")
-        if words and at.isdigit():
-            found.append(_parse_record(int(at), words))
-    return found
-
-
 def _parse_lines(lines: str) -> list[HistoryRecord]:
     found = []
     for line in lines.split("\n"):
         ahead, *words = line.split("\t")[2:] or [""]
         if words and ahead.isdecimal():
-            found.append(_parse_record(time_of(line_timestamp(line)) - int(ahead), words))
+            found.append(parse_record(time_of(line_timestamp(line)) - int(ahead), words))
     return found
-
-
-def _parse_record(at: int, words: list[str]) -> HistoryRecord:
-    """Build a record, ignoring any extra fields written by a later version."""
-    return HistoryRecord(at, *words[: len(HistoryRecord._fields) - 1])

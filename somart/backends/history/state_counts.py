@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
 from itertools import filterfalse, islice
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from ...base import limits
+from ...storage.entities import OverdueEntities, TypicalDuration
 
 if TYPE_CHECKING:
     from ...storage.rows import Key, TableEntry
@@ -27,22 +28,6 @@ _Long = tuple[int, "Key", int]
 """A long duration, with its entity and end time. Whether it was ended manually is checked only when
 queried: this costs calls nothing, and by then the history has arrived, whatever the order of rows.
 """
-
-
-class TypicalDuration(NamedTuple):
-    """The median time in a state, and the time after which an entity is overdue (`late`), in ms."""
-
-    median: int
-    late: int
-
-
-class OverdueEntities(NamedTuple):
-    """The entities that have been in a state for longer than usual: their number (capped at
-    `limits.LATE_COUNTED`), and the oldest ones with the Unix time (ms) at which they entered it.
-    """
-
-    number: int
-    oldest: list[tuple[Key, int]]
 
 
 class StateCounts:

@@ -8,20 +8,26 @@ this engine for its local storage (`backends/cluster_engine.py`).
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from ...base import limits
 from ...errors import SomaError
+from ...model.query import Columns
 from ...model.slot_properties import SlotRules
-from ...storage.interface import DURABLE, Conflict
-from ...storage.rows import Key, TableEntry, TransitionEntry
+from ...storage.entities import MachineLayout
+from ...storage.interface import DURABLE, Commit, RunPlan
+from ...storage.rows import Event, Key, TableEntry, TableWrites, TransitionEntry
 from ...storage.value_codec import check_key
-from ...txn.transaction import Transaction
+from ..history.entity_records import EntityRecords
+from ..maintenance import maintain
 from ..tables.durable_table import StoredTable
 from ..tables.index_file import DeferredRows, IndexJournal
+from ..tables.indexes import TableIndexes
+from ..tables.read_set import ReadSet
+from ..tables.reader import TableReader
 from ..tables.row_cache import RowCache, size_of
 from ..tables.table import HistorySink, Table
 from .disk_health import damaged_error
@@ -33,6 +39,7 @@ if TYPE_CHECKING:
     from .database import Changes, DatabaseFactory, Row, Storage
 
 _DURABLE_RULES = SlotRules(persistent=True)
+_EXTRA_TRIMMED = 8
 
 
 class DeferredWriter(DeferredRows, Protocol):
@@ -44,6 +51,33 @@ class DeferredWriter(DeferredRows, Protocol):
 
     def unflushed_keys(self) -> Iterable[tuple[str, Key]]:
         """The tables and keys of the rows that it has yet to store."""
+
+
+class LocalCommit:
+    """A `Commit` that a backend puts together itself."""
+
+    __slots__ = ("base", "events", "events_replicated", "writes")
+
+    def __init__(self, base: TableReader, writes: Mapping[Table, TableWrites]) -> None:
+        self.base = base
+        self.writes = writes
+        self.events: Sequence[Event] = ()
+        self.events_replicated = False
+
+
+def prepare_writes(writes: Mapping[Table, TableWrites]) -> None:
+    """Load the tables that a commit writes, and add the deletions that bound a log's length."""
+    for table, pending in writes.items():
+        if table.loading:
+            table.ready()
+        if (most := table.rules.keep_newest) is not None:
+            added = [key for key, entry in pending.data.items() if entry is not None]
+            deleted = len(pending.data) - len(added)
+            # A log that an older version let grow shrinks a little with each commit.
+            spare = min(table.visible() + len(added) - most, len(added) + _EXTRA_TRIMMED)
+            if spare > deleted:
+                for key in (*table.keys(None, spare), *added)[:spare]:
+                    pending.put(key, None)
 
 
 def wall_clock() -> int:
@@ -71,8 +105,7 @@ class StandaloneEngine:
     ) -> None:
         self.clock = clock
         self.cache = RowCache(cache)
-        self.tracks = False
-        self.fences = False
+        self.fences = self.has_remote_tables = False
         self.disk = disk or LocalDisk(database_factory, "standalone" if alone else "member")
         self.commits = CommitQueue(self)
         self.data_dir = None if data_dir is None else Path(data_dir)
@@ -123,7 +156,13 @@ class StandaloneEngine:
     # --- tables ----------------------------------------------------------------------------------
 
     def table(
-        self, name: str, rules: SlotRules, log: bool = False, ahead: DeferredWriter | None = None
+        self,
+        name: str,
+        rules: SlotRules,
+        log: bool = False,
+        *,
+        scanned: bool = False,
+        ahead: DeferredWriter | None = None,
     ) -> Table:
         """The table of that name; without a data directory it is never durable."""
         found = self._tables.get(name)
@@ -135,7 +174,31 @@ class StandaloneEngine:
             found.journal = self._journal
             if ahead is not None:
                 self._ahead[found] = ahead
+        found.looked_through = found.looked_through or scanned
         return found
+
+    def index(
+        self,
+        table: Table,
+        indexes: Sequence[Columns],
+        machine: Table | None = None,
+        initial: str = "",
+    ) -> None:
+        """See `Store.index`."""
+        TableIndexes(table, indexes, machine, initial)
+
+    def watch(self, table: Table, listener: Callable[[Table, Key | None], None]) -> None:
+        """See `Store.watch`."""
+
+        def changed(_table: Table, key: Key | None, *_entries: object) -> None:
+            if key is None or not table.loading:
+                listener(table, key)
+
+        table.watchers += (changed,)
+
+    def entities(self, table: Table, layout: MachineLayout) -> EntityRecords:
+        """See `Store.entities`."""
+        return EntityRecords(self, table, layout)
 
     def known(self, name: str) -> Table | None:
         """The table of that name, if somebody has asked for it before."""
@@ -156,23 +219,6 @@ class StandaloneEngine:
         if self.database is not None:
             self.database.prepare([table])
             self._load_lazily(table)
-
-    def sharded(self, table: Table) -> bool:
-        """Never: all keys are here."""
-        return False
-
-    def sums(self, table: Table) -> bool:
-        """Never: nobody else adds."""
-        return False
-
-    async def fetch(self, transaction: Transaction, table: Table, key: Key) -> None:
-        """Nothing is elsewhere."""
-
-    async def fetch_all(self, transaction: Transaction, table: Table, values: bool) -> None:
-        """Nothing is elsewhere."""
-
-    async def fetch_count(self, transaction: Transaction, table: Table) -> None:
-        """Nothing is elsewhere."""
 
     def id_after(self, table: Table, last: int) -> int:
         """1, 2, 3 …"""
@@ -284,19 +330,46 @@ class StandaloneEngine:
 
     # --- commits ---------------------------------------------------------------------------------
 
-    def commit(self, transaction: Transaction) -> int:
-        """Applies in memory; the ticket says what the answer has to wait for."""
-        if transaction.tracking and not transaction.valid():
-            raise Conflict
-        ticket = transaction.wait_for
+    def hints(self) -> TableReader:
+        """See `Store.hints`."""
+        return TableReader(self.clock)
+
+    def admits(self, plan: RunPlan) -> bool:
+        """Return True: the cell locks are all that a single node needs."""
+        return True
+
+    async def admit(self, plan: RunPlan) -> None:
+        """Return at once; see `admits`."""
+
+    def leave(self, plan: RunPlan) -> None:
+        """Do nothing; see `admits`."""
+
+    def begin(self, plan: RunPlan) -> TableReader:
+        """Return a reader that records its reads only if others can run before its commit."""
+        return TableReader(self.clock, None if plan.atomic or plan.exclusive else ReadSet())
+
+    def commit(self, transaction: Commit) -> int:
+        """Apply a transaction in memory, and queue it for the disk. See `Store.commit`."""
+        ticket = self.confirm(transaction.base)
         if transaction.writes:
+            prepare_writes(transaction.writes)
             changes = self.changes(transaction)
             undo = self.apply(transaction)
             if changes:
-                ticket = self.enqueue(changes, undo)
+                return self.ticket_after(self.enqueue(changes, undo))
+        return ticket
+
+    def confirm(self, reader: TableReader) -> int:
+        """See `Store.confirm`. What a reader has seen is true once it is durable."""
+        if reader.reads is not None:
+            reader.reads.validate()
+        return self.ticket_after(reader.wait_for)
+
+    def ticket_after(self, ticket: int) -> int:
+        """Return a commit's ticket, or DURABLE if nothing remains to be waited for or checked."""
         return ticket if ticket > self.commits.settled or self.commits.failed else DURABLE
 
-    def changes(self, transaction: Transaction) -> Changes:
+    def changes(self, transaction: Commit) -> Changes:
         """The rows that a transaction wants stored. Raises SomaError for bad values."""
         changes: Changes = {}
         database = self.database
@@ -328,7 +401,7 @@ class StandaloneEngine:
             if one.name in self.database.condition.damaged:
                 raise damaged_error(one.name)
 
-    def apply(self, transaction: Transaction) -> Undo:
+    def apply(self, transaction: Commit) -> Undo:
         """Changes the tables in memory."""
         revision = self.revision = self.revision + 1
         undo: Undo = []
@@ -349,8 +422,8 @@ class StandaloneEngine:
                     ):
                         table.beside.add(entry.news, self.commits.last + 1)
                         entry.news = ()
-        if transaction.uses is not None:
-            places.update((place, before) for place, (before, _) in transaction.uses.items())
+        if (uses := transaction.base.uses) is not None:
+            places.update((place, before) for place, (before, _) in uses.items())
         return EvictionOrderUndo(undo, places) if places else undo
 
     def enqueue(
@@ -394,6 +467,10 @@ class StandaloneEngine:
         revision = self.revision if ahead is None else max(1, ahead.revision)
         table.move_to_disk(unstored, revision, self._alone)
 
+    async def maintain(self) -> None:
+        """See `Store.maintain`."""
+        await maintain(self)
+
     def sweep(self) -> None:
         """Forgets entries whose time is over, in memory and with the next write in storage. A disk
         that has failed is tried again."""
@@ -416,22 +493,18 @@ class StandaloneEngine:
             self.enqueue(changes, [])
 
     def sweep_on(self) -> int:
-        """See `Engine.sweep_on`."""
+        """See `Maintained.sweep_on`."""
         before = self.commits.last
         if any(table.behind for table in self._tables.values()):
             self.sweep()
         return DURABLE if self.commits.last == before else self.commits.last
 
     def index_some(self) -> bool:
-        """See `Engine.index_some`."""
+        """See `Maintained.index_some`."""
         if self.database is not None and self.database.purge_replaced_rows():
             return True
         tables = self._tables.values()
         return any(table.indexes.index_some() for table in tables if table.indexes is not None)
-
-    def confirm(self, transaction: Transaction) -> int:
-        """What a failed transaction has read is true once it is durable."""
-        return transaction.wait_for
 
     # --- durability ------------------------------------------------------------------------------
 
@@ -440,17 +513,15 @@ class StandaloneEngine:
         if self.commits.failed:
             self.commits.check(ticket)
 
-    def flush(self) -> None:
-        """Writes all waiting commits now. Failures are for `check`."""
-        self.disk.flush(self.commits)
-
-    def try_flush_inline(self, ticket: int) -> bool:
-        """See `Engine.try_flush_inline`."""
-        return ticket <= self.commits.settled or self.disk.flush_if_fast(self.commits, True)
-
-    def pause_after(self, conflicts: int) -> float:
-        """Nobody else is there to wait for."""
-        return 0.0
+    def flush(self, ticket: int = DURABLE, if_fast: bool = False) -> bool:
+        """See `Store.flush`."""
+        if not if_fast:
+            self.disk.flush(self.commits)
+        elif ticket > self.commits.settled and not self.disk.flush_if_fast(self.commits, True):
+            return False
+        if ticket != DURABLE:
+            self.check(ticket)
+        return True
 
     def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
         """Nobody else decides on commits of this node."""

@@ -8,6 +8,7 @@ from typing import NamedTuple, Protocol
 from ...model.slot_properties import SlotRules
 from ...protocols.raft.messages import ServiceMessage
 from ...protocols.raft.proposal import Key, Proposal, TransactionId
+from ...protocols.raft.replicated_state import RevisionChange
 from ...protocols.raft.service import Done, Ready
 from ..sqlite.engine import StandaloneEngine
 from ..tables.table import Table
@@ -33,11 +34,13 @@ class Sequencer(Protocol):
     """Decides the order of transactions and reads; implemented by Raft and by etcd.
 
     Only the sequencer changes `tables`. If `carries_events` is true, it also delivers the events
-    that transactions emit to all nodes.
+    that transactions emit to all nodes. If `groups_commits` is true, it can merge transactions,
+    carry turn requests and report `changes_since`.
     """
 
     tables: StrongTables
     carries_events: bool
+    groups_commits: bool
 
     @property
     def revision(self) -> int:
@@ -69,6 +72,9 @@ class Sequencer(Protocol):
 
     def read(self, ready: Ready) -> None:
         """Calls `ready` when all that was acknowledged before now is applied here."""
+
+    def changes_since(self, revision: int) -> list[RevisionChange] | None:
+        """Return the changes applied after a revision, or None if they are not all known."""
 
     def overdue(self, table: Table) -> list[Key]:
         """Keys whose time is over, as many as this node is to delete in one transaction."""

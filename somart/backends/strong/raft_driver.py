@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -11,7 +11,8 @@ from ...model.slot_properties import SlotRules
 from ...protocols.raft.keepalive import PART
 from ...protocols.raft.log_storage import TABLES, is_slow_write
 from ...protocols.raft.messages import ServiceMessage
-from ...protocols.raft.proposal import Key, Row
+from ...protocols.raft.proposal import Key, Row, TurnRequest
+from ...protocols.raft.replicated_state import RevisionChange
 from ...protocols.raft.service import ConsensusService, Done, Ready
 from ...protocols.wire.clocks import Clock
 from ...storage.rows import TableEntry
@@ -20,8 +21,8 @@ from ..history.write_buffer import SHELVES
 from ..sqlite.engine import StandaloneEngine
 from ..tables.table import Table
 from .order_interface import EngineHost, Make, ScheduleFence
-from .pending_operations import too_many_rows
 from .tables import StrongTables
+from .tickets import too_many_rows
 
 if TYPE_CHECKING:
     from ..sqlite.database import Changes
@@ -55,7 +56,7 @@ class QuorumStatus(Protocol):
 class RaftSequencer:
     """This node's member of the Raft group, as a `Sequencer`. `start` gives it its group."""
 
-    carries_events = True
+    carries_events = groups_commits = True
 
     def __init__(
         self, local: StandaloneEngine, shared: ReplicatedStore, clock: Clock, shell: EngineHost
@@ -69,6 +70,9 @@ class RaftSequencer:
         self.service: ConsensusService | None = None
         self._standing: QuorumStatus | None = None
         self._halted = ""
+        self.before_poll: Callable[[], None] | None = None
+        """Called before the group is polled, as the last chance to join its next entry."""
+        self.on_turn: Callable[[str, TurnRequest], None] | None = None
         self.outbox: list[tuple[str, ServiceMessage]] = []
         self._unstored: Changes | None = None
         self._ticket = 0
@@ -84,6 +88,7 @@ class RaftSequencer:
     def start(self, service: ConsensusService, standing: QuorumStatus) -> None:
         """From now on the node is a member of a group."""
         self.service, self._standing = service, standing
+        service.on_turn = self.on_turn
 
     def halt(self, reason: str) -> None:
         """Take no further part in the group until the node restarts."""
@@ -141,12 +146,16 @@ class RaftSequencer:
         assert self.service is not None
         self.service.read(ready, self._clock.monotonic())
 
+    def changes_since(self, revision: int) -> list[RevisionChange] | None:
+        """See `Sequencer.changes_since`."""
+        return [] if self.service is None else self.service.state.changes_since(revision)
+
     def overdue(self, table: Table) -> list[Key]:
         """The leader deletes what has expired."""
         if self.service is None or not self.service.leads or table.rules.ttl is None:
             return []
         table.ready()
-        return table.overdue(self._clock.wall())[:SWEPT]
+        return table.overdue(self._clock.wall(), SWEPT)
 
     # --- tables ----------------------------------------------------------------------------------
 
@@ -241,6 +250,8 @@ class RaftSequencer:
         service = self.service
         if service is None or self._halted:
             return
+        if self.before_poll is not None:
+            self.before_poll()
         if self._unstored is not None:
             if now < self.retry_at:
                 if now < self._long_until:

@@ -60,7 +60,7 @@ class StrongTables:
         return self.tables.get(table.name) is table
 
     def add(self, table: Table) -> None:
-        table.agreed = True
+        table.strong = True
         self.tables[table.name] = table
 
     def _unknown(self, name: str, log: bool) -> Table | None:

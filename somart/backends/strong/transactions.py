@@ -1,53 +1,42 @@
-"""Commits transactions on strong memory through a `Sequencer`.
+"""Begins and commits the transactions of a cluster node.
 
-A transaction that touches no strong memory commits as in any cluster. One that does gets a negative
-ticket, and its response waits until the proposal is applied on this node or, if it wrote nothing,
-until the sequencer has confirmed its reads. Node-local slots change together with the strong ones,
-when the proposal is applied.
+A transaction that touches neither strong memory nor a pending write commits on this node. One that
+only reads strong memory is confirmed by the read index. All others go through `commit_queue.py`.
+Both kinds get a negative ticket.
 """
 
 from __future__ import annotations
 
-import random
-from collections.abc import Callable
-from itertools import product
+from collections.abc import Callable, Mapping
+from itertools import chain
 
-from ...base import limits
 from ...base.timer_ticks import TICK
-from ...errors import DEPOSED as TOO_LATE
 from ...errors import NO_QUORUM, UNAVAILABLE, SomaError
-from ...protocols.raft.keepalive import PART, stream_with_keepalive
-from ...protocols.raft.proposal import (
-    APPENDED,
-    Emitted,
-    Key,
-    Proposal,
-    RangeProposal,
-    Row,
-    Steps,
-    TransactionId,
-)
-from ...protocols.raft.replicated_state import DEPOSED, WINDOW, WINDOW_KEYS, CommandOutcome
-from ...protocols.raft.service import ConsensusFailure
-from ...storage.index_keys import ROUGH, index_key
-from ...storage.interface import DURABLE, Conflict
-from ...storage.range_reads import RangeRead
-from ...storage.rows import Move, TransitionEntry
-from ...txn.transaction import Transaction
+from ...protocols.raft.errors import ConsensusFailure
+from ...protocols.raft.proposal import Proposal, TransactionId, TurnRequest
+from ...protocols.raft.replicated_state import CommandOutcome
+from ...protocols.wire.clocks import Clock
+from ...storage.interface import DURABLE, Busy, Commit, Conflict, RunPlan
+from ...storage.rows import Key, TableWrites
+from ...storage.value_codec import check_key
 from ...values.json_codec import to_json
 from ..eventual.remote_reads import Waiter
 from ..eventual.replicated_memory import ReplicatedStore
-from ..sqlite.engine import StandaloneEngine
+from ..sqlite.engine import LocalCommit, StandaloneEngine, prepare_writes
+from ..tables.read_set import ReadSet
 from ..tables.table import Table
-from .order_interface import EngineHost, Make, Sequencer
-from .pending_operations import PendingOperation, after, error_of, too_many_rows
-from .tables import row_of
+from .admission import Admission
+from .commit_queue import StrongCommitQueue
+from .local_half import LocalHalves
+from .order_interface import EngineHost, Sequencer
+from .pending_transaction import NEW_RECORDS, PendingTransaction
+from .pending_writes import WHOLE
+from .reader import NodeReader, SnapshotReader
+from .tickets import Outcome, Tickets, error_of
 
-NEW_RECORDS = 1 << 62
-"""Keys of log records from here on are a transaction's own, until the proposal is applied."""
+Writes = Mapping[Table, TableWrites]
 
-FEW_WRITES = WINDOW_KEYS // WINDOW
-"""Transactions that write no more keys never fill the window of changes."""
+_IN_DOUBT = "no quorum: an earlier transaction on this node's memory is not decided yet"
 
 
 class StrongCommitter:
@@ -59,351 +48,216 @@ class StrongCommitter:
         shared: ReplicatedStore,
         local: StandaloneEngine,
         shell: EngineHost,
+        clock: Clock,
         waiter: Callable[[], Waiter],
     ) -> None:
         self._order = order
         self._shared = shared
         self._local = local
         self._shell = shell
+        self._now = clock.monotonic
         self._waiter = waiter
-        self._strong = order.tables
         self.halted = ""
         """Why no transaction of any kind is accepted; empty while they are."""
-        self._operations: dict[int, PendingOperation] = {}
-        self._last_operation = 0
+        self.tickets = Tickets()
+        self.halves = LocalHalves(order, shared, local)
+        self.queue = StrongCommitQueue(order, self.halves, shell)
+        self._pending = self.queue.pending
+        self.admission = Admission(shared.node_id, order, self._pending, shell, clock, waiter)
         self._provisional = 0
-        self._jitter = random.Random(shared.node_id)
-        self._busy: dict[tuple[Table, Key], int] = {}
-        self._busy_tables: dict[Table, dict[int, None]] = {}
-        """The proposals in flight that write a table, in the order of their making."""
 
     def record_key(self, table: Table) -> Key:
-        """The key of a new record: in strong logs a provisional one."""
-        if not table.agreed:
-            key: Key = self._shared.record_key(table)
-            return key
-        table.ready()
+        """See `Store.record_key`. The key of a strong record is provisional."""
+        if not table.strong:
+            return self._shared.record_key(table)
         self._provisional += 1
         return NEW_RECORDS + self._provisional
 
+    def begin(self, plan: RunPlan) -> NodeReader:
+        """See `Store.begin`."""
+        root, grant = self._shared.reader(ReadSet()), plan.admission
+        if grant is not None and plan.read_only and plan.runs and not plan.atomic:
+            grant.snapshot = SnapshotReader(root, self._local.tables, plan)
+            reader: NodeReader = grant.snapshot
+        else:
+            visible = self._pending.overlay if self.admission.speculates(plan) else {}
+            reader = NodeReader(root, visible, plan)
+        reader.fresh = grant is not None and grant.fresh
+        return reader
+
     # --- commits ---------------------------------------------------------------------------------
 
-    def commit(self, transaction: Transaction) -> int:
-        """Proposes what touches strong memory; the ticket is negative then."""
+    def commit(self, transaction: Commit) -> int:
+        """See `Store.commit`."""
         if self.halted:
             raise SomaError(self.halted, UNAVAILABLE)
-        wrote = TICK.get() is not None
-        if not (wrote or self._strong.tables):
-            return self._shared.commit(transaction)
-        wrote = wrote or any(table.agreed for table in transaction.writes)
-        if not wrote and not self._has_strong_reads(transaction):
-            return self._shared.commit(transaction)
-        if not transaction.valid():
-            raise Conflict
-        spans = self._read_ranges(transaction) if wrote and transaction.part_reads else ()
-        blocker = self._blocker(transaction, spans)
-        if blocker:
-            return self._retry_after(blocker)
-        return self._propose(transaction, spans) if wrote else self._confirm_and_commit(transaction)
+        reader: NodeReader = transaction.base
+        writes = {table: pending for table, pending in transaction.writes.items() if pending.data}
+        tick = TICK.get()
+        if not writes and tick is None:
+            return self.confirm(reader)
+        prepare_writes(writes)
+        self._shared.attach_remote_states(reader.root, writes)
+        proposes = tick is not None or any(table.strong for table in writes)
+        if proposes:
+            self.admission.note_tables(reader.plan, chain(writes, reader.reads.tables()))
+        if not reader.plan.atomic:
+            self._validate(reader)
+        self.admission.check_reservations(reader.plan, writes)
+        sources = self._sources(reader)
+        if sources and not self.admission.speculates(reader.plan):
+            if (row := self._pending.unseen_write(reader.reads)) is not None:
+                raise Busy(row[0].name, row)
+            sources = {}
+        if not (proposes or sources or _reads_strong(reader) or self._pending.predecessors(writes)):
+            reader.root.reads = None  # validated above
+            return self._shared.commit(LocalCommit(reader.root, writes))
+        member = self._pending_transaction(reader, writes, sources)
+        member.tick = tick
+        if proposes and transaction.events and self._order.carries_events:
+            transaction.events_replicated = True
+            events = transaction.events
+            member.events = tuple((e.name, to_json(list(e.args)), e.published) for e in events)
+        return self._enqueue(member)
 
-    def confirm(self, transaction: Transaction) -> int:
-        """The ticket of a run that failed: what it had read must be true."""
-        if not self._has_strong_reads(transaction):
-            return transaction.wait_for
-        return self._confirm(transaction)
-
-    @staticmethod
-    def _has_strong_reads(transaction: Transaction) -> bool:
-        return (
-            any(table.agreed for table, _ in transaction.key_reads)
-            or any(table.agreed for table in transaction.shape_reads)
-            or any(table.agreed for table in transaction.value_reads)
-            or any(table.agreed for read in transaction.part_reads for table in read.tables)
-        )
-
-    def _read_ranges(self, transaction: Transaction) -> tuple[RangeRead, ...]:
-        """The parts of strong tables that a transaction has read. Where the order cannot be told
-        of a part, the transaction counts as having read all of its tables."""
-        spans: list[RangeRead] = []
-        room = limits.SPAN_KEYS if self._order.supports_range_reads() else -1
-        for read in transaction.part_reads:
-            strong = [table for table in read.tables if table.agreed]
-            if not strong:
-                continue
-            span = read.span()
-            if (
-                len(span.seen) <= room
-                and len(spans) < limits.SPANS
-                and _is_replicable_range(span, read.tables)
-            ):
-                spans.append(span)
-                room -= len(span.seen)
-            else:
-                see = transaction.track_table if span.values else transaction.track_keys
-                for table in strong:
-                    see(table)
-        return tuple(spans)
-
-    def _blocker(self, transaction: Transaction, spans: tuple[RangeRead, ...]) -> int:
-        """A proposal in flight of this node that writes what the transaction reads or writes."""
-        busy = self._busy
-        if not busy:
-            return 0
-        for key in transaction.key_reads:
-            if key in busy:
-                return busy[key]
-        for span in spans:
-            for key in product(self._tables_of(span), span.seen if span.values else ()):
-                if key in busy:
-                    return busy[key]
-        for table in (*transaction.shape_reads, *transaction.value_reads):
-            if numbers := self._busy_tables.get(table):
-                return next(reversed(numbers))
-        for table, pending in transaction.writes.items():
-            for key in pending.data:
-                if (table, key) in busy:
-                    return busy[table, key]
-        return 0
-
-    def _tables_of(self, span: RangeRead) -> list[Table]:
-        return [self._strong.tables[name] for name in (span.table, span.machine) if name]
-
-    def _new_operation(self, follow: int) -> tuple[int, PendingOperation]:
-        self._last_operation += 1
-        operation = PendingOperation(follow)
-        self._operations[self._last_operation] = operation
-        return self._last_operation, operation
-
-    def _retry_after(self, blocker: int) -> int:
-        """A ticket of something that runs again when the blocker is done."""
-        number, operation = self._new_operation(DURABLE)
-        before = self._operations[blocker]
-        operation.tell = before.tell
-        operation.blocker, operation.done = before, True
-        return -number
-
-    def _confirm_and_commit(self, transaction: Transaction) -> int:
-        """Reads of strong memory, writes (if any) of other memory: these wait for the reads."""
-        ticket = self._confirm(transaction)
-        if transaction.writes:
-            self._lock_writes(-ticket, transaction)
-        return ticket
-
-    def _confirm(self, transaction: Transaction) -> int:
-        number, operation = self._new_operation(transaction.wait_for)
+    def confirm(self, reader: NodeReader) -> int:
+        """See `Store.confirm`."""
+        snapshot = isinstance(reader, SnapshotReader) and not reader.broken
+        if not (snapshot or reader.plan.atomic):
+            self._validate_read_only(reader)
+        try:
+            sources = self._sources(reader)
+        except SomaError as error:
+            return self.tickets.issue(Outcome(failure=error, done=True))
+        if sources and self.admission.speculates(reader.plan):
+            return self._enqueue(self._pending_transaction(reader, {}, sources))
+        if not _reads_strong(reader) or reader.fresh:
+            return self._local.ticket_after(reader.root.wait_for)
+        outcome = Outcome(reader.root.wait_for)
 
         def ready(failure: ConsensusFailure | None) -> None:
-            if failure is not None:
-                operation.error = error_of(failure)
-            elif not transaction.valid():
-                operation.again = True
-            self._on_decided(number)
+            try:
+                if failure is not None:
+                    raise error_of(failure)
+                self._validate_read_only(reader)
+            except (SomaError, Conflict) as error:
+                outcome.decide(error.with_traceback(None))
+            else:
+                outcome.decide()
 
-        if why := self._shell.divergence_reason() or self._order.absent():
-            ready(ConsensusFailure(why, definite=True))
-        else:
-            self._order.read(ready)
+        self.admission.read_index(ready)
+        return self.tickets.issue(outcome)
+
+    def _validate_read_only(self, reader: NodeReader) -> None:
+        try:
+            self._validate(reader)
+        except Conflict as conflict:
+            if _reads_strong(reader):
+                self.admission.note_outdated(reader.plan)
+            raise Conflict(conflict.table) from None  # it waits for no row
+
+    @staticmethod
+    def _validate(reader: NodeReader) -> None:
+        """Raise Conflict if the committed rows that a run has read have changed since."""
+        if isinstance(reader, SnapshotReader) and reader.has_read_earlier_rows():
+            raise Conflict
+        reader.reads.validate()
+
+    def _sources(self, reader: NodeReader) -> dict[PendingTransaction, None]:
+        """Return the pending transactions that write what a run has read.
+
+        Raises SomaError if one is in doubt, and Busy if the run has evicted from their table.
+        """
+        if not self._pending.members:
+            return {}
+        sources = self._pending.sources(reader.reads)
+        if any(source.in_doubt for source in sources):
+            raise SomaError(_IN_DOUBT, NO_QUORUM)
+        if (table := reader.evicts_from) is not None:
+            raise Busy(table.name, (table, WHOLE))
+        return sources
+
+    def _pending_transaction(
+        self, reader: NodeReader, writes: Writes, sources: dict[PendingTransaction, None]
+    ) -> PendingTransaction:
+        """Return a transaction for the queue. Raises SomaError if it can never be committed."""
+        ids = {table: writes[table] for table in writes if self._shared.is_id_counter(table)}
+        others = {table: writes[table] for table in writes if table not in ids} if ids else writes
+        member = PendingTransaction(reader.reads, others, self._order.revision)
+        member.sources = sources
+        member.encode_writes(self._order)
+        member.encode_reads(self._order.supports_range_reads())
+        if member.has_local_writes:
+            if self.halves.in_doubt:
+                raise SomaError(_IN_DOUBT, NO_QUORUM)
+            for table in (table for table in others if not (table.strong or table.log)):
+                for key in others[table].data:
+                    check_key(key)
+        # An id is used up whatever the outcome, so transactions do not contend for the counter.
+        ticket = self.halves.commit(ids) if ids else DURABLE
+        for table in ids:
+            reader.reads.keys.pop((table, "next_id"), None)
+        member.outcome.follow = max(reader.root.wait_for, ticket)
+        return member
+
+    def _enqueue(self, member: PendingTransaction) -> int:
+        self.queue.add(member, hold=self.admission.turns.running > 0)
+        return self.tickets.issue(member.outcome)
+
+    async def wait_durable(self, ticket: int) -> None:
+        """See `Store.wait_durable`."""
+        if ticket < 0:
+            outcome = self.tickets.collect(ticket)
+            await outcome.wait(self._waiter)
+            if outcome.failure is not None:
+                raise outcome.failure
+            ticket = outcome.follow
+        if ticket > DURABLE:
+            await self._local.wait_durable(ticket)
+
+    # --- background work --------------------------------------------------------------------------
+
+    def poll(self) -> None:
+        """Propose what is due. The Raft driver calls this before it sends anything."""
+        self.queue.release()
+        self.admission.turns.poll(self._now(), self.queue.has_unsent)
+        self.halves.resolve()
+
+    def on_turn(self, node: str, request: TurnRequest) -> None:
+        """Apply a turn request from the log."""
+        self.admission.turns.observe(node, request, self._now())
+        self._shell.wake()
+
+    def sweep(self) -> int:
+        """Propose to delete some expired rows, if that is this node's duty. Returns a ticket."""
+        if self.halves.resolve():
             self._shell.wake()
-        return -number
+        for table in self._order.tables.tables.values():
+            if late := self._order.overdue(table):
+                return self.tickets.issue(self._propose_deletion(table.name, late))
+        return DURABLE
 
-    # --- proposals -------------------------------------------------------------------------------
+    def _propose_deletion(self, table: str, late: list[Key]) -> Outcome:
+        keys = tuple((table, key) for key in late)
+        writes = tuple((table, key, None) for key in late)
+        at, outcome = self._order.revision, Outcome()
 
-    def _propose(self, transaction: Transaction, spans: tuple[RangeRead, ...]) -> int:
-        if why := self._shell.divergence_reason() or self._order.refusal():
-            number, operation = self._new_operation(transaction.wait_for)
-            operation.error = SomaError(why, NO_QUORUM)
-            self._on_decided(number)
-            return -number
-        at = self._order.revision
-        if len(transaction.writes) > 1:
-            self._check_row_limit(transaction)
-        make = self._proposal(transaction, at, spans)
-        number, operation = self._new_operation(transaction.wait_for)
+        def make(given: TransactionId, oldest: int) -> Proposal:
+            return Proposal(given, oldest, at, keys, (), (), writes)
 
         def done(answer: CommandOutcome | ConsensusFailure) -> None:
             if isinstance(answer, ConsensusFailure):
-                operation.error = error_of(answer)
-            elif answer.refused == DEPOSED:
-                operation.error = SomaError("this tick was served by another node", TOO_LATE)
-            elif answer.refused:
-                operation.again = True
-            self._on_decided(number)
+                outcome.decide(error_of(answer))
+            else:
+                outcome.decide(Conflict(table) if answer.refused else None)
 
         try:
             self._order.propose(make, done)
         except ConsensusFailure as failure:
             done(failure)
-        except SomaError:
-            del self._operations[number]
-            raise
-        else:
-            self._lock_writes(number, transaction)
-        if len(operation.keys) > PART:
-            self._order.send_keepalives()
         self._shell.wake()
-        return -number
-
-    def _check_row_limit(self, transaction: Transaction) -> None:
-        written = transaction.writes.items()
-        rows = sum(len(pending.data) for table, pending in written if table.agreed)
-        if rows > limits.STRONG_ROWS:
-            raise too_many_rows(f"{rows:,} rows")
-
-    def _proposal(self, transaction: Transaction, at: int, spans: tuple[RangeRead, ...]) -> Make:
-        keys = tuple((t.name, key) for t, key in transaction.key_reads if t.agreed)
-        shapes = tuple(t.name for t in transaction.shape_reads if t.agreed)
-        tables = tuple(t.name for t in transaction.value_reads if t.agreed)
-        writes: list[tuple[str, Key, Row | None]] = []
-        steps: tuple[Steps, ...] = ()
-        for table, pending in transaction.writes.items():
-            if table.agreed:
-                news: list[Move] = []
-                items = sorted(pending.data.items())
-                many = len(items) > PART
-                for key, entry in (
-                    stream_with_keepalive(items, self._order.send_keepalives) if many else items
-                ):
-                    row = None if entry is None else row_of(entry)
-                    fresh = table.log and key >= NEW_RECORDS
-                    if not fresh:
-                        writes.append((table.name, key, row))
-                    elif row is not None:
-                        writes.append((table.name, APPENDED, row))
-                    if entry.__class__ is TransitionEntry:
-                        news += entry.news
-                if news and table.beside is not None:
-                    steps += ((table.name, table.beside.tell(news), table.beside.mark),)
-
-        due, events = TICK.get(), self._emitted_events(transaction)
-        spanning = bool(spans) or (len(writes) > FEW_WRITES and self._order.supports_range_reads())
-
-        def make(given: TransactionId, oldest: int) -> Proposal:
-            parts = given, oldest, at, keys, shapes, tables, tuple(writes), due, events
-            return (
-                RangeProposal(*parts, spans, steps=steps)
-                if spanning
-                else Proposal(*parts, steps=steps)
-            )
-
-        return make
-
-    def _emitted_events(self, transaction: Transaction) -> tuple[Emitted, ...]:
-        """What the transaction has emitted goes with it, and is told by each node that applies it;
-        on this one by whoever waits for the transaction, as long as somebody does."""
-        if not self._order.carries_events or not transaction.events:
-            return ()
-        transaction.agreed = True
-        return tuple((e.name, to_json(list(e.args)), e.published) for e in transaction.events)
-
-    def _lock_writes(self, number: int, transaction: Transaction) -> None:
-        """Keeps others off what the transaction writes, until the log has decided."""
-        operation = self._operations[number]
-        for table, pending in transaction.writes.items():
-            keys = [(table, key) for key in pending.data]
-            self._busy.update(dict.fromkeys(keys, number))
-            operation.keys += keys
-            self._busy_tables.setdefault(table, {})[number] = None
-            if not table.agreed:
-                if operation.local is None:
-                    operation.local = Transaction(transaction.app)
-                operation.local.writes[table] = pending
-
-    def _on_decided(self, number: int) -> None:
-        """The log has decided: writes of other memory follow, others may go on."""
-        operation = self._operations[number]
-        keys = operation.keys
-        for table, key in (
-            keys if len(keys) <= PART else stream_with_keepalive(keys, self._order.send_keepalives)
-        ):
-            if self._busy.get((table, key)) == number:
-                del self._busy[table, key]
-            self._busy_tables[table].pop(number, None)
-        local = operation.local
-        if local is not None and operation.error is None and not operation.again:
-            try:
-                operation.follow = max(operation.follow, self._shared.commit(local))
-            except SomaError as error:
-                operation.error = error
-        operation.done = True
-        told, operation.tell = operation.tell, []
-        for tell in told:
-            tell()
-        if operation.abandoned:
-            del self._operations[number]
-
-    def sweep(self) -> None:
-        """Proposes to delete expired entries, for all replicas, if that is up to this node."""
-        for table in self._strong.tables.values():
-            if late := self._order.overdue(table):
-                self._propose_deletion(table.name, late)
-                self._shell.wake()
-
-    def _propose_deletion(self, table: str, late: list[Key]) -> None:
-        keys = tuple((table, key) for key in late)
-        writes = tuple((table, key, None) for key in late)
-        at = self._order.revision
-
-        def make(given: TransactionId, oldest: int) -> Proposal:
-            return Proposal(given, oldest, at, keys, (), (), writes)
-
-        try:
-            self._order.propose(make, _ignore_outcome)
-        except ConsensusFailure:
-            return  # much is in flight: the next sweep will do
-
-    # --- waiting ---------------------------------------------------------------------------------
-
-    def pause_after(self, conflicts: int) -> float:
-        """None at first, then up to a bound that doubles: nodes that want the same take turns."""
-        if conflicts < 2:
-            return 0.0
-        most = min(limits.CONFLICT_PAUSE_SECONDS, 0.001 * 2.0**conflicts)
-        return self._jitter.uniform(0.0, most)
-
-    def when_decided(self, ticket: int, tell: Callable[[], None]) -> bool:
-        """Has `tell` called, amid a turn of the service, when the log has decided on a ticket."""
-        if ticket >= 0:
-            return False
-        operation = self._operations[-ticket]
-        if (operation.blocker or operation).done:
-            return False
-        operation.tell.append(tell)
-        return True
-
-    async def wait_durable(self, ticket: int) -> None:
-        """Returns when the ticket is durable. Raises Conflict when the handler must run again."""
-        if ticket >= 0:
-            await self._local.wait_durable(ticket)
-            return
-        operation = self._operations[-ticket]
-        try:
-            if not (operation.blocker or operation).done:
-                event = self._waiter()
-                operation.tell.append(event.set)
-                await event.wait()
-        finally:
-            if operation.done:
-                del self._operations[-ticket]
-            else:
-                operation.abandoned = True  # the caller is gone, the proposal goes on
-        if operation.error is not None:
-            raise operation.error
-        if operation.blocker is not None:
-            raise after(operation.blocker)
-        if operation.again:
-            raise Conflict
-        if operation.follow > DURABLE:
-            await self._local.wait_durable(operation.follow)
+        return outcome
 
 
-def _is_replicable_range(span: RangeRead, tables: tuple[Table, ...]) -> bool:
-    """Whether all replicas can judge a span: they have its tables, no clock hides rows of them, and
-    what the caller has given as its beginning fits into a message."""
-    after = span.after
-    if after is not None and (type(after) not in (str, int) or index_key(after)[1] & ROUGH):
-        return False
-    return all(table.agreed and table.rules.ttl is None for table in tables)
-
-
-def _ignore_outcome(_outcome: CommandOutcome | ConsensusFailure) -> None:
-    return
+def _reads_strong(reader: NodeReader) -> bool:
+    return any(table.strong for table in reader.reads.tables())

@@ -459,16 +459,17 @@ class DiskTable:
             self._ends = self._earliest_expiry(now)
         return found[:room] + [key for key, entry in own.items() if _is_expired(entry, now)]
 
-    def overdue(self, now: int) -> list[Key]:
+    def overdue(self, now: int, most: int | None = None) -> list[Key]:
         """See `Table.overdue`. Unlike `take_expired`, this hides nothing."""
         if not self._ends or now < self._ends:
             return []
         own = self._unstored
-        found = [key for key in self._rows.over(now, _ALL) if key not in own]
+        stored = self._rows.over(now, _ALL if most is None else most + len(own))
+        found = [key for key in stored if key not in own]
         found += [key for key, entry in own.items() if _is_expired(entry, now)]
         if not found:
             self._ends = self._earliest_expiry(now)
-        return found
+        return found[:most]
 
     def _earliest_expiry(self, now: int) -> int:
         own = [entry.expires for entry in self._unstored.values() if entry is not None]

@@ -288,16 +288,16 @@ class StoredTable(Table):
 
     def expire(self, now: int) -> None:
         """See `Table.expire`. On disk, expired entries are hidden at once and deleted gradually."""
-        if self._disk is None or self.agreed:
+        if self._disk is None or self.strong:
             super().expire(now)
             return
         for key in self._disk.take_expired(now, max(0, limits.ENDED_AT_ONCE - len(self.dead))):
             self._write(self._disk, key, None)
             self.dead.append(key)
 
-    def overdue(self, now: int) -> list[Key]:
+    def overdue(self, now: int, most: int | None = None) -> list[Key]:
         """See `Table.overdue`."""
-        return super().overdue(now) if self._disk is None else self._disk.overdue(now)
+        return super().overdue(now, most) if self._disk is None else self._disk.overdue(now, most)
 
     def unflushed_keys(self) -> Iterable[Key]:
         """Return the keys whose latest write is not yet on disk."""
@@ -314,7 +314,7 @@ class StoredTable(Table):
         `revision` must be one that no commit has used. Strong tables are unaffected: their writes
         are in the Raft log and will be stored again.
         """
-        if self._disk is not None and not self.agreed:
+        if self._disk is not None and not self.strong:
             self._disk.take_back(revision)
             self.dead = []
             self.version += 1

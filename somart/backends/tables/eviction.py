@@ -1,23 +1,17 @@
 """Eviction policies for full slots: `evict(lru | lfu | fifo | random)`.
 
-A table keeps its entries in eviction order (`EvictionOrder`), and a transaction tracks its position
-in that order (`EvictionCursor`). A write therefore examines only the entries that it evicts,
+A table keeps its entries in eviction order, so a write examines only the entries that it evicts,
 regardless of the size of the slot.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections import OrderedDict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from heapq import heapify, heappop, heappush
 from random import Random
-from typing import TYPE_CHECKING, Any
 
-if TYPE_CHECKING:
-    from ...storage.rows import TableEntry
-
-Key = Any  # str, or int for logs
+from ...storage.rows import Key
 
 _BLOCK = 512
 """Ranks per block. An update searches n / 512 blocks and shifts the rest of one."""
@@ -210,47 +204,22 @@ class EvictionOrder:
             heapify(self._ends)
 
 
-class EvictionCursor:
-    """One transaction's position in a table's eviction order.
+class Victims:
+    """An iterator over the evictable keys of an order, which starts over if keys have entered."""
 
-    Existing entries come first, in the table's order, then those that the transaction added, oldest
-    first.
-    """
-
-    def __init__(self, order: EvictionOrder, added: Iterable[Key] = ()) -> None:
+    def __init__(self, order: EvictionOrder, rng: Random, clock: Callable[[], int]) -> None:
         self._order = order
-        self._added = OrderedDict.fromkeys(added)
+        self._rng = rng
+        self._clock = clock
         self._entered = -1
-        self._victims: Iterator[Key] = iter(())
+        self._keys: Iterator[Key] = iter(())
 
-    def add(self, key: Key) -> None:
-        """Record that the transaction added a key, which may have existed before it began."""
-        self._added[key] = None
-        self._added.move_to_end(key)
+    def __iter__(self) -> Victims:
+        return self
 
-    def take(
-        self,
-        rng: Random,
-        find: Callable[[Key], TableEntry | None],
-        stays: Callable[[TableEntry], bool],
-    ) -> Key | None:
-        """Return the next key to evict, or None.
-
-        `find` returns an entry as the transaction sees it, and `stays` whether it is retained.
-        """
-        if self._entered != self._order.entered:
-            self._entered = self._order.entered
-            self._victims = self._order.victims(rng)
-        for key in self._victims:
-            entry = None if key in self._added else find(key)
-            if entry is not None and not stays(entry):
-                return key
-        while self._added:
-            key = next(iter(self._added))
-            entry = find(key)
-            if entry is not None and stays(entry):
-                return None  # keys added later are retained too
-            del self._added[key]
-            if entry is not None:
-                return key
-        return None
+    def __next__(self) -> Key:
+        order = self._order
+        order.release(self._clock())
+        if self._entered != order.entered:
+            self._entered, self._keys = order.entered, order.victims(self._rng)
+        return next(self._keys)

@@ -97,7 +97,9 @@ class TableIndexes:
         self.broken = False
         """Whether SQLite has failed, for example for lack of space. Queries then use full scans."""
         self._errors = _ERRORS
-        table.indexes = self
+        self._wanted = False
+        """Whether even a small table is to be indexed."""
+        table.indexes = table.secondary = self
         table.watchers += (self.changed,)
         if machine is not None:
             machine.watchers += (self.changed,)
@@ -197,7 +199,7 @@ class TableIndexes:
 
     def _begin(self) -> bool:
         """Create empty indexes if the table is large enough, and return whether it was."""
-        if self.table.visible() < limits.INDEXED_ROWS:
+        if self.table.visible() < limits.INDEXED_ROWS and not self._wanted:
             return False
         import apsw  # imported lazily: a program without large tables needs no SQL
 
@@ -436,14 +438,15 @@ class TableIndexes:
 
     # --- queries ----------------------------------------------------------------------------------
 
-    def ready(self) -> bool:
-        """Return whether complete indexes exist.
+    def ready(self, however_small: bool = False) -> bool:
+        """Return whether complete indexes exist. With `however_small`, they do for any table.
 
         If not, the call advances the build, spending a few percent of the time of a full scan or,
         for a table in memory, about as long as one.
         """
         if self._whole:  # then the tables are loaded, since a reload drops the indexes
             return True
+        self._wanted = self._wanted or however_small
         self.table.ready()
         if self.machine is not None:
             self.machine.ready()

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from ...storage.rows import Move
     from .disk_table import RowStore
     from .index_file import IndexJournal
+    from .indexes import TableIndexes
 
 Loader = Callable[[], Iterable[tuple[Key, "TableEntry"]]]
 Watcher = Callable[["Table", Key, "TableEntry | None", "TableEntry | None"], None]
@@ -169,7 +170,6 @@ class Table:
         "_overdue",
         "_rest",
         "_sorted",
-        "agreed",
         "beside",
         "by_key",
         "dead",
@@ -182,18 +182,23 @@ class Table:
         "log",
         "looked_through",
         "many",
+        "merges_increments",
         "name",
         "next_key",
         "observer",
         "on_many",
         "order",
+        "remote",
         "rng",
         "rows_only",
         "rules",
+        "secondary",
         "shape",
         "state_counts",
+        "strong",
         "textual",
         "ticket",
+        "timed",
         "version",
         "watchers",
     )
@@ -230,9 +235,11 @@ class Table:
         """Whether the table is scanned often, which keeps it in memory."""
         self.by_key = False
         """Whether handlers only look up single keys, which is cheap on disk."""
-        self.agreed = False
-        """Whether all replicas must change it identically, so transactions delete expired entries.
-        """
+        self.strong = False
+        """Whether all replicas must change it identically, so only the log deletes expired rows."""
+        self.remote = False
+        self.merges_increments = False
+        self.timed = rules.timed
         self.rows_only = False
         """Whether only its rows are replicated, without history lines."""
         self.going_back = False
@@ -254,6 +261,8 @@ class Table:
         """Called like `observer`, but also with the old and new entries. Used by indexes."""
         self.indexes: IndexMaintainer | None = None
         """The indexes that the program's queries need."""
+        self.secondary: TableIndexes | None = None
+        """The same object, if it can answer queries."""
         self.journal: IndexJournal | None = None
         """The journal through which the indexes may be stored on disk."""
 
@@ -369,7 +378,7 @@ class Table:
         return len(self._entries) - self._hidden
 
     def total(self) -> int:
-        """Return the total number of entries, including expired ones if the table is `agreed`."""
+        """Return the total number of entries, including expired ones if the table is `strong`."""
         return len(self._entries)
 
     @property
@@ -489,29 +498,33 @@ class Table:
             self._expiry = [(e.expires, k) for k, e in self._entries.items() if e.expires]
             heapify(self._expiry)
 
-    def overdue(self, now: int) -> list[Key]:
-        """Return the expired keys of an `agreed` table.
-
-        A transaction must delete them, so that all replicas do.
-        """
+    def overdue(self, now: int, most: int | None = None) -> list[Key]:
+        """Return up to `most` expired keys of a `strong` table, which only the log may delete."""
         expiry = self._expiry
         while expiry and expiry[0][0] <= now:
             self._overdue[heappop(expiry)[1]] = True
-        late = []
-        for key in list(self._overdue):
+        late: list[Key] = []
+        gone = []
+        for key in self._overdue:
+            if len(late) == most:
+                break
             entry = self._entries.get(key)
-            if entry is not None and entry.expires and entry.expires <= now:
+            if entry is not None and 0 < entry.expires <= now:
                 late.append(key)
-            else:  # rewritten or deleted
-                del self._overdue[key]
+            else:  # rewritten or deleted, or the clock was set back
+                gone.append((key, 0 if entry is None else entry.expires))
+        for key, expires in gone:
+            del self._overdue[key]
+            if expires:
+                heappush(expiry, (expires, key))
         return late
 
     def expire(self, now: int) -> None:
         """Remove expired entries. Their rows are deleted with the table's next commit.
 
-        This does nothing in an `agreed` table, because the replicas' clocks differ.
+        This does nothing in an `strong` table, because the replicas' clocks differ.
         """
-        if self.agreed:
+        if self.strong:
             return
         expiry = self._expiry
         while expiry and expiry[0][0] <= now:

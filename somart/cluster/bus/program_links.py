@@ -18,7 +18,6 @@ import trio
 
 from ...base.log_escaping import printable
 from ...errors import SomaError, no_handler
-from ...model.program_spec import served_cell
 from ...protocols.wire.backoff import Backoff
 from ...protocols.wire.cluster_config import ClusterConfig
 from ...protocols.wire.frames import Received
@@ -26,13 +25,15 @@ from ...protocols.wire.handshake import Hello
 from ...protocols.wire.messages import Handled, Message, Signal
 from ...protocols.wire.transport_security import BusSecurity
 from ...storage.interface import DURABLE, Conflict
+from ...txn.program import served_cell
 from ...validation.handler_signature import ContractRegistry, ValidationError
 from ...validation.request_type import BUS, request_value, with_request
 from ...values.json_codec import InvalidJSON, parse_json, to_json
 from .channel import Channel, LinkError, dial, innermost_error
 
 if TYPE_CHECKING:
-    from ...executor.app import App, Ended
+    from ...executor.app import App
+    from ...executor.transaction_loop import Ended
     from ...txn.cell import Cell
     from ...txn.event_hub import Event
     from ...values import Value
@@ -453,7 +454,8 @@ class _Link:
                 await self._app.engine.wait_durable(ended[2])
         except SomaError as error:
             lost = error
-        except Conflict:
+        except Conflict as conflict:
+            self._app.count_conflict(ended, conflict)
             again = True
         token = _CAUSE.set(cause)
         try:

@@ -14,8 +14,8 @@ from ...backends.placement import STRONG
 from ...protocols.wire.handshake import DIGESTS_MAX, Hello
 
 if TYPE_CHECKING:
-    from ...model.program_spec import ProgramSpec
     from ...txn.cell import Cell
+    from ...txn.program import ProgramSpec
 
 ITSELF = "it is this node itself"
 _BELONGS = "belongs to the cluster"

@@ -7,8 +7,11 @@ from typing import TYPE_CHECKING, Any
 from ...base import limits
 from ...base.log_escaping import SECRET_NAME
 from ...errors import SomaError
-from ...txn.async_slot import SharedSlot
-from ...txn.transaction import CURRENT
+from ...storage.entities import HistoryRecord
+from ...storage.interface import Reader
+from ...storage.rows import TableEntry
+from ...txn.entity_state_machine import Machine
+from ...txn.transaction import CURRENT, fetched
 from ...values import text
 from ...values.json_codec import to_json
 from .node_overview import machines_of
@@ -27,11 +30,9 @@ async def describe_entity(app: App, entity: str) -> list[Json]:
     the id is unknown.
     """
     found, told = [], []
-    now = app.engine.clock()
     for cell, machine in machines_of(app):
-        machine.table.ready()
-        entry = machine.table.entry(entity)
-        if entry is None and not machine.state_counts.is_new(entity):
+        entry, history = await fetched(_state_and_history, machine, entity, app.engine.hints())
+        if entry is None and not machine.entities.is_new(entity):
             continue
         state = machine.decl.initial if entry is None else entry.value
         told.append(cell)
@@ -42,7 +43,7 @@ async def describe_entity(app: App, entity: str) -> list[Json]:
                 "lifecycle": machine.decl.name,
                 "state": state,
                 "since": None if entry is None else entry.written or None,
-                "history": [step._asdict() for step in machine.past.of(entity, now)],
+                "history": [step._asdict() for step in history],
                 "may_go": list(dict.fromkeys(_targets(machine.decl.arrows, state))),
                 "data": await _data(app, cell, entity),
             }
@@ -53,6 +54,12 @@ async def describe_entity(app: App, entity: str) -> list[Json]:
     return found
 
 
+def _state_and_history(
+    machine: Machine, entity: str, reader: Reader
+) -> tuple[TableEntry | None, list[HistoryRecord]]:
+    return reader.get(machine.table, entity), machine.entities.history(reader, entity)
+
+
 def _targets(arrows: Any, state: str) -> list[str]:
     return [arrow.target for arrow in arrows if arrow.source in (state, "*")]
 
@@ -61,19 +68,16 @@ async def _data(app: App, cell: Cell, entity: str) -> Json:
     """Return the entity's value in each slot as a string, omitting encrypted and secret slots."""
     found: Json = {}
     for decl in cell.soma_slots.values():
-        slot = getattr(cell, decl.attribute)
-        table = (slot.local if isinstance(slot, SharedSlot) else slot).table
+        table = getattr(cell, decl.attribute).table
         if table.rules.encrypted or SECRET_NAME.search(decl.name):
             continue
 
-        async def read(table: Any = table) -> Any:
-            if app.engine.sharded(table):
-                await app.engine.fetch(CURRENT.get(), table, entity)
-            entry = CURRENT.get().read(table, entity)
+        def read(table: Any = table) -> Any:
+            entry = CURRENT.get().get(table, entity)
             return None if entry is None else entry.value
 
         try:
-            value = await app.run(cell, True, read)
+            value = await app.run(cell, False, read)
         except SomaError as error:
             found[decl.name] = f"error: {error}"
             continue

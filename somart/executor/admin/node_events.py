@@ -13,15 +13,15 @@ from collections.abc import Iterator
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from ...backends.history.entity_history import HistoryRecord, parse_history_row
 from ...base.build_certificate import CERTIFICATE
 from ...base.log_escaping import printable
 from ...model.slot_properties import SlotRules
+from ...storage.entities import HistoryRecord, parse_history_row
 from ...storage.rows import TableEntry
 from ...txn.transaction import CURRENT
 
 if TYPE_CHECKING:
-    from ...model.program_spec import ProgramSpec
+    from ...txn.program import ProgramSpec
     from ..app import App
 
 TABLE = "#news"
@@ -49,14 +49,13 @@ class NodeEvents:
     def steps(self) -> Iterator[HistoryRecord]:
         """Yield all known events, unordered. Each record's `state` holds the description."""
         yield from self._heard
-        self._table.ready()
-        entry = self._table.entry("builds")
+        entry = self._app.engine.hints().get(self._table, "builds")
         yield from () if entry is None else parse_history_row(entry.value)
 
     def begin(self) -> None:
         """Record the current build if it is new. Call this in a transaction at startup."""
         transaction, spec = CURRENT.get(), self._app.spec
-        before = transaction.read(self._table, "build")
+        before = transaction.get(self._table, "build")
         build, handlers = build_of(spec), sorted(_handlers(spec))
         known = {} if before is None else json.loads(before.value)
         if known.get("id") == build:
@@ -64,7 +63,7 @@ class NodeEvents:
         what = f"build {build}"
         if known:
             what += f" replaced {known['id']}{_difference(known['handlers'], handlers)}"
-        entry = transaction.read(self._table, "builds")
+        entry = transaction.get(self._table, "builds")
         kept = [] if entry is None else entry.value.splitlines(keepends=True)[1 - _KEPT :]
         lines = "".join([*kept, f"{self._app.engine.clock()}\t{what}\n"])
         transaction.write(self._table, "builds", TableEntry(lines))

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from ...backends.history.state_counts import OverdueEntities
 from ...base import limits
 from ...errors import SomaError
+from ...storage.entities import StateSummary
 from ...txn.call_metrics import HandlerName, RecentMetrics, to_wall
 from ...txn.job_outbox import job_id_of
 from .error_stats import NodeReport, faults, is_timer, report_of, urgent_errors
@@ -132,42 +132,38 @@ def machine_summaries(app: App, starting: bool = False) -> list[Json]:
     """
     found = []
     for cell, machine in machines_of(app):
-        if not (starting and (machine.table.loading or machine.past.table.loading)):
+        if not (starting and machine.entities.loading):
             with suppress(SomaError):
                 found.append(_machine_summary(cell, machine, app.engine.clock()))
     return found
 
 
 def _machine_summary(cell: Cell, machine: Machine, now: int) -> Json:
-    machine.table.ready()
-    decl, counts = machine.decl, machine.state_counts.counts
+    decl, summaries = machine.decl, machine.entities.summaries()
     return {
         "cell": cell.soma_path,
         "name": decl.name,
         "initial": decl.initial,
-        "total": sum(counts.values()),
-        "states": [_state(cell, machine, state, counts[state], now) for state in counts],
+        "total": sum(summary.number for summary in summaries.values()),
+        "states": [_state(cell, machine, *one, now) for one in summaries.items()],
         "arrows": [[arrow.source, arrow.target] for arrow in decl.arrows],
     }
 
 
-def _state(cell: Cell, machine: Machine, state: str, count: int, now: int) -> Json:
+def _state(cell: Cell, machine: Machine, state: str, summary: StateSummary, now: int) -> Json:
+    count, at_least, oldest, usual = summary
     found: Json = {"name": state, "count": count, "final": state in machine.decl.final}
-    on_disk = machine.home is not None and not (machine.home.resident and machine.table.resident)
-    if (on_disk and state == machine.decl.initial) or not machine.state_counts.counted:
-        found["at_least"] = True  # on disk, entities with no transition are not counted
-    oldest = machine.state_counts.oldest(state)
+    if at_least:
+        found["at_least"] = True
     if oldest is None:
         return found
     found["oldest"] = {"id": oldest[0], "since": oldest[1]}
-    machine.sample_state_durations(state)
-    usual = machine.state_counts.usual(state)
     after = [t.milliseconds + limits.LATE_LEAST_MS for t in cell.soma_timers if t.state == state]
     if usual is not None:
         found["usual"] = usual.median
         after.append(usual.late)
     if after:
-        late: OverdueEntities = machine.state_counts.late(state, now - min(after))
+        late = machine.entities.overdue(state, now - min(after))
         found["late"] = late.number
         found["late_ones"] = [{"id": key, "since": since} for key, since in late.oldest]
         found["late_after"] = min(after)
@@ -230,7 +226,6 @@ def _errors(app: App, reports: Mapping[str, NodeReport], many: bool) -> Iterator
 def _failing_jobs(app: App) -> Iterator[Json]:
     """Yield alerts for jobs in the dead-letter queue and for failing jobs being retried."""
     for owner, table in app.outboxes.items():
-        table.ready()
         failed_jobs = app.failed_jobs[table]
         groups: dict[tuple[str, str, bool], list[tuple[Any, Mapping[str, Any]]]] = {}
         for key, row in failed_jobs.rows.items():
@@ -258,8 +253,7 @@ def count_jobs(app: App) -> int:
     count = 0
     for table in app.outboxes.values():
         with suppress(SomaError):
-            table.ready()
-            count += table.visible()
+            count += app.engine.hints().estimate(table)
     return count
 
 

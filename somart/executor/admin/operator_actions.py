@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...backends.history.entity_history import HistoryRecord, parse_history_row
-from ...backends.tables.table import Table
 from ...base.log_escaping import printable
 from ...base.timer_ticks import operator_actions_table
 from ...context.call_context import BY_HAND, call_scope
 from ...errors import type_error
 from ...model.slot_properties import SlotRules
+from ...storage.entities import HistoryRecord, parse_history_row
+from ...storage.interface import TableHandle
 from ...storage.rows import Key, TableEntry
 from ...txn.transaction import CURRENT
 
@@ -45,22 +45,22 @@ class OperatorActions:
 
     def __init__(self, app: App) -> None:
         self._app = app
-        self.tables: dict[Cell, Table] = {}
+        self.tables: dict[Cell, TableHandle] = {}
         self.on_change: list[Callable[[], None]] = []
         """Callbacks to run when something may have been paused or resumed."""
-        self._told: dict[tuple[Table, Key], bool] = {}
+        self._told: dict[tuple[TableHandle, Key], bool] = {}
         """The last result of `is_paused` for each key."""
 
     def add(self, cell: Cell) -> None:
         """Create the table for a cell with timers or jobs. Call this before the data is opened."""
         rules = SlotRules(persistent=self._app.persistent)
         table = self._app.engine.table(operator_actions_table(cell.soma_path), rules)
-        table.observer = self._changed
+        self._app.engine.watch(table, self._changed)
         self.tables[cell] = table
 
-    def _changed(self, table: Table, key: Key | None) -> None:
+    def _changed(self, table: TableHandle, key: Key | None) -> None:
         """Notify listeners unless the pause state is unchanged, as in a bulk retry of jobs."""
-        if key is not None and self._told.get((table, key)) == _is_paused(table.entry(key)):
+        if key is not None and self._told.get((table, key)) == self._reads_paused(table, key):
             return
         for tell in self.on_change:
             tell()
@@ -70,10 +70,12 @@ class OperatorActions:
         table = self.tables.get(cell)
         if table is None:
             return False
-        table.ready()
         key = f"{kind} {what}"
-        paused = self._told[table, key] = _is_paused(table.entry(key))
+        paused = self._told[table, key] = self._reads_paused(table, key)
         return paused
+
+    def _reads_paused(self, table: TableHandle, key: Key) -> bool:
+        return _is_paused(self._app.engine.hints().get(table, key))
 
     def queues(self) -> list[tuple[str, str]]:
         """Return the job queues that this node has seen, as (owning cell, `Cell.handler`)."""
@@ -84,8 +86,7 @@ class OperatorActions:
     def actions(self) -> Iterator[OperatorAction]:
         """Yield all recorded actions, unordered."""
         for cell, table in self.tables.items():
-            table.ready()
-            for key, entry in table.scan():
+            for key, entry in self._app.engine.hints().scan(table):
                 kind, _, what = str(key).partition(" ")
                 for step in parse_history_row(entry.value):
                     yield OperatorAction(cell.soma_path, kind, what, step)
@@ -93,7 +94,7 @@ class OperatorActions:
     def note(self, cell: Cell, kind: str, what: str, state: str, by: str) -> None:
         """Append an action to the history. Must be called in a transaction of `cell`."""
         transaction, table = CURRENT.get(), self.tables[cell]
-        entry = transaction.read(table, f"{kind} {what}")
+        entry = transaction.get(table, f"{kind} {what}")
         node, now = self._app.node, self._app.engine.clock()
         kept = [] if entry is None else _newest(entry.value.splitlines(keepends=True))
         line = f"{now}\t{state}\t{BY_HAND}\t{printable(by)}\t{node}\n"

@@ -6,7 +6,7 @@ import os
 import sys
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 from weakref import WeakKeyDictionary
 
 from ...base import limits
@@ -53,7 +53,7 @@ async def call_python(
     if an argument or the result does not have its declared type, or if the function raises or times
     out.
     """
-    border = _bridge_of(cell.app)
+    border = _bridge_of(cast("App", cell.app))
     info = cell.soma_handlers[handler]
     given = border.arguments(info, args)
     if not pure:

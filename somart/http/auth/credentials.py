@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import Any
 
 from ...base.atomic_files import make_folder, write_atomic
-from ...model.program_spec import ManifestSpec, ProgramSpec
+from ...model.program_spec import ManifestSpec
+from ...txn.program import ProgramSpec
 from ...txn.sessions import lifetimes_of
 from .api_keys import ApiKeyStore, keys_in_file, parse_keys
 from .secrets import MissingSecret, file_of, secret_of

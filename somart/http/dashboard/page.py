@@ -14,8 +14,8 @@ from html import escape
 from pathlib import Path
 
 from ...executor.admin.node_events import build_of
-from ...model.program_spec import ProgramSpec
 from ...txn.cell import Cell
+from ...txn.program import ProgramSpec
 from ..message import HTML_TYPE, Response
 from .proof_panels import data_block, machine_svg, proofs
 

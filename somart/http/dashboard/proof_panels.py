@@ -13,9 +13,10 @@ from math import cos, pi, sin
 from typing import Any
 
 from ...base.build_certificate import CERTIFICATE
-from ...model.program_spec import Arrow, CellEvidence, ProgramSpec
+from ...model.program_spec import Arrow, CellEvidence
 from ...txn.cell import Cell
 from ...txn.entity_state_machine import MachineDecl
+from ...txn.program import ProgramSpec
 
 _PARTS = {
     "slots": "slots",

@@ -34,12 +34,21 @@ Steps = tuple[str, str, int]
 """A state table's name, history lines for its entities, and the largest mark in those lines."""
 
 
+class TurnRequest(NamedTuple):
+    """A node `passes` its turn on or `wants` one, and names newly contended `tables`."""
+
+    passes: bool
+    wants: bool
+    tables: tuple[str, ...]
+
+
 class _ProposalExtras(Struct, frozen=True, array_like=True, kw_only=True):
     """Keyword-only fields, which are encoded last in every proposal type so that older versions
     ignore them.
     """
 
     steps: tuple[Steps, ...] = ()
+    turn: TurnRequest | None = None
 
 
 class Proposal(_ProposalExtras, frozen=True, array_like=True, tag="TX"):

@@ -150,6 +150,11 @@ class ReplicatedState:
         session = self.sessions.get(_session_key(given))
         return None if session is None else session.done.get(given.number)
 
+    def changes_since(self, revision: int) -> list[RevisionChange] | None:
+        """Return the changes after a revision, newest first, or None if some are forgotten."""
+        found = list(takewhile(lambda change: change.revision > revision, reversed(self.changes)))
+        return found if len(found) == self.revision - revision else None
+
     def _session(self, given: TransactionId, oldest: int) -> ClientSession:
         name = _session_key(given)
         session = self.sessions.get(name)

@@ -34,8 +34,15 @@ from .messages import (
     ServiceMessage,
     SnapshotChunk,
 )
-from .proposal import Command, Emitted, Proposal, TransactionId, pack, unpack
-from .replicated_state import WINDOW, CommandOutcome, ReplicatedState, RevisionChange, StateTables
+from .proposal import Command, Emitted, Proposal, TransactionId, TurnRequest, pack, unpack
+from .replicated_state import (
+    REPEATED,
+    WINDOW,
+    CommandOutcome,
+    ReplicatedState,
+    RevisionChange,
+    StateTables,
+)
 from .settings import ServiceConfig as ServiceConfig
 from .snapshot_chunks import IncomingSnapshot, Placed, since_last_restart
 from .snapshot_transfer import SnapshotSource, SnapshotTransfers
@@ -130,6 +137,8 @@ class ConsensusService:
         It is not called for entries that were in the log at startup, nor when `done` is about to be
         called, in which case the waiting caller delivers the events.
         """
+        self.on_turn: Callable[[str, TurnRequest], None] | None = None
+        """Called with each applied turn request and its node."""
         self._heard_before = (raft.log.last_term, raft.log.last)
         self.unscoped: dict[str, None] = {}
         """The members that have said that they do not scope idempotency keys."""
@@ -515,7 +524,13 @@ class ConsensusService:
                     self._changed.append(self.state.changes[-1])
                     if isinstance(command, Proposal) and command.events:
                         self._publish_events(entry, command)
+                if isinstance(command, Proposal) and command.turn and outcome.refused != REPEATED:
+                    self._announce_turn(entry, command.id.node, command.turn)
                 self._complete_proposal(outcome)
+
+    def _announce_turn(self, entry: Entry, node: str, request: TurnRequest) -> None:
+        if self.on_turn is not None and (entry.term, entry.index) > self._heard_before:
+            self.on_turn(node, request)
 
     def _publish_events(self, entry: Entry, proposal: Proposal) -> None:
         own = self._is_own(proposal.id)

@@ -1,0 +1,53 @@
+"""The background work of the embedded backends: deleting expired rows and building indexes."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from ..base import limits
+from ..errors import SomaError
+from ..storage.interface import DURABLE, Conflict
+
+
+class Maintained(Protocol):
+    """A backend whose background work comes in short steps."""
+
+    def sweep(self) -> None:
+        """Delete expired rows, in memory and in storage."""
+
+    def sweep_on(self) -> int:
+        """Delete more expired rows. Returns the ticket to wait for, or DURABLE if none are left."""
+
+    def index_some(self) -> bool:
+        """Build indexes for a few milliseconds, and return whether work remains."""
+
+    async def wait_durable(self, ticket: int, /) -> None:
+        """See `Store.wait_durable`."""
+
+
+async def maintain(engine: Maintained) -> None:
+    """See `Store.maintain`. At least half of the time is left to requests."""
+    import trio
+
+    next_sweep = trio.current_time() + limits.SWEEP_SECONDS
+    while True:
+        begin = trio.current_time()
+        if begin >= next_sweep:
+            engine.sweep()
+            next_sweep = begin + limits.SWEEP_SECONDS
+        ticket = engine.sweep_on()
+        more = engine.index_some()
+        taken = trio.current_time() - begin
+        if ticket != DURABLE and await _succeeds(engine, ticket):
+            more, taken = True, trio.current_time() - begin
+        await trio.sleep(taken if more else limits.INDEX_PAUSE_SECONDS)
+
+
+async def _succeeds(engine: Maintained, ticket: int) -> bool:
+    try:
+        await engine.wait_durable(ticket)
+    except Conflict:  # a row was written again meanwhile; the next batch leaves it out
+        return True
+    except SomaError:  # the engine reports disk and quorum errors itself
+        return False
+    return True

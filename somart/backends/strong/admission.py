@@ -1,0 +1,207 @@
+"""Decides when a transaction of a cluster node runs, so that it is unlikely to run in vain.
+
+* A handler that only reads, and has found its reads outdated, first waits for the read index.
+* A rerun that was kept from a row by a pending write reserves the row and waits for that write.
+* A handler that keeps losing against other nodes waits for this node's turn (`turns.py`).
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Hashable, Iterable, Mapping
+from typing import cast
+
+from ...base import limits
+from ...protocols.raft.errors import ConsensusFailure
+from ...protocols.raft.proposal import Proposal, TransactionId, TurnRequest
+from ...protocols.wire.clocks import Clock
+from ...storage.interface import Busy, RunPlan
+from ...storage.rows import TableWrites
+from ..eventual.remote_reads import Waiter
+from ..tables.table import Table
+from .order_interface import EngineHost, Sequencer
+from .pending_writes import WHOLE, Members, PendingWrites, RowId
+from .reader import SnapshotReader
+from .tickets import Outcome, error_of, lacks_quorum, not_tried
+from .turns import Turns
+
+_LOSSES_BEFORE_TURNS = 2
+_LOSSES_BEFORE_PAUSES = 4
+"""Turns do not help against nodes that ignore them, which older versions do."""
+_RUNS_BEFORE_TABLE_LOCK = 3
+"""Reserving a whole table holds up unrelated writers, so it is the last resort."""
+
+
+class Grant:
+    """What one run was admitted with. `fresh`: the read index was applied after its call began."""
+
+    __slots__ = ("fresh", "row", "snapshot", "turn")
+
+    def __init__(self) -> None:
+        self.fresh = False
+        self.row: RowId | None = None
+        self.turn: Callable[[], None] | None = None
+        self.snapshot: SnapshotReader | None = None
+
+
+class Admission:
+    """Admits the runs of one node."""
+
+    def __init__(
+        self,
+        node: str,
+        order: Sequencer,
+        pending: PendingWrites,
+        shell: EngineHost,
+        clock: Clock,
+        waiter: Callable[[], Waiter],
+    ) -> None:
+        self._order = order
+        self._pending = pending
+        self._shell = shell
+        self._now = clock.monotonic
+        self._waiter = waiter
+        self._jitter = random.Random(node)
+        self.turns = Turns(node, self._send)
+        self._tables: dict[Hashable, frozenset[str]] = {}
+        """The strong tables that each handler has used in runs that wrote any."""
+        self._outdated: dict[Hashable, int] = {}
+        """The handlers whose reads were outdated lately, and until when that counts."""
+        self._reserved: dict[RowId, RunPlan] = {}
+
+    # --- what runs have shown ---------------------------------------------------------------------
+
+    def note_tables(self, plan: RunPlan, tables: Iterable[Table]) -> None:
+        """Record the tables of a run that writes strong memory."""
+        known = self._tables.get(plan.name, frozenset())
+        self._tables[plan.name] = known.union([table.name for table in tables if table.strong])
+
+    def note_outdated(self, plan: RunPlan) -> None:
+        """Record that the strong reads of a run without writes were outdated."""
+        self._outdated[plan.name] = self._now() + limits.TURNS_MS
+
+    def _was_outdated(self, plan: RunPlan) -> bool:
+        return plan.name in self._outdated and self._now() < self._outdated[plan.name]
+
+    def check_reservations(self, plan: RunPlan, writes: Mapping[Table, TableWrites]) -> None:
+        """Raise Busy if a run writes a row that a rerun has reserved."""
+        for (table, key), holder in self._reserved.items():
+            if holder is plan or plan.nested or plan.exclusive or table not in writes:
+                continue
+            if key is WHOLE or key in writes[table].data:
+                raise Busy(table.name, (table, key))
+
+    # --- admitting --------------------------------------------------------------------------------
+
+    def speculates(self, plan: RunPlan) -> bool:
+        """Return whether a run reads pending writes. It then cannot pass them on to anyone."""
+        return plan.atomic and not plan.read_only and self._order.groups_commits
+
+    def admits(self, plan: RunPlan) -> bool:
+        """See `Store.admits`."""
+        if plan.read_only:
+            return not self._was_outdated(plan)
+        if self._reserved and not self._order.groups_commits:
+            return False  # in a task, a conflict leads straight to the row's queue
+        return not self.turns.blocks(self._tables.get(plan.name, ()))
+
+    async def admit(self, plan: RunPlan) -> None:
+        """See `Store.admit`."""
+        grant = plan.admission = Grant()
+        if plan.read_only:
+            if self._was_outdated(plan):
+                await self._await_read_index()
+                grant.fresh = True
+            return
+        if plan.conflicts and not isinstance(plan.conflict, Busy):
+            await self._pause(plan.conflicts)
+        if self._order.groups_commits and not (plan.nested or plan.exclusive):
+            await self._await_turn(plan, grant)
+        if plan.exclusive:
+            await self._await_decisions(dict(self._pending.members))
+        elif isinstance(plan.conflict, Busy):
+            row = cast("RowId", plan.conflict.row)
+            if not plan.nested and (row[1] is not WHOLE or plan.runs >= _RUNS_BEFORE_TABLE_LOCK):
+                grant.row, self._reserved[row] = row, plan
+            if row[1] is WHOLE or not self.speculates(plan):
+                await self._await_decisions(self._pending.writers_of(row))
+
+    def leave(self, plan: RunPlan) -> None:
+        """See `Store.leave`."""
+        grant, plan.admission = plan.admission, None
+        if grant is None:
+            return
+        if grant.row is not None and self._reserved.get(grant.row) is plan:
+            del self._reserved[grant.row]
+        if grant.snapshot is not None:
+            grant.snapshot.close()
+        if grant.turn is not None:
+            self.turns.leave(grant.turn)
+            self._shell.wake()
+
+    async def _await_read_index(self) -> None:
+        outcome = Outcome()
+        self.read_index(lambda failure: outcome.decide(error_of(failure) if failure else None))
+        await outcome.wait(self._waiter)
+        if outcome.failure is not None:
+            raise outcome.failure
+
+    def read_index(self, ready: Callable[[ConsensusFailure | None], None]) -> None:
+        """Call `ready` when everything acknowledged before now is applied on this node."""
+        if why := self._shell.divergence_reason() or self._order.absent():
+            ready(ConsensusFailure(why, definite=True))
+        else:
+            self._order.read(ready)
+            self._shell.wake()
+
+    async def _await_decisions(self, members: Members) -> None:
+        for member in members:
+            if not member.in_doubt:
+                await member.outcome.wait(self._waiter)
+                if lacks_quorum(member.outcome.failure):
+                    raise not_tried()
+
+    async def _pause(self, losses: int) -> None:
+        """Back off for a random time up to a bound that doubles with each loss."""
+        if losses >= (_LOSSES_BEFORE_PAUSES if self._order.groups_commits else 2):
+            import trio
+
+            most = min(limits.CONFLICT_PAUSE_SECONDS, 0.001 * 2.0**losses)
+            await trio.sleep(self._jitter.uniform(0.0, most))
+
+    # --- turns ------------------------------------------------------------------------------------
+
+    async def _await_turn(self, plan: RunPlan, grant: Grant) -> None:
+        tables = self._tables.get(plan.name, ())
+        if plan.conflicts >= _LOSSES_BEFORE_TURNS:
+            self.turns.demand(tables, self._now())
+        if self.turns.blocks(tables):
+            event = self._waiter()
+
+            def admit() -> None:
+                event.set()
+
+            grant.turn = admit
+            self.turns.wait(admit)
+            self._shell.wake()
+            await event.wait()
+
+    def _send(self, request: TurnRequest, sent: Callable[[], None]) -> None:
+        order = self._order
+
+        def make(given: TransactionId, oldest: int) -> Proposal:
+            return Proposal(given, oldest, order.revision, (), (), (), (), turn=request)
+
+        def done(answer: object) -> None:
+            sent()
+            if isinstance(answer, ConsensusFailure):
+                self.turns.give_up()
+            else:
+                self._shell.wake()
+
+        try:
+            if why := order.refusal():
+                raise ConsensusFailure(why, definite=True)
+            order.propose(make, done)
+        except ConsensusFailure as failure:
+            done(failure)

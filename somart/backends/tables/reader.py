@@ -1,0 +1,186 @@
+"""The `Reader` of this node's tables.
+
+Reading never writes to a strong table. Its expired rows are hidden by this node's clock until the
+leader deletes them. Other tables drop their expired rows when they are read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from functools import partial
+from operator import itemgetter
+from typing import Any
+
+from ...base import limits
+from ...storage.interface import ALL, KeyRange, Query, QueryResult
+from ...storage.rows import Item, Key, TableEntry, TableWrites, is_reserved_key
+from .eviction import EvictionOrder, Victims
+from .index_scan import scan_index
+from .read_set import PageRead, ReadSet
+from .table import Table
+
+Uses = dict[tuple[EvictionOrder, Key], tuple[int | None, int | None]]
+"""The eviction ranks of the rows that a transaction has used, before and after."""
+
+_FIRST_PAGE = 8
+"""The number of keys that a read with an upper bound fetches first."""
+
+
+class TableReader:
+    """Reads committed rows, and records that in `reads` unless it is None.
+
+    `wait_for` is the last local commit that it may have seen, which must be durable before anyone
+    learns the result.
+    """
+
+    __slots__ = ("clock", "reads", "uses", "wait_for")
+
+    def __init__(self, clock: Callable[[], int], reads: ReadSet | None = None) -> None:
+        self.clock = clock
+        self.reads = reads
+        self.uses: Uses | None = None
+        self.wait_for = 0
+
+    @property
+    def has_reads(self) -> bool:
+        return bool(self.reads)
+
+    def _open(self, table: Table) -> int:
+        """Prepare a table for a read. Returns the time up to which rows are to be hidden, or 0."""
+        table.ready()
+        if table.ticket > self.wait_for:
+            self.wait_for = table.ticket
+        if not table.timed:
+            return 0
+        if table.strong:
+            return self.clock()
+        table.expire(self.clock())
+        return 0
+
+    def get(self, table: Table, key: Key) -> TableEntry | None:
+        hide = 0
+        if table.loading or table.timed:
+            hide = self._open(table)
+        elif table.ticket > self.wait_for:
+            self.wait_for = table.ticket
+        find = table.entry  # an attribute, not a method: calling it through a local is faster
+        entry = find(key)
+        if self.reads is not None:
+            self.reads.keys.setdefault((table, key), 0 if entry is None else entry.revision)
+        return None if hide and entry is not None and 0 < entry.expires <= hide else entry
+
+    # --- key ranges -------------------------------------------------------------------------------
+
+    def keys(self, table: Table, wanted: KeyRange = ALL) -> list[Key]:
+        return self._range(table, wanted, values=False)
+
+    def scan(self, table: Table, wanted: KeyRange = ALL) -> list[Item]:
+        return self._range(table, wanted, values=True)
+
+    def _range(self, table: Table, wanted: KeyRange, values: bool) -> list[Any]:
+        read = partial(read_range, table, wanted, values, self._open(table))
+        found, reads = read(), self.reads
+        if reads is not None:
+            if wanted == ALL or (table.strong and len(reads.parts) >= limits.SPANS):
+                reads.add_table(table, values)
+            else:
+                reads.parts.append(PageRead(table, wanted, values, found, read))
+        return found
+
+    def stream(self, table: Table) -> Iterable[Item]:
+        hide = self._open(table)
+        if table.resident:
+            return self.scan(table)
+        if self.reads is not None:
+            self.reads.add_table(table, values=True)
+        rows = table.moment()
+        return (one for one in rows if not (is_reserved_key(one[0]) or 0 < one[1].expires <= hide))
+
+    # --- indexes ----------------------------------------------------------------------------------
+
+    def query(self, table: Table, query: Query) -> QueryResult | None:
+        if table.secondary is None:
+            return None
+        if table.secondary.machine is not None:
+            self._open(table.secondary.machine)
+        return scan_index(table.secondary, query, self.reads, self._open(table))
+
+    def tally(self, table: Table, column: str) -> list[tuple[str, int]] | None:
+        hide = self._open(table)
+        if table.secondary is None or not table.secondary.ready() or _hidden(table, hide):
+            return None
+        if self.reads is not None:
+            self.reads.add_table(table, values=True)
+        return table.secondary.tally(column)
+
+    # --- counts -----------------------------------------------------------------------------------
+
+    def count(self, table: Table, local: bool = False) -> int:
+        hide = self._open(table)
+        if self.reads is not None:
+            self.reads.add_table(table, values=False)
+        return table.visible() - _hidden(table, hide)
+
+    def has(self, table: Table, key: Key, local: bool = False) -> bool:
+        if not (table.timed and table.strong):
+            return table.has(key)
+        entry = table.entry(key)
+        return entry is not None and not 0 < entry.expires <= self.clock()
+
+    def key_version(self, table: Table, local: bool = False) -> Hashable:
+        return table.shape, _hidden(table, self._open(table))
+
+    def estimate(self, table: Table) -> int:
+        table.ready()
+        return table.visible()
+
+    # --- eviction ---------------------------------------------------------------------------------
+
+    def touch(self, table: Table, key: Key) -> None:
+        order = table.order
+        if order is None:
+            return
+        if self.uses is None:
+            self.uses = {}
+        first, _ = self.uses.get((order, key)) or (order.rank(key), None)
+        order.used(key)
+        self.uses[order, key] = first, order.rank(key)
+
+    def victims(self, table: Table) -> Iterator[Key]:
+        self._open(table)
+        assert table.order is not None, "`evict` gives a table an order"
+        return Victims(table.order, table.rng, self.clock)
+
+    def abort(self) -> None:
+        for (order, key), (before, after) in (self.uses or {}).items():
+            if order.rank(key) == after:  # otherwise another transaction has used it since
+                order.restore_rank(key, before)
+        self.uses = None
+
+    def tolerate(self, writes: Mapping[Table, TableWrites]) -> Callable[[], None]:
+        return (self.reads or ReadSet()).tolerate(writes)
+
+
+def read_range(table: Table, wanted: KeyRange, values: bool, hide: int = 0) -> list[Any]:
+    """Return the keys of a range, or with `values` its items, without those expired by `hide`."""
+    after, before, limit, backwards = wanted
+    if hide and not table.overdue(hide, 1):
+        hide = 0
+    if before is None and not hide:
+        found = (table.items if values else table.keys)(after, limit, backwards)
+        return found[::-1] if backwards else list(found)
+    found, size = [], _FIRST_PAGE
+    while limit is None or len(found) < limit:
+        page = table.items(after, size, backwards)
+        inside = page if before is None else [one for one in page if one[0] < before]
+        found += [one for one in inside if not 0 < one[1].expires <= hide]
+        if len(inside) < size:
+            break
+        after, size = page[-1][0], min(4 * size, limits.ROWS_PER_PAGE)
+    found = found[:limit][::-1] if backwards else found[:limit]
+    return found if values else list(map(itemgetter(0), found))
+
+
+def _hidden(table: Table, hide: int) -> int:
+    """Return the number of rows that have expired by the time `hide` but are not deleted yet."""
+    return sum(not is_reserved_key(key) for key in table.overdue(hide)) if hide else 0

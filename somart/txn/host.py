@@ -1,0 +1,46 @@
+"""The app, as far as cells and transactions need it. `executor/app.py` implements it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
+from typing import TYPE_CHECKING, Protocol
+
+from ..storage.interface import Store, TableHandle
+from ..storage.rows import Key
+
+if TYPE_CHECKING:
+    from .cell import Cell, Handler
+    from .entity_state_machine import Machine
+    from .program import ProgramSpec
+
+
+class Host(Protocol):
+    """A running program. See `App` for the meaning of its members."""
+
+    spec: ProgramSpec
+    engine: Store
+    node: str
+    persistent: bool
+    signal_log: list[tuple[str, int, int]] | None
+    new_key: Callable[[], str]
+
+    @property
+    def top_level(self) -> tuple[Cell, ...]: ...
+
+    @property
+    def only_machine(self) -> Sequence[Machine]: ...
+
+    @property
+    def outboxes(self) -> Mapping[Cell, TableHandle]: ...
+
+    @property
+    def calls_running(self) -> Container[tuple[TableHandle, Key]]: ...
+
+    def lookup(self, cell: str, handler: str, near: Cell | None = None) -> Handler: ...
+
+    def counter(self, cell: Cell) -> TableHandle | None: ...
+
+    def unlocked(self) -> AbstractAsyncContextManager[None]: ...
+
+    def waiting(self) -> AbstractAsyncContextManager[None]: ...
