@@ -141,6 +141,7 @@ class RemoteDatabase:
     ) -> dict[Key, TableEntry]:
         rows, ranks = dict(self.tables.get(table.name, {})), self.ranks.setdefault(table.name, {})
         for key, entry in data.items():
+            key = self.next_number() if table.log and entry is not None else key
             if entry is None:
                 rows.pop(key, None)
                 ranks.pop(key, None)

@@ -274,7 +274,10 @@ class Store(Protocol):
         """Return the id that follows `last` in a counter. Raises SomaError if none is left."""
 
     def record_key(self, table: Any) -> Key:
-        """Return a key for a new record of a log, greater than those of earlier records."""
+        """Return a key for a new record of a log, greater than those of earlier records.
+
+        The commit may replace it, so that records are in the order of their commits.
+        """
 
     def watch(self, table: Any, listener: Callable[[Any, Key | None], None]) -> None:
         """Call `listener` with the table and each key that changes, or None if any may have.

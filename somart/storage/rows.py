@@ -97,6 +97,12 @@ class TableWrites:
         if self._counter is not None:
             self._counter.uncounted[key] = None
 
+    def renumber(self, keys: Sequence[Key], next_key: Callable[[], Key]) -> None:
+        """Give these new records of a log other keys, in the same order."""
+        for entry in [self.data.pop(key) for key in sorted(keys)]:
+            self.data[next_key()] = entry
+        self._counter = None
+
     def growth(self, version: Hashable, exists: Callable[[Key], bool]) -> int:
         """Return by how much the writes change the number of keys, given the committed ones.
 

@@ -26,6 +26,7 @@ from ..maintenance import maintain
 from ..tables.durable_table import StoredTable
 from ..tables.index_file import DeferredRows, IndexJournal
 from ..tables.indexes import TableIndexes
+from ..tables.log_tables import next_record_key, prepare_writes
 from ..tables.read_set import ReadSet
 from ..tables.reader import TableReader
 from ..tables.row_cache import RowCache, size_of
@@ -39,7 +40,6 @@ if TYPE_CHECKING:
     from .database import Changes, DatabaseFactory, Row, Storage
 
 _DURABLE_RULES = SlotRules(persistent=True)
-_EXTRA_TRIMMED = 8
 
 
 class DeferredWriter(DeferredRows, Protocol):
@@ -63,21 +63,6 @@ class LocalCommit:
         self.writes = writes
         self.events: Sequence[Event] = ()
         self.events_replicated = False
-
-
-def prepare_writes(writes: Mapping[Table, TableWrites]) -> None:
-    """Load the tables that a commit writes, and add the deletions that bound a log's length."""
-    for table, pending in writes.items():
-        if table.loading:
-            table.ready()
-        if (most := table.rules.keep_newest) is not None:
-            added = [key for key, entry in pending.data.items() if entry is not None]
-            deleted = len(pending.data) - len(added)
-            # A log that an older version let grow shrinks a little with each commit.
-            spare = min(table.visible() + len(added) - most, len(added) + _EXTRA_TRIMMED)
-            if spare > deleted:
-                for key in (*table.keys(None, spare), *added)[:spare]:
-                    pending.put(key, None)
 
 
 def wall_clock() -> int:
@@ -227,11 +212,7 @@ class StandaloneEngine:
     def record_key(self, table: Table) -> Key:
         """The key of the next record of a log: 1, 2, 3 …"""
         table.ready()
-        if table.textual:
-            return self._key_after(table)
-        key = table.next_key
-        table.next_key = key + 1
-        return key
+        return self._key_after(table) if table.textual else next_record_key(table)
 
     def _key_after(self, table: Table) -> Key:
         """A node of a cluster has used this data directory: go on as it does."""

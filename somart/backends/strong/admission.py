@@ -62,7 +62,7 @@ class Admission:
         self._now = clock.monotonic
         self._waiter = waiter
         self._jitter = random.Random(node)
-        self.turns = Turns(node, self._send)
+        self.turns = Turns(self._send)
         self._tables: dict[Hashable, frozenset[str]] = {}
         """The strong tables that each handler has used in runs that wrote any."""
         self._outdated: dict[Hashable, int] = {}

@@ -20,14 +20,12 @@ from ...protocols.raft.replicated_state import WINDOW, WINDOW_KEYS, RevisionChan
 from ...storage.index_keys import ROUGH, index_key
 from ...storage.range_reads import RangeRead
 from ...storage.rows import Key, Move, TableWrites, TransitionEntry
+from ..tables.log_tables import NEW_RECORDS
 from ..tables.read_set import ReadSet
 from ..tables.table import Table
 from .order_interface import Make, Sequencer
 from .tables import row_of
 from .tickets import Outcome, too_many_rows
-
-NEW_RECORDS = 1 << 62
-"""Keys of log records from here on are provisional, until the proposal is applied."""
 
 FEW_WRITES = WINDOW_KEYS // WINDOW
 """Proposals that write no more keys never fill the window of changes."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import pairwise
 from typing import TypeVar
 
 from ...protocols.raft.keepalive import with_keepalive
@@ -104,6 +105,23 @@ class PendingWrites:
                 if (readers := self._readers.get((table, key))) is not None:
                     found.update(readers)
         return found
+
+    def unsettled(self, reads: ReadSet, clock: Callable[[], int]) -> Table | None:
+        """Return a table of which a reader of `overlay` may have had a wrong view, or None.
+
+        That is one with a pending row that has expired, or a log whose pending records were read
+        although their order is still open.
+        """
+        for table in reads.wholes:
+            writers = self._table_writers.get(table, ()) if table.log else ()
+            if any(earlier not in later.after for earlier, later in pairwise(writers)):
+                return table
+        for table, pending in self.overlay.items():
+            if table.timed and table in reads.tables():
+                now = clock()
+                if any(entry and 0 < entry.expires <= now for entry in pending.data.values()):
+                    return table
+        return None
 
     def unseen_write(self, reads: ReadSet) -> RowId | None:
         """Return what a reader of committed data has read although a pending write changes it."""

@@ -22,14 +22,15 @@ from ...storage.value_codec import check_key
 from ...values.json_codec import to_json
 from ..eventual.remote_reads import Waiter
 from ..eventual.replicated_memory import ReplicatedStore
-from ..sqlite.engine import LocalCommit, StandaloneEngine, prepare_writes
+from ..sqlite.engine import LocalCommit, StandaloneEngine
+from ..tables.log_tables import next_record_key, prepare_writes
 from ..tables.read_set import ReadSet
 from ..tables.table import Table
 from .admission import Admission
 from .commit_queue import StrongCommitQueue
 from .local_half import LocalHalves
 from .order_interface import EngineHost, Sequencer
-from .pending_transaction import NEW_RECORDS, PendingTransaction
+from .pending_transaction import PendingTransaction
 from .pending_writes import WHOLE
 from .reader import NodeReader, SnapshotReader
 from .tickets import Outcome, Tickets, error_of
@@ -64,14 +65,10 @@ class StrongCommitter:
         self.queue = StrongCommitQueue(order, self.halves, shell)
         self._pending = self.queue.pending
         self.admission = Admission(shared.node_id, order, self._pending, shell, clock, waiter)
-        self._provisional = 0
 
     def record_key(self, table: Table) -> Key:
         """See `Store.record_key`. The key of a strong record is provisional."""
-        if not table.strong:
-            return self._shared.record_key(table)
-        self._provisional += 1
-        return NEW_RECORDS + self._provisional
+        return next_record_key(table) if table.strong else self._shared.record_key(table)
 
     def begin(self, plan: RunPlan) -> NodeReader:
         """See `Store.begin`."""
@@ -166,14 +163,17 @@ class StrongCommitter:
     def _sources(self, reader: NodeReader) -> dict[PendingTransaction, None]:
         """Return the pending transactions that write what a run has read.
 
-        Raises SomaError if one is in doubt, and Busy if the run has evicted from their table.
+        Raises SomaError if one is in doubt, and Busy if their effect on the run is not known yet.
         """
         if not self._pending.members:
             return {}
         sources = self._pending.sources(reader.reads)
         if any(source.in_doubt for source in sources):
             raise SomaError(_IN_DOUBT, NO_QUORUM)
-        if (table := reader.evicts_from) is not None:
+        table = reader.evicts_from
+        if table is None and reader.writes is self._pending.overlay:
+            table = self._pending.unsettled(reader.reads, self._local.clock)
+        if table is not None:
             raise Busy(table.name, (table, WHOLE))
         return sources
 

@@ -19,12 +19,14 @@ from ...protocols.raft.proposal import TurnRequest
 Send = Callable[[TurnRequest, Callable[[], None]], None]
 """Proposes a request, and calls back when it is applied or has failed."""
 
+_SELF = ""
+"""The name under which a node sees its own requests."""
+
 
 class Turns:
     """One node's view of the queue. Times are monotonic milliseconds."""
 
-    def __init__(self, node: str, send: Send) -> None:
-        self._node = node
+    def __init__(self, send: Send) -> None:
         self._send = send
         self._queue: list[str] = []
         self._tables: set[str] = set()
@@ -33,6 +35,8 @@ class Turns:
         self._waiting: dict[Callable[[], None], None] = {}
         self._sending = False
         self._holds = False
+        self._was_used = False
+        """Whether this node's last turn admitted a run. Its clients are then likely to return."""
         self._since = 0
         """When the queue last moved, or this node began to wait for it."""
         self.running = 0
@@ -40,7 +44,7 @@ class Turns:
 
     def blocks(self, tables: Iterable[str]) -> bool:
         """Return whether a handler that uses these tables has to `wait`."""
-        if not self._tables or (self._holds and self._queue == [self._node]):
+        if not self._tables or (self._holds and self._queue == [_SELF]):
             return False
         return not self._tables.isdisjoint(tables)
 
@@ -73,7 +77,7 @@ class Turns:
         if request.passes and node in queue:
             del queue[: queue.index(node) + 1]  # it has given up on those before it
             self._since = now
-            self._holds = self._holds and self._node in queue
+            self._holds = self._holds and _SELF in queue
         if request.wants and node not in queue:
             queue.append(node)
 
@@ -84,19 +88,19 @@ class Turns:
             self._admit_all()
         if self._sending:
             return
-        is_first, is_late = self._queue[:1] == [self._node], now - self._since > limits.TURN_MS
+        is_first, is_late = self._queue[:1] == [_SELF], now - self._since > limits.TURN_MS
         if self._holds:
-            if self._queue == [self._node] and self._tables:
+            if self._queue == [_SELF] and self._tables:
                 self._admit_all()
             elif is_late or not (self.running or has_unsent):
                 self._holds = False
                 self._request(now, passes=True)
-        elif is_first or (self._waiting and self._node in self._queue and is_late):
-            self._holds, self._since = True, now
+        elif is_first or (self._waiting and _SELF in self._queue and is_late):
+            self._holds, self._since, self._was_used = True, now, bool(self._waiting)
             self._admit_all()
             if not self.running:
                 self.poll(now, has_unsent)
-        elif self._waiting and self._node not in self._queue:
+        elif self._waiting and _SELF not in self._queue:
             self._request(now, passes=False)
 
     def give_up(self) -> None:
@@ -113,7 +117,8 @@ class Turns:
     def _request(self, now: int, passes: bool) -> None:
         tables, self._unannounced = tuple(sorted(self._unannounced)), set()
         self._sending, self._since = True, now
-        self._send(TurnRequest(passes, bool(self._waiting), tables), self._on_sent)
+        wants = bool(self._waiting or (self._was_used and self._tables))
+        self._send(TurnRequest(passes, wants, tables), self._on_sent)
 
     def _on_sent(self) -> None:
         self._sending = False

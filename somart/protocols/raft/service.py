@@ -138,7 +138,7 @@ class ConsensusService:
         called, in which case the waiting caller delivers the events.
         """
         self.on_turn: Callable[[str, TurnRequest], None] | None = None
-        """Called with each applied turn request and its node."""
+        """Called with each applied turn request and its node, which is empty for this one."""
         self._heard_before = (raft.log.last_term, raft.log.last)
         self.unscoped: dict[str, None] = {}
         """The members that have said that they do not scope idempotency keys."""
@@ -530,7 +530,7 @@ class ConsensusService:
 
     def _announce_turn(self, entry: Entry, node: str, request: TurnRequest) -> None:
         if self.on_turn is not None and (entry.term, entry.index) > self._heard_before:
-            self.on_turn(node, request)
+            self.on_turn("" if node == self.node else node, request)
 
     def _publish_events(self, entry: Entry, proposal: Proposal) -> None:
         own = self._is_own(proposal.id)
