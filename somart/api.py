@@ -43,6 +43,7 @@ from .txn.cell import Cell, after, every, handler, invariant, test_assert, test_
 from .txn.entity_state_machine import Machine, MachineDecl
 from .txn.program import ProgramSpec
 from .txn.slot import Slot, SlotDecl
+from .txn.slot_rows import SlotRows
 from .txn.transaction import Mark
 from .values import Lambda, Value, Variant
 
@@ -71,6 +72,7 @@ __all__ = [
     "SharedSlot",
     "Slot",
     "SlotDecl",
+    "SlotRows",
     "SomaError",
     "SourceMap",
     "StandaloneEngine",

@@ -28,7 +28,7 @@ from .values.arithmetic import (
     truncated_remainder,
 )
 from .values.compare import comparable, equal, incomparable, order
-from .values.each_steps import Steps, within, within_async
+from .values.each_steps import Steps, resumable, within, within_async
 from .values.field_access import entry, field, method
 from .values.value_types import Lambda, Value
 
@@ -64,6 +64,7 @@ __all__ = [
     "not_",
     "propagates",
     "record",
+    "resumable",
     "sub",
     "succeeded",
     "text",

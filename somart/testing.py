@@ -92,7 +92,7 @@ class TestClock:
         engine = StandaloneEngine(data, clock=self._wall)
         with ClockOverride(self._wall).running():
             async with app_lifespan(spec, engine, timers=False) as app:
-                self._schedule = schedule_of(app)
+                self._schedule = schedule_of(app, LOG.error)
                 await begin(app, self._schedule, self._seconds, LOG.error)
                 if app.outboxes:
                     self._calls = JobDispatcher(app, self._complaints.append)
@@ -112,7 +112,7 @@ class TestClock:
         millisecond.
         """
         schedule, app, calls = self._schedule, self._app.portal.value, self._calls
-        while (due := self._next_due()) is not None and due <= end:
+        while (due := await self._next_due()) is not None and due <= end:
             self._milliseconds = max(self._milliseconds, due)
             for timer in schedule.take_due((self._milliseconds + 0.5) / 1000):
                 then = await apply_decision(
@@ -125,9 +125,9 @@ class TestClock:
         errors += self._complaints
         self._complaints.clear()
 
-    def _next_due(self) -> int | None:
+    async def _next_due(self) -> int | None:
         timer = self._schedule.next_due()
-        call = None if self._calls is None else self._calls.next_due()
+        call = None if self._calls is None else await self._calls.next_due()
         found = [round(timer * 1000)] if timer is not None else []
         return min(found if call is None else [*found, call], default=None)
 

@@ -99,10 +99,11 @@ FEATURES = (
     Feature(
         markers=("soma_stores",),
         boundary={
-            "jobs.dispatcher": ("JobDispatcher", "JobRef", "transact"),
+            "jobs.dispatcher": ("JobDispatcher",),
+            "jobs.outbox_feed": ("JobRef",),
             "txn.job_outbox": (
-                *("FailedJobs", "Job", "cancel", "decode_job"),
-                *("due_at", "enqueue_job", "job_id_of"),
+                *("Job", "cancel", "decode_job", "due_at"),
+                *("enqueue_job", "failed_jobs", "job_entry", "job_id_of"),
             ),
         },
         error="this package cannot run jobs because its program enqueues none",
@@ -113,7 +114,7 @@ FEATURES = (
         error="this package cannot verify webhooks because its soma.toml configures none",
     ),
     Feature(
-        markers=("indexes",),
+        markers=("indexes", "soma_stores", "after"),
         boundary={
             "backends.tables.indexes": ("TableIndexes",),
             "backends.tables.index_scan": ("scan_index",),

@@ -140,7 +140,7 @@ class TimeActions:
         body = getattr(cell, info.method)
 
         def run() -> Any:
-            return body(instance) if stay.begin(instance) else None
+            return None if stay.begin(instance) is None else body(instance)
 
         def do(bad: bool, look: Look) -> ActionResult:
             return world.run(run, (), bad, look)

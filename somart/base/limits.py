@@ -74,6 +74,23 @@ message.
 TIMER_RETRY_MS = 500
 """Delay before rechecking a timer that another node may still have to run."""
 
+CLOCK_SKEW_MS = 900_000
+"""The largest difference between clocks that strong timers wait out. A due time that was served
+further in the future than this came from a wrong clock, and does not hold the timer back.
+"""
+
+RUN_STATE_CHARS = 64_000_000
+"""Maximum size, as JSON, of the items and variables of an `each` that a timer can resume."""
+
+RUN_PART_CHARS = 200_000
+RUN_PARTS_DELETED = 16
+"""The size of the parts in which that state is stored, one per transaction, and the number of parts
+deleted per transaction. Both fit etcd's default limits.
+"""
+
+RUNS_AT_ONCE = 100
+"""Maximum interrupted timer runs of one cell that are looked up at a time."""
+
 CLOCK_LOOK_MS = 60_000
 """How often a calendar timer rechecks the clock, in case it was set or the machine was suspended.
 """
@@ -83,8 +100,18 @@ KEPT_INTERVAL_MS = 5_000
 wrote nothing. For shorter intervals that would keep the disk needlessly busy.
 """
 
-STAYS_AT_ONCE = 1_000
-"""Entities that a state timeout looks up or records per batch, which bounds one transaction."""
+STAYS_AT_ONCE = 10_000
+"""Retries that a state timeout keeps in memory. It finds further ones by walking its index again.
+"""
+
+STAYS_BACKFILLED = 100
+"""Entities whose arrival in a state is recorded per transaction, which fits etcd's default
+limit."""
+
+STAY_CHANGES = 50_000
+"""Changed entities that a state timeout remembers between two runs, before it walks its index
+again.
+"""
 
 STAY_RETRY_MS = 1_000
 """Delay before a failed state timeout is retried. It doubles with each retry, up to
@@ -272,6 +299,23 @@ run must get an error.
 
 STORED_ERROR = 1_000
 """Characters of an error message that a job stores for the operator."""
+
+LANE_WINDOW = 512
+KEY_WINDOW = 64
+"""Jobs of one handler and priority, or of one concurrency key, that the dispatcher reads ahead. It
+holds up to twice as many, and leaves the others in the store.
+"""
+
+HINTS_PER_TURN = 256
+"""Rows that background work reads before it lets other tasks run: a few milliseconds."""
+
+SEARCH_PAGES = 32
+"""Such pages that the dispatcher searches for jobs before it starts those found so far."""
+
+FAILED_JOBS_COUNTED = 5_000
+"""Maximum dead-lettered jobs, and jobs being retried, that the dashboard and metrics count per
+cell.
+"""
 
 CALLS_AT_ONCE = 256
 """Maximum concurrent jobs per node. Each may hold a connection, and a process has 1024 descriptors.

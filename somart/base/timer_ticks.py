@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import NamedTuple
 
@@ -27,7 +29,8 @@ class Tick(NamedTuple):
     """One run of a schedule in a cell that uses consensus.
 
     `due` is in ms since the Unix epoch, and `term` is the leadership term in which it runs. `since`
-    is the last due time served when the run was decided (0: none; -1: do not check).
+    is the sequencer's last due time for `schedule` when the run was decided (0: none; -1: do not
+    check).
     """
 
     schedule: str
@@ -35,9 +38,24 @@ class Tick(NamedTuple):
     term: int
     since: int = -1
 
+    @property
+    def advances(self) -> bool:
+        """Whether the sequencer can accept the tick, as its due times only increase."""
+        return self.due > self.since
+
 
 TICK: ContextVar[Tick | None] = ContextVar("somart_tick", default=None)
 """The running tick, for the engine that commits it."""
+
+
+@contextmanager
+def ticking(tick: Tick | None) -> Iterator[None]:
+    """Have the commits in this context carry `tick`, unless the sequencer is already past it."""
+    token = TICK.set(tick if tick is not None and tick.advances else None)
+    try:
+        yield
+    finally:
+        TICK.reset(token)
 
 
 def operator_actions_table(cell: str) -> str:

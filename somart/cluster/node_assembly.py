@@ -110,7 +110,7 @@ class NodeComponents:
 
     def gate(self) -> TimerLeadership:
         """Return the component that decides which node runs timers."""
-        return TimerLeadership(self.core, self._engine.order, self._clock)
+        return TimerLeadership(self.core, self._engine.order, self._clock, self.job_ownership())
 
     def job_ownership(self) -> ClusterJobOwnership:
         """Return the component that decides which jobs this node runs."""

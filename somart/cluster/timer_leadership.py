@@ -1,11 +1,10 @@
 """Decides which node runs an `every` or `after` block, and fences off former leaders.
 
-For strong cells it is the Raft leader. Each tick (one run of a block) is a log entry with its due
-time, the leader's term and the previous due time. It is rejected when applied if another tick has
-run since that previous one, or if a leader of a later term has run any. So each due time takes
-effect once despite partitions, and an `after` runs once even if several nodes attempt it. Due times
-are multiples of the interval since the Unix epoch, so all leaders agree on them. A new leader
-catches up on ticks missed in the last `CATCH_UP_MS`, and always on the latest one.
+For strong cells it is the Raft leader. Each tick (one run of a block) checks and records its due
+time in its own transaction (`jobs/served_ticks.py`). So each due time takes effect once despite
+partitions, and an `after` runs once even if several nodes attempt it. Due times are multiples of
+the interval since the Unix epoch, so all leaders agree on them. A new leader catches up on ticks
+missed in the last `CATCH_UP_MS`, and always on the latest one.
 
 For other cells with `scale` it is the live node with the lowest id in each node's view, so each
 side of a partition has one. Cells without `scale` run their blocks on every node, since each node
@@ -24,6 +23,9 @@ from .replication.core import ClusterCore
 
 if TYPE_CHECKING:
     from ..model.program_spec import ScaleSpec, TimerInfo
+    from ..storage.interface import Reader
+    from ..txn.cell import Cell
+    from .job_ownership import ClusterJobOwnership
 
 CATCH_UP_MS = 60_000
 """How far back a new leader catches up on missed ticks. The latest one is always run."""
@@ -40,13 +42,16 @@ def next_due(last: int, now: int, timer: TimerInfo) -> int:
 class TimerLeadership:
     """Decides whether this node runs each of its timers."""
 
-    def __init__(self, core: ClusterCore, order: Sequencer, clock: Clock) -> None:
+    def __init__(
+        self, core: ClusterCore, order: Sequencer, clock: Clock, jobs: ClusterJobOwnership
+    ) -> None:
+        self._jobs = jobs
         self._core = core
         self._order = order
         self._clock = clock
         self._started = clock.wall()
 
-    def judge(self, timer: Timer) -> TimerDecision:
+    def judge(self, timer: Timer, hints: Reader) -> TimerDecision:
         """Decide whether to run, skip or postpone a timer that is due."""
         scale: ScaleSpec | None = type(timer.cell).soma_scale
         if scale is None:
@@ -54,11 +59,15 @@ class TimerLeadership:
         if timer.info.kind == "stay":
             return RUN if self._is_leader(scale) else LATER
         if scale.consistency == "strong":
-            return self._decide_fenced(timer)
+            return self._decide_fenced(timer, hints)
         schedules = self._core.schedules
         if timer.info.kind == "every":
             return RUN if schedules.leads else SKIP
         return self._decide_after(timer)
+
+    def resumes(self, cell: Cell, node: str) -> bool:
+        """Return whether this node should finish a run whose last step was made by `node`."""
+        return self._jobs.owns_job(cell, node)
 
     def _is_leader(self, scale: ScaleSpec) -> bool:
         """Return whether this node runs state timeouts, which are stored per entity.
@@ -71,47 +80,69 @@ class TimerLeadership:
         return fence is not None and fence.leads
 
     def _decide_after(self, timer: Timer) -> TimerDecision:
+        if self._has_run(timer):
+            self._announce(timer)  # under its stable name too, if a 0.1 node ran it
+            return SKIP
         schedules = self._core.schedules
-        if schedules.after_due(timer.name):
+        if schedules.after_due(timer.key) or timer.key in schedules.take_over_timers():
             return RUN
-        if timer.name in schedules.take_over_timers():
-            return RUN
-        return SKIP if schedules.has_run(timer.name) else LATER
+        return SKIP if schedules.has_run(timer.key) else LATER
 
-    def _decide_fenced(self, timer: Timer) -> TimerDecision:
+    def _has_run(self, timer: Timer) -> bool:
+        """Return whether any node has announced that it ran an `after` block.
+
+        Version 0.1 announces only the block's position. Later versions add its stable name, and a
+        mirror name which says that the position is announced for 0.1 nodes only.
+        """
+        ran = self._core.schedules.has_run
+        return ran(timer.key) or (ran(timer.name) and not ran(_mirror(timer)))
+
+    def _announce(self, timer: Timer) -> None:
+        for name in (timer.key, _mirror(timer), timer.name):
+            message = self._core.schedules.after_ran(name)
+            for peer in sorted(self._core.context.linked):
+                self._core.context.send(peer, message)
+        self._core.context.wake()
+
+    def _decide_fenced(self, timer: Timer, hints: Reader) -> TimerDecision:
         fence = self._order.fence()
         if fence is None:
             return LATER
+        assert timer.served is not None
         now = self._clock.wall()
-        last, _ = fence.ticks.get(timer.name, (0, 0))
-        term = fence.term
+        positional, _ = fence.ticks.get(timer.name, (0, 0))
+        last = timer.served.last(hints, positional, now)
+
+        def tick_at(due: int) -> Tick:
+            return Tick(timer.name, due, fence.term, positional)
+
         if timer.info.kind == "after":
-            if last >= self._started or self._core.schedules.has_run(timer.name):
+            if last >= self._started or self._has_run(timer):
                 return SKIP
             if not fence.leads:
                 return LATER
-            return TimerDecision(run=True, tick=Tick(timer.name, max(now, last + 1), term, last))
+            return TimerDecision(run=True, tick=tick_at(max(now, last + 1)))
         soon = min(limits.TIMER_RETRY_MS, timer.info.milliseconds or limits.TIMER_RETRY_MS)
         if not fence.leads:
             return TimerDecision(run=False, then=soon)
         if not last:  # anchor a new schedule, so that any leader runs all later due times
-            return TimerDecision(run=False, tick=Tick(timer.name, now, term, 0), then=soon)
+            return TimerDecision(run=False, tick=tick_at(now), then=soon)
         due = next_due(last, now, timer.info)
         if due > now:
             return TimerDecision(run=False, then=min(due - now, limits.CLOCK_LOOK_MS))
-        tick = Tick(timer.name, due, term, last)
+        tick = tick_at(due)
         following = timer.info.due_after(due) - now
         return TimerDecision(run=True, tick=tick, then=min(max(0, following), limits.CLOCK_LOOK_MS))
 
-    def finished(self, timer: Timer) -> None:
+    def finished(self, timer: Timer, hints: Reader) -> None:
         """Record that a block has run. For an `after`, tell the peers not to run it."""
         scale = type(timer.cell).soma_scale
-        if timer.info.kind == "after" and scale is not None and not self._has_failed(timer, scale):
-            message = self._core.schedules.after_ran(timer.name)
-            for peer in sorted(self._core.context.linked):
-                self._core.context.send(peer, message)
-            self._core.context.wake()
+        if timer.info.kind != "after" or scale is None:
+            return
+        # A strong block that has not committed is left to the next leader.
+        if scale.consistency != "strong" or self._decide_fenced(timer, hints) == SKIP:
+            self._announce(timer)
 
-    def _has_failed(self, timer: Timer, scale: ScaleSpec) -> bool:
-        """Return whether an `after` ran here without committing, so the next leader must run it."""
-        return scale.consistency == "strong" and self._decide_fenced(timer) != SKIP
+
+def _mirror(timer: Timer) -> str:
+    return f"mirror {timer.name}"

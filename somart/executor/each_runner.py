@@ -9,7 +9,6 @@ from __future__ import annotations
 from inspect import iscoroutinefunction
 from typing import TYPE_CHECKING
 
-from ..base.timer_ticks import TICK
 from ..errors import SomaError
 from ..values import Value
 from ..values.each_steps import Steps
@@ -27,7 +26,6 @@ async def run_batches(app: App, owner: Cell, plan: Steps, begun: bool) -> Value:
     """
     import trio
 
-    token = TICK.set(None)  # the first step's commit consumed the timer's due time
     stored = plan.start
     try:
         for items in plan.parts():
@@ -39,5 +37,3 @@ async def run_batches(app: App, owner: Cell, plan: Steps, begun: bool) -> Value:
         return await app.run(owner, iscoroutinefunction(plan.rest), plan.rest)
     except SomaError as error:
         raise plan.failed(error, stored, begun) from error.__cause__
-    finally:
-        TICK.reset(token)

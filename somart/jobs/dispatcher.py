@@ -11,15 +11,16 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from functools import partial
+from typing import TYPE_CHECKING, Any, Protocol
 
 from ..base import limits
 from ..context import trace_context
 from ..context.call_context import LATER, call_scope
-from ..errors import CONFLICT, NO_QUORUM, STORAGE, UNAVAILABLE, UNKNOWN, SomaError, no_handler
+from ..errors import SomaError, no_handler
 from ..executor.admin.operator_actions import QUEUE
 from ..model.retry_policy import FAILED
-from ..storage.rows import TableEntry
+from ..storage.rows import Key, TableEntry
 from ..txn.job_outbox import (
     CALL,
     CALL_KEY,
@@ -27,49 +28,41 @@ from ..txn.job_outbox import (
     Job,
     decode_job,
     error_of,
+    job_entry,
     job_id_of,
 )
-from ..txn.transaction import CURRENT
+from ..txn.transaction import CURRENT, fetched
 from ..values import Value
 from .due_queue import JobQueue, JobSchedule
+from .hints import hinted
+from .outbox_feed import JobRef, OutboxFeed
+from .transactions import TRANSIENT, resolved, transact
 
 if TYPE_CHECKING:
     import trio
 
     from ..executor.app import App
-    from ..storage.interface import TableHandle
-    from ..storage.rows import Key
+    from ..executor.transaction_loop import Body
+    from ..storage.interface import Reader, TableHandle
     from ..txn.cell import Cell, Handler
 
 Log = Callable[[str], None]
-
-_PASSING = frozenset({CONFLICT, NO_QUORUM, UNAVAILABLE, UNKNOWN, STORAGE})
-"""Errors that say nothing of the handler. After the last one the row shows what has happened."""
 
 
 class JobOwnership(Protocol):
     """Decides which jobs this node runs in a cluster."""
 
     def view(self) -> Hashable:
-        """Another one than before: it may have to carry out others now."""
+        """Return a value that changes whenever job ownership may have changed."""
 
     def owns_job(self, owner: Cell, stored_by: str) -> bool:
-        """Whether it is to carry out a call that a cell holds, and that a node has stored."""
+        """Return whether this node should run a job of cell `owner` enqueued by `stored_by`."""
 
     def limits_start_at(self, owner: Cell) -> int:
-        """From when on (ms since the epoch) this node may begin calls of a cell's that have limits:
-        before, another one may still have some of them under way."""
+        """Return the Unix time in ms from which this node may start jobs that have limits."""
 
     def is_convergent(self, owner: Cell) -> bool:
-        """Whether the memory of a cell is merged: a write may bring back what another node has
-        deleted."""
-
-
-class JobRef(NamedTuple):
-    """The table and key under which a job is stored."""
-
-    table: TableHandle
-    key: Key
+        """Return whether a cell's memory is merged, so a write could resurrect a deleted job."""
 
 
 class JobDispatcher:
@@ -93,152 +86,166 @@ class JobDispatcher:
         self._stopping = False
         self._job_owner = job_owner
         self._view: Hashable = None
-        self._kept: dict[JobRef, Job] = {}
-        """How far calls are whose rows must not be written before they are over."""
-        self._asking: dict[JobRef, trio.CancelScope] = {}
-        self._given_up: set[JobRef] = set()
-        """Calls that another node carries out now, and asks for again."""
+        self._unstored: dict[JobRef, Job] = {}
+        """The progress of jobs in convergent memory, whose rows are not written between
+        attempts."""
+        self._attempts: dict[JobRef, tuple[Job, trio.CancelScope]] = {}
+        """The running attempts of `[outside]` handlers."""
+        self._handed_over: set[JobRef] = set()
+        """Jobs whose attempt was cancelled because another node now runs them."""
         self._owners = {table: cell for cell, table in app.outboxes.items()}
         self._rng = rng or random.Random()
-        self._agenda: JobQueue[JobRef] = JobQueue()
-        self._unread: dict[TableHandle, bool] = {}
+        self._queue: JobQueue[JobRef] = JobQueue()
+        self._feeds = {t: OutboxFeed(app.engine, t, self._queue, self) for t in self._owners}
+        self._failing: dict[TableHandle, str] = {}
+        """The outboxes that could not be read last time, with the error."""
+        self._paused: dict[tuple[TableHandle, str], bool] = {}
         self._changed: trio.Event | None = None
-        self._latest = 0
-        """The time of the last look."""
-        app.calls_running = self._agenda.running
+        self._last_update = 0
+        app.calls_running = self._queue.running
 
-    # --- what is due -----------------------------------------------------------------------------
+    # --- Finding due jobs -------------------------------------------------------------------------
 
     def watch(self) -> None:
-        """Looks at all that is stored, and hears of every change from now on."""
-        for table in self._app.outboxes.values():
+        """Subscribe to changes of the outboxes and of paused queues."""
+        for table in self._feeds:
             self._app.engine.watch(table, self._on_row_change)
-            self._unread[table] = True
-        self._app.operator_actions.on_change.append(self._rescan)
-
-    def _rescan(self) -> None:
-        """Calls may have been paused, or go on."""
-        self._unread.update(dict.fromkeys(self._owners, True))
-        self._wake()
+        self._app.operator_actions.on_change.append(self._on_pause_change)
 
     def _on_row_change(self, table: TableHandle, key: Key | None) -> None:
-        """A row has changed; without a key the whole table has to be read again."""
-        if key is None:
-            self._unread[table] = True
-        else:
-            self._schedule_job(JobRef(table, key))
+        self._feeds[table].changed(key)
         self._wake()
 
-    def _read(self) -> None:
-        """Looks at the tables that it does not know yet, and at all when its duty has changed, or
-        the clock was put back: the pauses of calls have ended by the one before."""
-        now = self._now()
-        if now < self._latest - limits.CLOCK_BACK_MS:
-            self._unread.update(dict.fromkeys(self._owners, True))
-            self._agenda.on_clock_rewind()
-        self._latest = now
-        if self._job_owner is not None and (view := self._job_owner.view()) != self._view:
-            self._view = view
-            self._unread.update(dict.fromkeys(self._owners, True))
-            self._cancel_unowned()
-        for table in list(self._unread):
-            try:
-                rows = self._app.engine.hints().scan(table)
-            except SomaError:
-                continue  # it is damaged, as the node has said
-            del self._unread[table]
-            for key, _ in sorted(
-                rows, key=lambda row: (row[1].value.get("made", 0), row[1].revision)
-            ):
-                self._schedule_job(JobRef(table, key))
+    def _on_pause_change(self) -> None:
+        self._paused = {}
+        self._search_again()
+        self._wake()
 
-    def _cancel_unowned(self) -> None:
-        """Ends what has limits, and is another node's now: that one begins no more than they allow,
-        and does not know of these."""
-        for place, asking in self._asking.items():
-            call = self._job_at(place)
-            if call is not None and call.policy.counted and not self._is_owned(place, call):
-                self._given_up.add(place)
-                asking.cancel()
+    def _search_again(self) -> None:
+        for feed in self._feeds.values():
+            feed.changed(None)
 
     def _wake(self) -> None:
         if self._changed is not None:
             self._changed.set()
 
-    def _schedule_job(self, place: JobRef) -> None:
-        call = self._job_at(place)
-        if call is not None and not self._is_owned(place, call):
-            call = None
-        waits = (
-            call is None or (call.stopped and not call.cancelled) or self._is_paused(place, call)
-        )
-        self._agenda.note(place, None if call is None or waits else self._job_schedule(place, call))
+    async def _update(self) -> None:
+        """Read what has changed. All jobs are judged again if ownership or the clock has jumped."""
+        now = self._now()
+        if now < self._last_update - limits.CLOCK_BACK_MS:
+            self._search_again()
+            self._queue.on_clock_rewind()
+        self._last_update = now
+        if self._job_owner is not None and (view := self._job_owner.view()) != self._view:
+            self._view = view
+            self._search_again()
+            self._cancel_unowned()
+        for table, feed in self._feeds.items():
+            try:
+                await feed.update()
+                self._failing.pop(table, None)
+            except SomaError as error:
+                if self._failing.get(table) != str(error):
+                    self._log(f"[later] {table.name} cannot be read: {error}")
+                self._failing[table] = str(error)
 
-    def _job_schedule(self, place: JobRef, call: Job) -> JobSchedule:
-        wanted = _schedule_of(call, self._now())
-        if self._job_owner is None or wanted.concurrency_key is None:
-            return wanted
-        first = self._job_owner.limits_start_at(self._owners[place.table])
-        return wanted._replace(due=max(wanted.due, first))
+    def _has_more_to_read(self) -> bool:
+        return any(feed.has_work for t, feed in self._feeds.items() if t not in self._failing)
 
-    def _is_paused(self, place: JobRef, call: Job) -> bool:
-        """Whether a person has paused the calls of this handler."""
-        owner, name = self._owners[place.table], f"{call.cell}.{call.handler}"
-        return self._app.operator_actions.is_paused(owner, QUEUE, name)
+    def _cancel_unowned(self) -> None:
+        """Cancel the limited jobs that another node now owns, since it does not count them."""
+        for ref, (job, scope) in self._attempts.items():
+            if job.policy.counted and not self._is_owned(ref, job):
+                self._handed_over.add(ref)
+                scope.cancel()
 
-    def _is_owned(self, place: JobRef, call: Job) -> bool:
-        return self._job_owner is None or self._job_owner.owns_job(
-            self._owners[place.table], call.node
-        )
-
-    def _job_at(self, place: JobRef) -> Job | None:
-        """The call as far as it is; None when it is gone, or this version cannot read it."""
-        entry = self._app.engine.hints().get(*place)
+    def job_of(self, ref: JobRef, entry: TableEntry | None) -> Job | None:
+        """Return the job in a row, or None if there is none that this version can read."""
         if entry is None:
-            self._kept.pop(place, None)
+            self._unstored.pop(ref, None)
             return None
         try:
-            call, kept = decode_job(entry.value), self._kept.get(place)
-            return call if kept is None else replace(kept, cancelled=call.cancelled)
+            job, newer = decode_job(entry.value), self._unstored.get(ref)
+            return job if newer is None else replace(newer, cancelled=job.cancelled)
         except SomaError as error:
-            self._log(f"[later] {place.key}: {error}")
+            self._log(f"[later] {ref.key}: {error}")
             return None
 
+    async def runs_here(self, ref: JobRef, job: Job) -> bool:
+        """Return whether a job is this node's, and neither dead-lettered nor paused."""
+        if not self._is_owned(ref, job) or (job.stopped and not job.cancelled):
+            return False
+        paused, queue = self._paused, (ref.table, f"{job.cell}.{job.handler}")
+        if queue not in paused:
+            paused[queue] = await hinted(self._app.engine, partial(self._is_paused, ref, job))
+        return not paused[queue]
+
+    def schedule_of(self, ref: JobRef, job: Job) -> JobSchedule:
+        """Return a job's due time and limits."""
+        wanted = _schedule_of(job, self._now())
+        if self._job_owner is None or wanted.concurrency_key is None:
+            return wanted
+        first = self._job_owner.limits_start_at(self._owners[ref.table])
+        return wanted._replace(due=max(wanted.due, first))
+
+    def is_rescheduled(self, ref: JobRef) -> bool:
+        """Return whether a job's next attempt is recorded only in memory."""
+        return ref in self._unstored
+
+    def _is_paused(self, ref: JobRef, job: Job, reader: Reader) -> bool:
+        owner, name = self._owners[ref.table], f"{job.cell}.{job.handler}"
+        return self._app.operator_actions.is_paused(owner, QUEUE, name, reader)
+
+    def _is_owned(self, ref: JobRef, job: Job) -> bool:
+        owner = self._owners[ref.table]
+        return self._job_owner is None or self._job_owner.owns_job(owner, job.node)
+
+    # --- The loop ---------------------------------------------------------------------------------
+
     async def run(self) -> None:
-        """Carries out each call when it is due, many at once. Returns after `stop`, when those that
-        were under way have ended, or the grace is over: these are carried out again at the next
-        start, as after a crash."""
+        """Run each job when it is due, many at a time.
+
+        After `stop`, return when the running jobs have finished or the grace period is over. Those
+        that are interrupted run again at the next start, as after a crash.
+        """
         import trio
 
-        self._changed = trio.Event()
         self.watch()
         async with trio.open_nursery() as nursery:
             while not self._stopping:
                 self._changed = trio.Event()
-                self._read()
-                for place in self._agenda.take(self._now(), limits.CALLS_AT_ONCE):
-                    nursery.start_soon(self._run_job, place)
+                await self._update()
+                if not self._stopping:
+                    self._start_due(nursery)
                 with trio.move_on_after(self._seconds_left()):
                     await self._changed.wait()
             nursery.cancel_scope.deadline = trio.current_time() + self._grace
 
-    def next_due(self) -> int | None:
-        """When the next call is due, in ms since the epoch. For who moves the clock: after
-        `watch`, and instead of `run`."""
-        self._read()
-        return self._agenda.next_due()
+    def _start_due(self, nursery: trio.Nursery) -> None:
+        for ref in self._queue.take(self._now(), limits.CALLS_AT_ONCE):
+            self._feeds[ref.table].started(ref.key)
+            nursery.start_soon(self._run_job, ref)
+
+    async def next_due(self) -> int | None:
+        """Return when the next job is due, in Unix ms.
+
+        With a virtual clock, call `watch` and then this and `run_due_jobs` instead of `run`.
+        """
+        await self._update()
+        while self._has_more_to_read():
+            await self._update()
+        return self._queue.next_due()
 
     async def run_due_jobs(self) -> None:
-        """Returns when nothing is due any more: for who moves the clock."""
+        """Run jobs until none is due."""
         import trio
 
-        while (due := self.next_due()) is not None and due <= self._now():
+        while (due := await self.next_due()) is not None and due <= self._now():
             async with trio.open_nursery() as nursery:
-                for place in self._agenda.take(self._now(), limits.CALLS_AT_ONCE):
-                    nursery.start_soon(self._run_job, place)
+                self._start_due(nursery)
 
     def stop(self) -> None:
-        """Begins no call any more."""
+        """Start no further jobs."""
         self._stopping = True
         self._wake()
 
@@ -246,199 +253,223 @@ class JobDispatcher:
         return self._app.engine.clock()
 
     def _seconds_left(self) -> float:
+        if self._has_more_to_read():
+            return 0
         longest = limits.CLOCK_SECONDS if self._job_owner is None else limits.DUTY_SECONDS
-        due = self._agenda.next_due()
-        if due is None or len(self._agenda.running) >= limits.CALLS_AT_ONCE:
+        if self._failing:
+            longest = min(longest, limits.CALL_RETRY_SECONDS)
+        due = self._queue.next_due()
+        if due is None or len(self._queue.running) >= limits.CALLS_AT_ONCE:
             return longest
-        return min(max(due - self._now(), 0), longest * 1000) / 1000  # it may be no Float
+        return min(max(due - self._now(), 0), longest * 1000) / 1000  # `due` may exceed a float
 
-    # --- one call --------------------------------------------------------------------------------
+    # --- One attempt ------------------------------------------------------------------------------
 
-    async def _run_job(self, place: JobRef) -> None:
-        token = CALL_KEY.set(job_id_of(place.key))
+    async def _run_job(self, ref: JobRef) -> None:
+        token = CALL_KEY.set(job_id_of(ref.key))
         try:
-            await self._wait_durable(place)
-            entry, call = self._app.engine.hints().get(*place), self._job_at(place)
-            if entry is not None and call is not None:
-                name = f"later {call.cell}.{call.runs}"
-                with trace_context.start_span(
-                    name, trace_context.CONSUMER, call.trace, **{"soma.tries": call.tried}
-                ):
-                    await self._advance(place, entry, call)
-        except SomaError as error:  # the disk, or whoever else has to take the outcome
-            self._log(f"[later] {place.key}: {error}")
+            entry = await self._confirmed_entry(ref)
+            job = self.job_of(ref, entry)
+            if entry is not None and job is not None and await self.runs_here(ref, job):
+                name, tags = f"later {job.cell}.{job.runs}", {"soma.tries": job.tried}
+                with trace_context.start_span(name, trace_context.CONSUMER, job.trace, **tags):
+                    await self._advance(ref, entry, job)
+        except SomaError as error:  # the outcome could not be stored
+            self._log(f"[later] {ref.key}: {error}")
             await _backoff()
         finally:
             CALL_KEY.reset(token)
-            self._agenda.finished(place)
-            self._schedule_job(place)
-            self._wake()
+            self._queue.finished(ref)
+            self._on_row_change(*ref)
 
-    async def _wait_durable(self, place: JobRef) -> None:
-        """Nobody may hear of what a crash would take back."""
+    async def _confirmed_entry(self, ref: JobRef) -> TableEntry | None:
+        """Return a job's row once it is durable, so that a crash cannot undo a job that has run.
+
+        An `[outside]` handler has no transaction in which to check the row, so that is done here: a
+        deposed leader or a lagging node then calls nobody.
+        """
         store = self._app.engine
-        reader = store.hints()
-        reader.get(*place)
+        entry, reader = await hinted(store, lambda hints: (hints.get(*ref), hints))
         await store.wait_durable(store.confirm(reader))
+        job = self.job_of(ref, entry)
+        if job is None or not self._is_outside(job):
+            return entry
 
-    async def _advance(self, place: JobRef, entry: TableEntry, call: Job) -> None:
-        """One try of a call. What comes of it is committed; raises SomaError if that fails."""
-        found = self._find_handler(call)
-        outside = call.stage == CALL and found is not None and found[0].outside
-        if call.stage == CALL and call.cancelled:
-            begun = outside and (call.tried or call.cancelled == CANCELLED_LATE)
-            if not begun or (call.tried and self._find_handler(call, FAILED) is None):
-                await self._update_job(place, entry, None)
+        def read() -> TableEntry | None:
+            transaction = CURRENT.get()
+            current = transaction.get(*ref)
+            is_paused = self._is_paused(ref, job, transaction)
+            return None if is_paused or not _is_same_attempt(current, entry) else current
+
+        confirmed: TableEntry | None = await self._commit(self._owners[ref.table], read)
+        return confirmed
+
+    async def _advance(self, ref: JobRef, entry: TableEntry, job: Job) -> None:
+        """Make one attempt and commit its outcome. Raises SomaError if the commit fails."""
+        found, outside = self._find_handler(job), self._is_outside(job)
+        if job.stage == CALL and job.cancelled:
+            begun = outside and (job.tried or job.cancelled == CANCELLED_LATE)
+            if not begun or (job.tried and self._find_handler(job, FAILED) is None):
+                await self._update_job(ref, entry, None)
                 return
-            if call.tried:
-                call, outside = self._after_failure(call, {"error": call.error}), False
+            if job.tried:
+                job, outside = self._after_failure(job, {"error": job.error}), False
         if outside and found is not None:
-            if self._job_owner is not None and not await self._is_pending(place):
-                return
-            outcome = await self._ask(place, call, found)
-            if place in self._given_up:
-                self._given_up.remove(place)
+            outcome = await self._call_outside(ref, job, found)
+            if ref in self._handed_over:
+                self._handed_over.remove(ref)
                 return
             error = error_of(outcome)
-            call = call.answered(outcome) if error is None else self._after_failure(call, error)
-            if call.stage == CALL:
-                await self._update_job(place, entry, call)
+            job = job.answered(outcome) if error is None else self._after_failure(job, error)
+            if job.stage == CALL:
+                await self._update_job(ref, entry, job)
                 return
         try:
-            await self._run_stage_handler(place, entry, call)
+            await self._run_stage_handler(ref, entry, job, may_pause=not outside)
         except SomaError as error:
-            await self._update_job(place, entry, self._after_failure(call, _error_value(error)))
+            await self._update_job(ref, entry, self._after_failure(job, _error_value(error)))
 
-    async def _ask(self, place: JobRef, call: Job, found: Handler) -> Value:
-        """What a handler outside yields: a Map with an `error` for whatever goes wrong."""
+    async def _call_outside(self, ref: JobRef, job: Job, found: Handler) -> Value:
+        """Return the result of an `[outside]` handler, or a Map with an `error` if it fails."""
         import trio
 
         info, method = found
-        with trio.move_on_after(call.policy.timeout / 1000) as self._asking[place]:
+        with trio.move_on_after(job.policy.timeout / 1000) as scope:
+            self._attempts[ref] = job, scope
             try:
-                info.check_count(len(call.args))
+                info.check_count(len(job.args))
                 owner = _owner(method)
                 with call_scope(owner.soma_path, info.name, LATER):
-                    return await self._app.run(owner, info.is_async, method, call.args)
+                    return await self._app.run(owner, info.is_async, method, job.args)
             except SomaError as error:
                 return _error_value(error)
             finally:
-                del self._asking[place]
-        return {"error": f"no answer within {call.policy.timeout / 1000:g} s"}
+                del self._attempts[ref]
+        return {"error": f"no answer within {job.policy.timeout / 1000:g} s"}
 
-    async def _run_stage_handler(self, place: JobRef, entry: TableEntry, call: Job) -> None:
-        """Takes the call away and runs the handler of its stage, in one transaction. Raises
-        SomaError when the handler fails; the call is still there then."""
-        found = self._find_handler(call)
+    async def _run_stage_handler(
+        self, ref: JobRef, entry: TableEntry, job: Job, may_pause: bool
+    ) -> None:
+        """Remove the job and run the handler of its stage, in one transaction.
+
+        Raises SomaError if the handler fails, in which case the job remains.
+        """
+        found = self._find_handler(job)
         if found is None:
-            if call.stage == CALL:
-                raise no_handler(call.runs, call.cell)
-            await self._update_job(place, entry, None)  # nobody wants to hear of it
+            if job.stage == CALL:
+                raise no_handler(job.runs, job.cell)
+            await self._update_job(ref, entry, None)  # no handler wants the outcome
             return
         info, method = found
-        args = [*call.args] if call.stage == CALL else [*call.args, call.told]
+        args = [*job.args] if job.stage == CALL else [*job.args, job.told]
 
-        def run() -> Value:
+        def claim() -> bool:
+            if may_pause and self._is_paused(ref, job, CURRENT.get()):
+                return False
+            if job.stage == CALL and _is_cancelled(ref):
+                return False  # its next attempt removes it
+            return _replace(ref, entry, None)
+
+        async def run() -> Value:
             info.check_count(len(args))
-            if call.stage == CALL and _is_cancelled(place):
-                return None  # it takes itself out when it is looked at again
-            return method(*args) if _replace(place, entry, None) else None
+            return await resolved(method(*args)) if await fetched(claim) else None
 
         owner = _owner(method)
         with call_scope(owner.soma_path, info.name, LATER):
-            await self._commit(owner, run, info.is_async)
+            await self._commit(owner, run, method)
 
-    async def _is_pending(self, place: JobRef) -> bool:
-        """Whether a call still is to be carried out, as the cluster has it: a leader that others
-        have deposed gets no answer, and asks nobody."""
-        owner = self._owners[place.table]
-        found = await self._commit(owner, lambda: CURRENT.get().get(place.table, place.key))
-        return found is not None
-
-    async def _update_job(self, place: JobRef, entry: TableEntry, call: Job | None) -> None:
-        """Stores what has become of a call; None: it is over."""
-        owner = self._owners[place.table]
-        if (
-            call is not None
-            and self._job_owner is not None
-            and self._job_owner.is_convergent(owner)
-        ):
-            if not call.stopped:
-                self._kept[place] = call
+    async def _update_job(self, ref: JobRef, entry: TableEntry, job: Job | None) -> None:
+        """Store a job's new state, or remove it if `job` is None."""
+        owner = self._owners[ref.table]
+        is_convergent = self._job_owner is not None and self._job_owner.is_convergent(owner)
+        if job is not None and is_convergent:
+            if not job.stopped:
+                self._unstored[ref] = job
                 return
-            self._kept.pop(place, None)
+            self._unstored.pop(ref, None)
         try:
-            await self._commit(owner, lambda: _replace(place, entry, call))
-        except SomaError as error:  # what it has been told cannot be stored, say
-            if call is None:
+            await self._commit(owner, partial(_replace, ref, entry, job))
+        except SomaError as error:  # for example, the result cannot be stored
+            if job is None:
                 raise
-            call = call.stuck(str(error))
-            self._log(f"[later] {call.cell}.{call.runs} has failed for good: {call.error}")
-            await self._commit(owner, lambda: _replace(place, entry, call))
+            job = job.stuck(str(error))
+            self._log(f"[later] {job.cell}.{job.runs} has failed for good: {job.error}")
+            await self._commit(owner, partial(_replace, ref, entry, job))
 
-    async def _commit(self, owner: Cell, body: Callable[[], Any], is_async: bool = False) -> Value:
-        """Runs a transaction as often as it takes: that this node cannot commit now is no failure
-        of the call, and whoever was asked outside shall not be asked again for it."""
+    async def _commit(self, owner: Cell, body: Body, calls: Body | None = None) -> Value:
+        """Run a transaction, retrying transient errors.
+
+        They are no failure of the job, and must not repeat a call to an external service.
+        """
         while True:
             try:
-                return await transact(self._app, owner, body, is_async)
+                return await transact(self._app, owner, body, calls)
             except SomaError as error:
-                if error.kind not in _PASSING:
+                if error.kind not in TRANSIENT:
                     raise
             await _backoff()
 
-    def _after_failure(self, call: Job, why: Mapping[str, Value]) -> Job:
-        heard = self._find_handler(call, FAILED) is not None
-        after = call.failed(why, self._now(), self._rng.random(), heard)
+    def _after_failure(self, job: Job, why: Mapping[str, Value]) -> Job:
+        is_handled = self._find_handler(job, FAILED) is not None
+        after = job.failed(why, self._now(), self._rng.random(), is_handled)
         if after.stopped:
-            self._log(f"[later] {call.cell}.{call.runs} has failed for good: {after.error}")
+            self._log(f"[later] {job.cell}.{job.runs} has failed for good: {after.error}")
         return after
 
-    def _find_handler(self, call: Job, ending: str = "") -> Handler | None:
-        """The handler that the stage of a call runs, or the one with another ending."""
-        cell = self._app.cells.get(call.cell)
-        name = f"{call.handler}{ending}" if ending else call.runs
+    def _find_handler(self, job: Job, suffix: str = "") -> Handler | None:
+        """Return the handler of a job's current stage, or the one with `suffix`."""
+        cell = self._app.cells.get(job.cell)
+        name = f"{job.handler}{suffix}" if suffix else job.runs
         return None if cell is None else cell.soma_find(name)
 
+    def _is_outside(self, job: Job) -> bool:
+        found = self._find_handler(job)
+        return job.stage == CALL and found is not None and found[0].outside
 
-async def transact(app: App, owner: Cell, body: Callable[[], Any], is_async: bool = False) -> Value:
-    """Run a function as a transaction of a cell. Raises SomaError."""
-    return await app.run(owner, is_async, body)
 
-
-def _replace(place: JobRef, entry: TableEntry, call: Job | None) -> bool:
-    """Within a transaction: puts another call in the place of this one, or takes it away. False if
-    somebody else has changed it since."""
-    transaction = CURRENT.get()
-    present = transaction.get(place.table, place.key)
-    if present is None:
+def _is_same_attempt(current: TableEntry | None, seen: TableEntry | None) -> bool:
+    """Return whether a job's row is unchanged, except that it may have been cancelled."""
+    if current is None or seen is None:
         return False
-    if present.value != entry.value:
-        now, before = decode_job(present.value), decode_job(entry.value)
-        if now != replace(before, cancelled=now.cancelled):
-            return False
-        call = None if call is None else replace(call, cancelled=now.cancelled)
-    transaction.write(place.table, place.key, None if call is None else TableEntry(call.row()))
+    if current.value == seen.value:
+        return True
+    now = decode_job(current.value)
+    return now == replace(decode_job(seen.value), cancelled=now.cancelled)
+
+
+def _replace(ref: JobRef, entry: TableEntry, job: Job | None) -> bool:
+    """Replace or remove a job in the current transaction, unless it has changed since `entry`."""
+    transaction = CURRENT.get()
+    current = transaction.get(*ref)
+    if current is None or not _is_same_attempt(current, entry):
+        return False
+    if job is None:
+        transaction.write(*ref, None)
+    else:
+        job = replace(job, cancelled=current.value.get("cancelled", 0))
+        transaction.write(*ref, job_entry(ref.key, job))
     return True
 
 
-def _schedule_of(call: Job, now: int) -> JobSchedule:
-    """When a call is due, and what it is counted with. Its limits are about its handler. No pause
-    is longer than the longest, though the clock of another node has set its end."""
-    due = min(call.due, now + call.policy.longest) if call.tried else call.due
-    if call.stage != CALL or call.cancelled:
-        at_once = call.cancelled or not call.tried
-        return JobSchedule(0 if at_once else due, priority=call.policy.priority)
-    policy = call.policy
-    concurrency_key = call.by if policy.at_once or policy.rate else None
+def _schedule_of(job: Job, now: int) -> JobSchedule:
+    """Return a job's due time and limits. The limits apply only to its own handler.
+
+    A backoff is capped at the policy's longest, even if another node's clock set its end.
+    """
+    due = min(job.due, now + job.policy.longest) if job.tried else job.due
+    if job.stage != CALL or job.cancelled:
+        is_immediate = job.cancelled or not job.tried
+        return JobSchedule(0 if is_immediate else due, priority=job.policy.priority)
+    policy = job.policy
+    concurrency_key = job.by if policy.counted else None
     return JobSchedule(
         due, concurrency_key, policy.at_once, policy.rate, policy.per, policy.priority
     )
 
 
-def _is_cancelled(place: JobRef) -> bool:
-    present = CURRENT.get().get(place.table, place.key)
-    return present is not None and bool(decode_job(present.value).cancelled)
+def _is_cancelled(ref: JobRef) -> bool:
+    current = CURRENT.get().get(*ref)
+    return current is not None and bool(decode_job(current.value).cancelled)
 
 
 def _error_value(error: SomaError) -> dict[str, Value]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field
 from heapq import heapify, heappop, heappush
 from typing import Generic, NamedTuple, TypeVar
@@ -97,6 +97,10 @@ class JobQueue(Generic[Place]):
             if len(self._future) > 2 * len(self._wanted) + _VOID:  # left by cancelled jobs
                 self._future = [one for one in self._future if self._is_current(one[2], one[1])]
                 heapify(self._future)
+
+    def queued(self) -> Iterable[Place]:
+        """Return the jobs that wait to be taken."""
+        return self._wanted.keys()
 
     def take(self, now: int, most: int) -> list[Place]:
         """Take the jobs that may start now, so that at most `most` are running in total."""

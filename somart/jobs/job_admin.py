@@ -4,38 +4,66 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ..base import limits
 from ..base.log_escaping import HIDDEN, SECRET_NAME
 from ..context.call_context import OPERATOR
 from ..executor.admin.operator_actions import AGAIN, DROPPED, QUEUE
-from ..storage.rows import TableEntry
-from ..txn.job_outbox import CALL, Job, decode_job, job_id_of
+from ..model.query import EQUAL, QueryCondition
+from ..txn.job_outbox import CALL, Job, decode_job, failed_jobs, job_entry, job_id_of
 from ..txn.transaction import CURRENT
 from ..values import text
-from .dispatcher import JobRef, transact
+from .hints import first_rows, hinted, pages
+from .outbox_feed import JobRef
+from .transactions import transact
 
 if TYPE_CHECKING:
     from ..executor.app import App
+    from ..storage.interface import Reader, TableHandle
+    from ..storage.rows import Key
     from ..txn.cell import Cell
 
 LIST, RETRY, DROP = "calls", "retry calls", "drop calls"
 """The names of the admin commands."""
 
 
-def list_jobs(app: App) -> dict[str, Any]:
-    """Return up to `limits.CALLS_SHOWN` jobs, dead-lettered ones first.
+async def list_jobs(app: App) -> dict[str, Any]:
+    """Return up to `limits.CALLS_SHOWN` jobs, dead-lettered ones first. Raises SomaError.
 
     The `stopped` and `waiting` counts cover all jobs.
     """
-    found = sorted(_all_jobs(app), key=lambda item: (not item[1].stopped, item[1].due))
-    stopped = sum(call.stopped for _, call in found)
+    found: list[tuple[JobRef, Job]] = []
+    total = stopped = 0
+    for table in app.outboxes.values():
+        for is_stopped in (True, False):
+            wanted = [QueryCondition("stopped", EQUAL, is_stopped)]
+            rows = await first_rows(app.engine, table, wanted, "due", limits.CALLS_SHOWN)
+            found += [(JobRef(table, key), decode_job(entry.value)) for key, entry in rows]
+        stopped += len(await _dead_letters(app, table))
+        total += await hinted(app.engine, partial(_count, table))
+    found.sort(key=lambda item: (not item[1].stopped, item[1].due))
     return {
         "stopped": stopped,
-        "waiting": len(found) - stopped,
-        "calls": [_describe_job(app, place, call) for place, call in found[: limits.CALLS_SHOWN]],
+        "waiting": max(0, total - stopped),
+        "calls": [_describe_job(app, ref, job) for ref, job in found[: limits.CALLS_SHOWN]],
     }
+
+
+def _count(table: TableHandle, reader: Reader) -> int:
+    return reader.count(table)
+
+
+async def _dead_letters(app: App, table: TableHandle) -> list[Key]:
+    """Return the keys of all dead-lettered jobs. If there are very many, read them in pages."""
+    found = await hinted(app.engine, lambda reader: failed_jobs(reader, table, stopped=True))
+    if found.complete:
+        return [key for key, _ in found.rows]
+    keys: list[Key] = []
+    async for page in pages(app.engine, table):
+        keys += [key for key, entry in page if entry.value.get("stopped")]
+    return keys
 
 
 async def retry_jobs(app: App, mark: str, by: str = OPERATOR) -> int:
@@ -44,71 +72,60 @@ async def retry_jobs(app: App, mark: str, by: str = OPERATOR) -> int:
     The attempt count is reset, and the action is recorded under `by`. Return the number of jobs.
     """
 
-    def anew(call: Job) -> Job | None:
-        now = app.engine.clock()
-        return replace(call, stopped=False, tried=0, due=now) if call.stopped else call
+    def requeued(job: Job) -> Job:
+        return replace(job, stopped=False, tried=0, due=app.engine.clock())
 
-    return await _update_jobs(app, mark, anew, AGAIN, by)
+    return await _update_jobs(app, mark, requeued, AGAIN, by)
 
 
 async def drop(app: App, mark: str, by: str = OPERATOR) -> int:
     """Delete the dead-lettered job `mark`, or all if it is empty. Return the number of jobs."""
-    return await _update_jobs(app, mark, lambda call: None if call.stopped else call, DROPPED, by)
+    return await _update_jobs(app, mark, lambda job: None, DROPPED, by)
 
 
 async def _update_jobs(
-    app: App,
-    mark: str,
-    change: Callable[[Job], Job | None],
-    action: str,
-    by: str,
+    app: App, mark: str, change: Callable[[Job], Job | None], action: str, by: str
 ) -> int:
-    wanted = [
-        (place, f"{call.cell}.{call.handler}")
-        for place, call in _all_jobs(app)
-        if call.stopped and mark in ("", job_id_of(place.key))
-    ]
-    for place, name in wanted:
-        owner = next(cell for cell, table in app.outboxes.items() if table is place.table)
+    """Change each matching job that is still dead-lettered, and return their number."""
 
-        def rewrite(owner: Cell = owner, place: JobRef = place, name: str = name) -> None:
-            transaction = CURRENT.get()
-            present = transaction.get(place.table, place.key)
-            if present is not None:
-                call = change(decode_job(present.value))
-                entry = None if call is None else TableEntry(call.row())
-                transaction.write(place.table, place.key, entry)
-                app.operator_actions.note(owner, QUEUE, name, action, by)
+    def update(owner: Cell, ref: JobRef) -> bool:
+        transaction = CURRENT.get()
+        entry = transaction.get(*ref)
+        job = None if entry is None else decode_job(entry.value)
+        if job is None or not job.stopped:
+            return False
+        changed = change(job)
+        transaction.write(*ref, None if changed is None else job_entry(ref.key, changed))
+        app.operator_actions.note(owner, QUEUE, f"{job.cell}.{job.handler}", action, by)
+        return True
 
-        await transact(app, owner, rewrite)
-    return len(wanted)
-
-
-def _all_jobs(app: App) -> Iterator[tuple[JobRef, Job]]:
-    for table in app.outboxes.values():
-        for key, entry in app.engine.hints().scan(table):
-            yield JobRef(table, key), decode_job(entry.value)
+    count = 0
+    for owner, table in app.outboxes.items():
+        for key in await _dead_letters(app, table):
+            if mark in ("", job_id_of(key)):
+                count += await transact(app, owner, partial(update, owner, JobRef(table, key)))
+    return count
 
 
-def _describe_job(app: App, place: JobRef, call: Job) -> dict[str, Any]:
-    running = place in app.calls_running
+def _describe_job(app: App, ref: JobRef, job: Job) -> dict[str, Any]:
+    running = ref in app.calls_running
     return {
-        "key": job_id_of(place.key),
-        "call": f"{call.cell}.{call.runs}({', '.join(_arguments(app, call))})",
-        "state": "stopped" if call.stopped else "running" if running else "waiting",
-        "stored": call.made,
-        "due": call.due,
-        "tried": call.tried,
-        "error": call.error,
-        "answered": call.stage != CALL,
+        "key": job_id_of(ref.key),
+        "call": f"{job.cell}.{job.runs}({', '.join(_arguments(app, job))})",
+        "state": "stopped" if job.stopped else "running" if running else "waiting",
+        "stored": job.made,
+        "due": job.due,
+        "tried": job.tried,
+        "error": job.error,
+        "answered": job.stage != CALL,
     }
 
 
-def _arguments(app: App, call: Job) -> Iterator[str]:
+def _arguments(app: App, job: Job) -> Iterator[str]:
     """Yield a job's arguments for display, masking those that are named like secrets."""
-    cell = app.cells.get(call.cell)
-    found = None if cell is None else cell.soma_find(call.handler)
+    cell = app.cells.get(job.cell)
+    found = None if cell is None else cell.soma_find(job.handler)
     names = found[0].params if found is not None else ()
-    for at, value in enumerate(call.args):
+    for at, value in enumerate(job.args):
         secret = at < len(names) and SECRET_NAME.search(names[at])
         yield HIDDEN if secret else text(value)[: limits.ARGUMENT_SHOWN]

@@ -1,23 +1,28 @@
 """State timeouts, such as `after 3d in awaiting_payment { … }`.
 
 A transition records the entity's arrival time in a companion table of the state machine, and the
-row is removed when the entity leaves the state. The node that may run the block scans this table
-for due entities. A failed run is retried with exponential backoff.
+row is removed when the entity leaves the state. The node that may run the block walks this table's
+index on arrival time. A failed run is retried with exponential backoff.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from heapq import nsmallest
-from inspect import isawaitable
+from collections.abc import Awaitable, Callable, Iterator
+from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
 from ..context.call_context import timer_scope
 from ..errors import SomaError
-from ..storage.rows import TableEntry
-from ..txn.transaction import CURRENT
+from ..model.query import QueryCondition
+from ..storage.interface import Reader, TableHandle
+from ..storage.rows import Item, Key, TableEntry
+from ..txn.arrivals import arrival_key, entity_of
+from ..txn.transaction import CURRENT, fetched
 from ..values import Value
+from .hints import checkpoint, first_rows, get_hint, hinted, pages
+from .resumable_runs import UNFINISHED, Block, ResumableRuns
+from .transactions import resolved, transact
 
 if TYPE_CHECKING:
     from ..executor.app import App
@@ -26,6 +31,12 @@ if TYPE_CHECKING:
     from ..txn.entity_state_machine import Machine
 
 Tell = Callable[[SomaError], None]
+Run = Callable[[str], Awaitable[None]]
+"""Runs the block for the entity whose arrival has this key."""
+
+_FIRST_PAGE = 16
+_NEXT_PAGES = 4
+"""The first number of arrivals that are read at once, and the factor by which it grows."""
 
 
 class TimeoutDue(NamedTuple):
@@ -33,6 +44,10 @@ class TimeoutDue(NamedTuple):
 
     at: int
     instance: str
+
+
+class _Interrupted(Exception):
+    """The block cannot run for now, and the reason has been reported."""
 
 
 class StateTimeout:
@@ -44,53 +59,117 @@ class StateTimeout:
         self._info = info
         self._key = key
         self._machine: Machine = next(m for m in cell.soma_bound if info.state in m.decl.states)
-        self._next: list[TimeoutDue] = []
-        """The earliest entries found by the last scan, in reverse order."""
-        self._more = False
-        """Whether the last scan may have left out later entries."""
-        self._look_at = 0
-        """The time of the next scan."""
-        self._adopt_at = 0
+        assert self._machine.since is not None
+        self.arrivals: TableHandle = self._machine.since
+        self._cursor = 0
+        """The block has run for all arrivals before this time, except those in `_retries`."""
+        self._retries: dict[str, int] = {}
+        self._restart_at: int | None = None
+        """When to walk all arrivals again, for retries that did not fit into `_retries`."""
+        self._changed: dict[Key, None] = {}
+        self._next_due: int | None = None
+        """When the first arrival after the cursor is due, as of the last walk."""
+        self._backfill_at = 0
 
-    async def run(self, tell: Tell) -> int:
+    def changed(self, key: Key | None) -> None:
+        """Note that an arrival has changed, or with None that any may have."""
+        if key is None or len(self._changed) >= limits.STAY_CHANGES:
+            self._changed.clear()
+            self._restart_at = 0
+        elif self._restart_at != 0:
+            self._changed[key] = None
+
+    async def run(self, runs: ResumableRuns, tell: Tell) -> int:
         """Run the block for each due entity in turn. Return the ms until more may be due."""
-        clock = self._app.engine.clock
+        clock, run = self._app.engine.clock, partial(self._run_for, runs, tell)
+        # An entity that arrives from now on cannot be due until one full delay later.
+        latest = clock() + min(self._info.milliseconds, limits.CLOCK_LOOK_MS)
         try:
-            if clock() >= self._adopt_at:
+            if clock() >= self._backfill_at:
                 await self._backfill()
-                self._adopt_at = clock() + limits.ADOPT_MS
-            while (due := self._first(clock())) is not None and due.at <= clock():
-                self._next.pop()
-                await self._run_for(due.instance, tell)
+                self._backfill_at = clock() + limits.ADOPT_MS
+                self._restart_at = 0
+            if self._changed or min(self._due_times(), default=clock() + 1) <= clock():
+                self._next_due = 0  # until the walk has ended
+                await self._read_changes()
+                self._next_due = await self._walk(run)
+            for key in sorted(self._retries, key=self._retries.__getitem__):
+                if self._retries[key] <= clock():
+                    await run(key)
+                    del self._retries[key]
+            if self._changed:  # failed runs have scheduled their retries
+                self._next_due = min(self._next_due or latest, latest)
+                await self._read_changes()
+        except _Interrupted:
+            return limits.TIMER_RETRY_MS
         except SomaError as error:  # storage is unavailable
             tell(error)
-            self._look_at = 0
             return limits.TIMER_RETRY_MS
-        found = [self._look_at, *(due.at for due in self._next[-1:])]
-        return max(1, min(found) - clock())
+        return max(1, min([latest, *self._due_times(), *self._retries.values()]) - clock())
+
+    def _due_times(self) -> list[int]:
+        """Return the times at which the arrivals must be walked, even if none has changed."""
+        return [at for at in (self._next_due, self._restart_at) if at is not None]
 
     # --- Finding due entities ---------------------------------------------------------------------
 
-    def _first(self, now: int) -> TimeoutDue | None:
-        """Return the earliest pending timeout, scanning the table if necessary.
+    async def _walk(self, run: Run) -> int | None:
+        """Run the block for the arrivals after the cursor. Return when the next is due, if any."""
+        store, limit = self._app.engine, _FIRST_PAGE
+        if self._restart_at is not None and self._restart_at <= store.clock():
+            self._cursor, self._restart_at = 0, None
+        while True:
+            start = self._cursor
+            later = [QueryCondition("since", ">=", start)]
+            rows = await first_rows(store, self.arrivals, later, "since", limit)
+            for key, entry in rows:
+                arrived = entry.value["since"]
+                if arrived + self._info.milliseconds > store.clock():
+                    self._cursor = min(arrived, self._cursor + 1)
+                    return int(arrived + self._info.milliseconds)
+                self._cursor = arrived
+                due = self._due(entry)
+                if 0 < due <= store.clock():
+                    await run(key)
+                elif due:
+                    self._remember(key, due)
+            if len(rows) < limit:
+                self._cursor += bool(rows)
+                return None
+            if limit < limits.HINTS_PER_TURN or self._cursor == start:  # all at the same time
+                limit *= _NEXT_PAGES
+            await checkpoint()
 
-        An entity that arrives after a scan cannot be due until one full delay later.
-        """
-        if now >= self._look_at or (self._more and not self._next):
-            self._next = nsmallest(limits.STAYS_AT_ONCE, self.waiting())[::-1]
-            self._more = len(self._next) == limits.STAYS_AT_ONCE
-            self._look_at = now + min(max(1, self._info.milliseconds), limits.CLOCK_LOOK_MS)
-        return self._next[-1] if self._next else None
+    async def _read_changes(self) -> None:
+        """Look for retries, and for arrivals that became visible after the cursor had passed."""
+        for number, key in enumerate(list(self._changed), 1):
+            self._changed.pop(key, None)
+            try:
+                entry = await get_hint(self._app.engine, self.arrivals, key)
+            except BaseException:
+                self._changed[key] = None
+                raise
+            self._retries.pop(key, None)
+            if entry is not None and entry.value["since"] < self._cursor and self._due(entry):
+                self._remember(key, self._due(entry))
+            if number % limits.HINTS_PER_TURN == 0:
+                await checkpoint()
+
+    def _remember(self, key: str, due: int) -> None:
+        if key in self._retries or len(self._retries) < limits.STAYS_AT_ONCE:
+            self._retries[key] = due
+        elif self._restart_at is None or due < self._restart_at:
+            self._restart_at = due
 
     def waiting(self) -> Iterator[TimeoutDue]:
-        """Yield all pending timeouts of this block."""
-        since = self._machine.since
-        assert since is not None
-        for instance, entry in self._app.engine.hints().stream(since):
-            if entry.value["state"] == self._info.state:
-                _, at = self._attempt_state(entry)
-                if at:
-                    yield TimeoutDue(at, instance)
+        """Yield all pending timeouts of this block, by a scan. This is for the model checker."""
+        for key, entry in self._app.engine.hints().scan(self.arrivals):
+            if due := self._due(entry):
+                yield TimeoutDue(due, entity_of(key))
+
+    def _due(self, entry: TableEntry) -> int:
+        """Return when the block is due for an arrival, or 0 if it is not to run."""
+        return self._attempt_state(entry)[1] if entry.value["state"] == self._info.state else 0
 
     def _attempt_state(self, entry: TableEntry) -> tuple[int, int]:
         """Return an entity's number of failed attempts and its due time (0 if the block ran)."""
@@ -101,73 +180,81 @@ class StateTimeout:
 
     async def _backfill(self) -> None:
         """Start the timeout now for entities that arrived before the program had this block."""
-        import trio
+        async for page in pages(self._app.engine, self._machine.table):
+            found = await hinted(self._app.engine, partial(self._without_arrival, page))
+            for start in range(0, len(found), limits.STAYS_BACKFILLED):
+                some = found[start : start + limits.STAYS_BACKFILLED]
+                await transact(self._app, self._cell, partial(self._record_arrivals, some))
 
-        machine = self._machine
-        since = machine.since
-        assert since is not None
-        hints, found = self._app.engine.hints(), []
-        for number, (instance, entry) in enumerate(hints.stream(machine.table), 1):
-            if entry.value == self._info.state and hints.get(since, instance) is None:
-                found.append(instance)
-            if number % limits.ROWS_PER_PAGE == 0:
-                await trio.lowlevel.checkpoint()
-        for start in range(0, len(found), limits.STAYS_AT_ONCE):
-            some = found[start : start + limits.STAYS_AT_ONCE]
-            await self._app.run(self._cell, True, self._record_arrivals, [some])
+    def _without_arrival(self, states: list[Item], reader: Reader) -> list[str]:
+        inside = (instance for instance, entry in states if entry.value == self._info.state)
+        return [instance for instance in inside if reader.get(self.arrivals, instance) is None]
 
     async def _record_arrivals(self, instances: list[str]) -> None:
         for instance in instances:
-            if self._machine.status(instance) == self._info.state:
-                self._machine.arrived(instance, self._info.state)
+            await fetched(self._record_arrival, instance)
+
+    def _record_arrival(self, instance: str) -> None:
+        inside = self._machine.status(instance) == self._info.state
+        if inside and CURRENT.get().get(self.arrivals, arrival_key(instance)) is None:
+            self._machine.arrived(instance, self._info.state)
 
     # --- Running ----------------------------------------------------------------------------------
 
-    async def _run_for(self, instance: str, tell: Tell) -> None:
-        body = getattr(self._cell, self._info.method)
+    async def _run_for(self, runs: ResumableRuns, tell: Tell, key: str) -> None:
+        instance = entity_of(key)
+        arrived: int | None = None
+        block = getattr(self._cell, self._info.method)
 
-        async def run() -> Value:
-            if not self.begin(instance):
-                return None
-            result = body(instance)
-            return await result if isawaitable(result) else result
+        async def body() -> Value:
+            nonlocal arrived
+            arrived = await fetched(self.begin, instance)
+            return None if arrived is None else await resolved(block(instance))
 
         try:
             with timer_scope(self._cell.soma_path, self._info.title, tell, instance):
-                await self._app.run(self._cell, True, run)
-        except SomaError:
-            await self._app.run(self._cell, True, self._postpone, [instance])
+                await runs.run(Block(self._key, self._info.title, instance), body, block)
+        except SomaError as error:
+            unfinished = error.kind in UNFINISHED
+            postpone = partial(self._postpone, instance, arrived, unfinished)
+            await transact(self._app, self._cell, postpone)
+            if unfinished or arrived is None:
+                raise _Interrupted from None
 
-    def begin(self, instance: str) -> bool:
-        """Mark the block as run for an entity, and return whether it should run.
+    def begin(self, instance: str) -> int | None:
+        """Mark the block as run for an entity, and return the time at which the entity arrived.
 
-        Return False if the entity has left the state or the block has already run, possibly on
-        another node. The mark is removed when the entity leaves the state.
+        Return None if the block is not due: the entity has left the state or entered it again, or
+        the block has already run. The mark is removed when the entity leaves the state.
         """
         entry = self._entry(instance)
-        if entry is None or not self._attempt_state(entry)[1]:
-            return False
+        if entry is None or not 0 < self._due(entry) <= self._app.engine.clock():
+            return None
         self._record_attempt(instance, entry, 0, 0)
-        return True
+        return int(entry.value["since"])
 
-    async def _postpone(self, instance: str) -> None:
+    def _postpone(self, instance: str, arrived: int | None, unfinished: bool) -> None:
+        """Schedule the retry of a failed run, unless the entity has arrived again since.
+
+        The block of an `unfinished` run may have committed, and its steps are then resumed.
+        """
         entry = self._entry(instance)
-        if entry is not None:
-            tried = self._attempt_state(entry)[0] + 1
-            pause = min(limits.STAY_RETRY_MS << min(tried - 1, 30), limits.STAY_RETRY_MOST_MS)
-            self._record_attempt(instance, entry, tried, self._app.engine.clock() + pause)
+        if entry is None or entry.value["since"] != arrived:
+            return
+        tried, at = self._attempt_state(entry)
+        if at or not unfinished:
+            pause = min(limits.STAY_RETRY_MS << min(tried, 30), limits.STAY_RETRY_MOST_MS)
+            self._record_attempt(instance, entry, tried + 1, self._app.engine.clock() + pause)
 
     def _entry(self, instance: str) -> TableEntry | None:
         """Return an entity's arrival record, or None if it is not in the state."""
-        since, state = self._machine.since, self._info.state
-        assert since is not None
-        entry = CURRENT.get().get(since, instance)
-        if entry is None or entry.value["state"] != state:
+        entry = CURRENT.get().get(self.arrivals, arrival_key(instance))
+        if entry is None or entry.value["state"] != self._info.state:
             return None
-        return entry if self._machine.status(instance) == state else None
+        return entry if self._machine.status(instance) == self._info.state else None
 
     def _record_attempt(self, instance: str, entry: TableEntry, tried: int, at: int) -> None:
         runs: dict[str, Any] = {**entry.value["runs"], self._key: [tried, at]}
-        since = self._machine.since
-        assert since is not None
-        CURRENT.get().write(since, instance, TableEntry({**entry.value, "runs": runs}))
+        CURRENT.get().write(
+            self.arrivals, arrival_key(instance), TableEntry({**entry.value, "runs": runs})
+        )

@@ -4,29 +4,41 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import partial
-from inspect import iscoroutinefunction
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ..base import limits
+from ..base.timer_ticks import RUNS, TICKS, due_table, ticking
 from ..base.timer_ticks import TICK as TICK
 from ..base.timer_ticks import Tick as Tick
 from ..context.call_context import timer_scope
 from ..errors import DEPOSED, SomaError
 from ..executor.admin.operator_actions import TIMER as PAUSABLE
+from ..executor.timer_tables import timer_tables
 from ..model.error_location import locate
 from ..model.program_spec import TimerInfo
+from ..txn.transaction import fetched
+from ..values import Value
+from ..values.each_steps import Steps
+from .hints import hinted
+from .resumable_runs import Block, ResumableRuns
+from .served_ticks import ServedTicks
 from .state_timeouts import StateTimeout
 from .timer_state import TimerDueTimes
+from .transactions import resolved, transact
 
 if TYPE_CHECKING:
     from ..executor.app import App
+    from ..storage.interface import Reader, TableHandle
+    from ..storage.rows import Key
     from ..txn.cell import Cell
 
 Log = Callable[[str], None]
+
+RECOVERY = TimerInfo("recovery", limits.TIMER_RETRY_MS, "recovery")
+"""The schedule of the internal timer that finishes a cell's interrupted runs."""
 
 
 class TimerDecision(NamedTuple):
@@ -49,11 +61,14 @@ LATER = TimerDecision(run=False, then=limits.TIMER_RETRY_MS)
 class TimerGate(Protocol):
     """Decides whether this node may run a timer. In a cluster, not every node may."""
 
-    def judge(self, timer: Timer) -> TimerDecision:
+    def judge(self, timer: Timer, hints: Reader) -> TimerDecision:
         """Decide what to do about a due timer."""
 
-    def finished(self, timer: Timer) -> None:
+    def finished(self, timer: Timer, hints: Reader) -> None:
         """Record that a block has run on this node."""
+
+    def resumes(self, cell: Cell, node: str) -> bool:
+        """Return whether this node should finish a run whose last step was made by `node`."""
 
 
 @dataclass(slots=True, eq=False)
@@ -61,7 +76,8 @@ class Timer:
     """One timer block of one cell.
 
     `due` is None while the block runs, and after an `after` block has run. `key` is stable across
-    program versions as long as the block's schedule does not change.
+    program versions as long as the block's schedule does not change. `name` depends on the block's
+    position, and is what version 0.1 knows it by. `served` is set if consensus manages its ticks.
     """
 
     cell: Cell
@@ -70,7 +86,9 @@ class Timer:
     key: str = ""
     due: float | None = None
     stay: StateTimeout | None = None
+    served: ServedTicks | None = None
     due_times: TimerDueTimes = field(init=False)
+    runs: ResumableRuns = field(init=False)
 
 
 @dataclass(slots=True)
@@ -78,6 +96,8 @@ class TimerSchedule:
     """The due times of timers, in seconds. Delays are fixed: runs never overlap or catch up."""
 
     timers: list[Timer] = field(default_factory=list)
+    recoveries: list[Timer] = field(default_factory=list)
+    """One internal timer per cell, which `begin` adds to `timers` if it may have work."""
 
     def start(self, now: float, first: Callable[[Timer], int] | None = None) -> None:
         """Start all timers at `now`. `first`, if given, returns a timer's first delay in ms."""
@@ -105,39 +125,83 @@ class TimerSchedule:
 
 
 def timer_name(cell_path: str, info: TimerInfo) -> str:
-    """Return the name under which a cluster records the runs of a block."""
+    """Return the positional name under which the sequencer records the runs of a block."""
     return f"{cell_path}.{info.method}"
 
 
-def schedule_of(app: App) -> TimerSchedule:
+def schedule_of(app: App, log: Log = print, gate: TimerGate | None = None) -> TimerSchedule:
     """Return a schedule with the timers of all live top-level cells, in source order."""
-    live = set(app.spec.live)
-    alike: Counter[str] = Counter()
-    timers = []
+    live, schedule = set(app.spec.live), TimerSchedule()
     for cell in app.top_level:
-        for info in cell.soma_timers if type(cell) in live else ():
-            title = f"{cell.soma_path}: {info.title}"
-            alike[title] += 1
-            key = f"{title} #{alike[title]}"
-            stay = StateTimeout(app, cell, info, key) if info.state else None
-            timers.append(Timer(cell, info, timer_name(cell.soma_path, info), key, stay=stay))
-    due_times = TimerDueTimes(app)
-    for timer in timers:
-        timer.due_times = due_times
-    return TimerSchedule(timers)
+        if cell.soma_timers and type(cell) in live:
+            *timers, recovery = _timers_of(app, cell, log, gate)
+            schedule.timers += timers
+            schedule.recoveries.append(recovery)
+    stays = [timer.stay for timer in schedule.timers if timer.stay is not None]
+    for table in {stay.arrivals: None for stay in stays}:
+        app.engine.watch(table, partial(_on_arrival, [s for s in stays if s.arrivals is table]))
+    return schedule
 
 
-def decide_timer(app: App, gate: TimerGate | None, timer: Timer) -> TimerDecision:
-    """Decide what to do about a timer that appears to be due on this node."""
-    verdict = RUN if gate is None else gate.judge(timer)
-    if verdict.run and app.operator_actions.is_paused(timer.cell, PAUSABLE, timer.info.title):
-        return LATER if verdict.tick is None else verdict._replace(run=False)
+def _on_arrival(stays: list[StateTimeout], _table: TableHandle, key: Key | None) -> None:
+    for stay in stays:
+        stay.changed(key)
+
+
+def _timers_of(app: App, cell: Cell, log: Log, gate: TimerGate | None) -> Iterator[Timer]:
+    """Yield the timers of a cell's blocks, and then its recovery timer."""
+    path = cell.soma_path
+    tables = {name: app.engine.table(name, how) for name, how in timer_tables(app, cell).items()}
+    ticks = tables.get(path + TICKS)
+    due_times = TimerDueTimes(app, tables.get(due_table(path)), agreed=ticks is not None)
+    runs = ResumableRuns(
+        app, cell, tables[path + RUNS], lambda node: gate is None or gate.resumes(cell, node), log
+    )
+    alike: Counter[str] = Counter()
+    for info in (*cell.soma_timers, RECOVERY):
+        alike[info.title] += 1
+        key = f"{path}: {info.title} #{alike[info.title]}"
+        timer = Timer(cell, info, timer_name(path, info), key)
+        timer.due_times, timer.runs = due_times, runs
+        if info.state:
+            timer.stay = StateTimeout(app, cell, info, key)
+        elif ticks is not None:
+            timer.served = ServedTicks(app, ticks, key, timer.name)
+        yield timer
+
+
+def decide_timer(
+    app: App, gate: TimerGate | None, timer: Timer, hints: Reader | None = None
+) -> TimerDecision:
+    """Decide what to do about a timer that appears to be due. May raise `NotFetched`."""
+    hints = hints or app.engine.hints()
+    if timer.info is RECOVERY:
+        waiting = TimerDecision(run=False, then=_next_look(app, timer, hints))
+        return RUN if timer.runs.interrupted(hints) else waiting
+    is_paused = app.operator_actions.is_paused(timer.cell, PAUSABLE, timer.info.title, hints)
+    if is_paused and timer.served is None:
+        return LATER
+    verdict = RUN if gate is None else gate.judge(timer, hints)
+    if is_paused:
+        return verdict._replace(run=False)
     if timer.info.kind != "every" or verdict.tick is not None or verdict.then is not None:
         return verdict
     if not verdict.run:
-        return TimerDecision(run=False, then=timer.due_times.elsewhere(timer))
-    wait = timer.due_times.wait(timer)
+        return TimerDecision(run=False, then=timer.due_times.elsewhere(timer, hints))
+    wait = timer.due_times.wait(timer, hints)
     return TimerDecision(run=False, then=wait) if wait else verdict
+
+
+def _next_look(app: App, recovery: Timer, hints: Reader) -> int | None:
+    """Return the ms until a cell may have interrupted runs, or None if it cannot have any.
+
+    Without other nodes, a run that fails for lack of storage is finished by its block's next run.
+    """
+    store = app.engine
+    shared = store.has_remote_tables or (
+        store.fences and type(recovery.cell).soma_scale is not None
+    )
+    return limits.TIMER_RETRY_MS if shared or recovery.runs.stored(hints) else None
 
 
 async def run_timers(
@@ -149,7 +213,7 @@ async def run_timers(
     """
     import trio
 
-    schedule = schedule_of(app)
+    schedule = schedule_of(app, log, gate)
     for timer in schedule.timers:
         (plan or log)(f"scheduler: {timer.info.title} [{timer.cell.soma_name}]")
     await begin(app, schedule, trio.current_time, log)
@@ -157,10 +221,14 @@ async def run_timers(
 
     async def tick(timer: Timer) -> None:
         nonlocal changed
-        verdict = decide_timer(app, gate, timer)
-        then = await apply_decision(app, timer, verdict, log)
-        if verdict.run and gate is not None:
-            gate.finished(timer)
+        try:
+            verdict = await hinted(app.engine, partial(decide_timer, app, gate, timer))
+            then = await apply_decision(app, timer, verdict, log)
+            if verdict.run and gate is not None:
+                await hinted(app.engine, partial(gate.finished, timer))
+        except SomaError as error:  # the store cannot be read
+            _log_error(app, timer, log, error)
+            then = limits.TIMER_RETRY_MS
         schedule.finished(timer, trio.current_time(), then)
         changed.set()
         changed = trio.Event()
@@ -177,67 +245,91 @@ async def run_timers(
 
 async def begin(app: App, schedule: TimerSchedule, now: Callable[[], float], log: Log) -> None:
     """Start a schedule from the stored due times. `now` returns seconds."""
-    schedule.start(now(), lambda timer: timer.due_times.first(timer))
+
+    def start(hints: Reader | None) -> None:
+        schedule.start(now(), lambda timer: timer.due_times.first(timer, hints))
+
+    start(None)
     try:
+        await hinted(app.engine, start)
         for timer in schedule.timers:
-            await timer.due_times.begin([timer])
+            await timer.due_times.begin(timer)
     except SomaError as error:  # the timers still run for the lifetime of this process
         log(f"[scheduler] error: due times are not stored: {error}")
+    for recovery in schedule.recoveries:
+        recovery.due = now()
+    schedule.timers[:0] = schedule.recoveries
 
 
 async def apply_decision(app: App, timer: Timer, verdict: TimerDecision, log: Log) -> int | None:
     """Carry out a decision. Return the ms until the next check, or None for the default."""
-    if verdict.run:
-        if timer.stay is not None:
-            return await timer.stay.run(partial(_log_error, app, timer, log))
-        await run_tick(app, timer, log, verdict.tick)
-        return timer.due_times.again(timer) if verdict.then is None else verdict.then
-    if verdict.tick is not None:
-        await _run_body(app, timer, log, verdict.tick, _noop)
-    return verdict.then
+    tell = partial(_log_error, app, timer, log)
+    if not verdict.run:
+        if verdict.tick is not None:
+            await _skip_tick(app, timer, verdict.tick, tell)
+        return verdict.then
+    if timer.info is RECOVERY:
+        await timer.runs.resume(tell)
+        return limits.TIMER_RETRY_MS
+    if not await timer.runs.resume(tell, timer.key):  # the runs of a block never overlap
+        return limits.TIMER_RETRY_MS
+    if timer.stay is not None:
+        return await timer.stay.run(timer.runs, tell)
+    if not await _run_tick(app, timer, verdict.tick, log):
+        return limits.TIMER_RETRY_MS
+    return timer.due_times.again(timer) if verdict.then is None else verdict.then
 
 
-async def run_tick(app: App, timer: Timer, log: Log, tick: Tick | None = None) -> None:
-    """Run one block as a transaction of its cell. Errors are logged, not raised."""
-    body = getattr(timer.cell, timer.info.method)
-    if tick is not None:
-        await _run_body(app, timer, log, tick, body)
-    elif not await _run_body(app, timer, log, None, timer.due_times.with_due_update(timer, body)):
+async def _run_tick(app: App, timer: Timer, tick: Tick | None, log: Log) -> bool:
+    """Run one block, which records its due time in the same transaction. Errors are logged.
+
+    Return False if the due time may still have to be served.
+    """
+    cell, title, block = timer.cell, timer.info.title, getattr(timer.cell, timer.info.method)
+    check_due = timer.due_times.guard(timer)
+
+    async def body() -> Value:
+        await fetched(check_due)
+        await fetched(_claim, timer, tick)
+        result = await resolved(block())
+        timer.due_times.record_run(timer, has_steps=type(result) is Steps and bool(result.items))
+        return result
+
+    try:
+        with (
+            ticking(tick),
+            timer_scope(cell.soma_path, title, partial(_log_error, app, timer, log)),
+        ):
+            await timer.runs.run(Block(timer.key, title), body, block)
+    except SomaError as failure:
         try:
-            await timer.due_times.failed(timer)
+            return await timer.due_times.failed(timer, failure)
         except SomaError as error:
             log(f"[scheduler] error: due times are not stored: {error}")
-
-
-def _noop() -> None:
-    return
-
-
-async def _run_body(
-    app: App, timer: Timer, log: Log, tick: Tick | None, body: Callable[[], Any]
-) -> bool:
-    """Run `body` in a transaction and return whether it succeeded."""
-
-    def tell(error: SomaError) -> None:
-        if error.kind != DEPOSED:  # DEPOSED: another node has served this due time
-            _log_error(app, timer, log, error)
-
-    token, runs = TICK.set(tick), body is not _noop
-    try:
-        with timer_scope(timer.cell.soma_path, timer.info.title, tell) if runs else nullcontext():
-            await app.run(timer.cell, iscoroutinefunction(body), body)
-    except SomaError as error:
-        if not runs:
-            tell(error)
-        return False
-    finally:
-        TICK.reset(token)
     return True
 
 
+async def _skip_tick(app: App, timer: Timer, tick: Tick, tell: Callable[[SomaError], None]) -> None:
+    """Serve a due time without running the block."""
+    try:
+        with ticking(tick):
+            await transact(app, timer.cell, partial(_claim, timer, tick))
+    except SomaError as error:
+        tell(error)
+
+
+def _claim(timer: Timer, tick: Tick | None) -> None:
+    if tick is not None and timer.served is not None:
+        timer.served.claim(tick)
+
+
 def _log_error(app: App, timer: Timer, log: Log, error: SomaError) -> None:
+    if error.kind == DEPOSED:  # another node has done this work
+        return
     name = timer.cell.soma_name
-    if timer.info.kind == "every":
+    if timer.info is RECOVERY:
+        log(f"[scheduler:{name}] error in a resumed run: {error}")
+    elif timer.info.kind == "every":
         log(f"[scheduler] error: {error}")
         log(f"[scheduler:{name}] tick error: {error}")
     else:

@@ -535,7 +535,10 @@ class ServerNode:
         if wanted.name == TROUBLES:
             return Status(self._dashboard.troubles())
         if wanted.name == LIST:
-            return Status(json.dumps(list_jobs(app)))
+            try:
+                return Status(json.dumps(await list_jobs(app)))
+            except SomaError as error:
+                return Done(str(error), True)
         if wanted.name in (RETRY, DROP):
             change, done = (
                 (retry_jobs, "tried again") if wanted.name == RETRY else (drop, "dropped")

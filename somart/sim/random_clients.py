@@ -78,16 +78,19 @@ class ClientWorkload:
         process: Any = machine.process
         self.observer.watch(machine, process.app, self._report_violation)
         spawn = self.simulation.spawn
+        rng = self.simulation.world.stream(f"calls/{machine.name}/{machine.life}")
+        if any(cell.soma_stores or cell.soma_timers for cell in process.app.cells.values()):
+            process.app.new_key = lambda: f"{rng.getrandbits(128):032x}"
+            process.app.node = process.id
         SimulatedTimers(machine, process.app, process.gate, process.tape, spawn, self.on_timer_tick)
         if process.app.outboxes:
-            spawn(machine, self._job_runner(machine, process), lasting=True)
+            spawn(machine, self._job_runner(machine, process, rng), lasting=True)
 
-    def _job_runner(self, machine: Machine, process: Any) -> Callable[[], Awaitable[None]]:
+    def _job_runner(
+        self, machine: Machine, process: Any, rng: Random
+    ) -> Callable[[], Awaitable[None]]:
         """Return a task that runs the job dispatcher of a process."""
         world = self.simulation.world
-        rng = world.stream(f"calls/{machine.name}/{machine.life}")
-        process.app.new_key = lambda: f"{rng.getrandbits(128):032x}"
-        process.app.node = process.id
 
         def log(line: str) -> None:
             world.note(machine.name, "log", line)

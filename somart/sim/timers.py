@@ -46,7 +46,7 @@ class SimulatedTimers:
         self._spawn = spawn
         self._life = machine.life
         self._timer: virtual_time.VirtualTimer | None = None
-        self._schedule: TimerSchedule = schedule_of(app)
+        self._schedule: TimerSchedule = schedule_of(app, self._log, gate)
         self._spawn(machine, self._begin)
 
     def _now(self) -> float:
@@ -88,7 +88,7 @@ class SimulatedTimers:
             with self._tape.running():
                 then = await apply_decision(self._app, timer, verdict, self._log)
             if verdict.run and self._gate is not None:
-                self._gate.finished(timer)
+                self._gate.finished(timer, self._app.engine.hints())
             self._schedule.finished(timer, self._now(), then)
             self._wait()
             machine.drain()

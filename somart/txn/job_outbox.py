@@ -7,20 +7,22 @@ the result, or updates it for the next attempt.
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from hashlib import blake2b
 from math import isfinite
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base import limits
 from ..errors import SomaError, type_error
+from ..model.query import EQUAL, QueryCondition
 from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
-from ..storage.interface import KeyRange, Store, TableHandle
-from ..storage.rows import Key, TableEntry
+from ..storage.interface import KeyRange, Query, Reader, Store, TableHandle
+from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import storable
-from ..values import Value, text
+from ..values import Value, Variant, text
+from .job_ranks import DEAD, MANY_KEYS, ONE_KEY, RANK, UNLIMITED, rank_of
 
 if TYPE_CHECKING:
     from .transaction import Transaction
@@ -40,6 +42,11 @@ _LATER = (408, 425, 429)
 """Retryable statuses below 500: timeout, too early, too many (RFC 9110, RFC 8470, RFC 6585)."""
 
 _FORMAT = 1
+
+_MATCH = "match"
+"""The field by which `cancel` finds a job whose arguments can be written in several key orders."""
+
+OUTBOX_INDEXES = ((RANK,), ("stopped", "due"), ("stopped", "tried"), (_MATCH,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,34 +120,56 @@ class Job:
         return found
 
 
+def job_entry(key: Key, job: Job, position: int = 0) -> TableEntry:
+    """Return the row of a job with its indexed fields. See `rank_of` for `position`."""
+    policy = job.policy
+    is_limited = job.stage == CALL and not job.cancelled and policy.counted
+    is_immediate = job.cancelled or (job.stage != CALL and not job.tried)
+    due = 0 if is_immediate else job.due
+    if job.stopped and not job.cancelled:
+        kind = DEAD
+    elif not is_limited:
+        kind = UNLIMITED
+    else:
+        kind = MANY_KEYS if due and job.by != f"{job.cell}.{job.handler}" else ONE_KEY
+    key_part = job.by if kind == ONE_KEY else ""
+    alike = f"{job.cell} {job.handler} {policy.priority} {job.tried > 0} {job.node} {key_part}"
+    row = job.row()
+    row[RANK] = rank_of(kind, alike, due, job.made, position, job_id_of(key))
+    if (match := _match_of(job.cell, job.handler, job.args)) is not None:
+        row[_MATCH] = match
+    return TableEntry(row)
+
+
 class FailedJobs:
-    """The failed jobs of an outbox, kept up to date by the store's change feed."""
+    """Declares the indexes by which jobs are found."""
 
     def __init__(self, store: Store, table: TableHandle) -> None:
-        self._store = store
-        self._table = table
-        self._rows: dict[Key, Mapping[str, Any]] | None = None
-        store.watch(table, self._changed)
-
-    @property
-    def rows(self) -> Mapping[Key, Mapping[str, Any]]:
-        """The rows of the jobs that have failed at least once. Raises SomaError."""
-        if self._rows is None:
-            found = self._store.hints().stream(self._table)
-            self._rows = {key: entry.value for key, entry in found if _has_failed(entry)}
-        return self._rows
-
-    def _changed(self, table: TableHandle, key: Key | None) -> None:
-        if key is None or self._rows is None:
-            self._rows = None
-        elif (entry := self._store.hints().get(table, key)) is not None and _has_failed(entry):
-            self._rows[key] = entry.value
-        else:
-            self._rows.pop(key, None)
+        store.index(table, OUTBOX_INDEXES)
 
 
-def _has_failed(entry: TableEntry) -> bool:
-    return bool(entry.value.get("stopped") or entry.value.get("tried"))
+class FailedRows(NamedTuple):
+    """Rows of failed jobs. If `complete` is false, there may be more."""
+
+    rows: list[Item]
+    complete: bool
+
+
+def failed_jobs(reader: Reader, table: TableHandle, stopped: bool) -> FailedRows:
+    """Return the dead-lettered jobs of an outbox, or else those that are being retried."""
+    limit = limits.FAILED_JOBS_COUNTED
+    conditions = [QueryCondition("stopped", EQUAL, stopped)]
+    conditions.append(QueryCondition("tried", ">=", 0 if stopped else 1))
+
+    def accept(_key: Key, entry: TableEntry) -> bool:
+        row = entry.value
+        return bool(row.get("stopped") is stopped and (stopped or row.get("tried")))
+
+    found = reader.query(table, Query(conditions, "tried", limit=limit, accept=accept))
+    if found is not None:
+        return FailedRows(found.rows, len(found.rows) < limit)
+    rows = reader.scan(table, KeyRange(limit=limit))  # it is small, or not indexed yet
+    return FailedRows([row for row in rows if accept(*row)], len(rows) < limit)
 
 
 def error_of(outcome: Value) -> Mapping[str, Value] | None:
@@ -172,13 +201,19 @@ def enqueue_job(transaction: Transaction, table: TableHandle, mark: str, call: J
 
     Raises SomaError if the outbox is full.
     """
-    if transaction.estimate(table) >= limits.STORED_CALLS:
+    size = transaction.estimate(table)
+    if size >= limits.STORED_CALLS:
         raise SomaError(
             f"{limits.STORED_CALLS} stored calls wait already: look at `soma calls` for what keeps"
             " them"
         )
     key = f"{_key_prefix(call.cell, call.handler, call.args)}.{mark}"
-    transaction.write(table, key, TableEntry(call.row()))
+    if transaction.trial:  # the model checker compares rows, and ranks would only set them apart
+        transaction.write(table, key, TableEntry(call.row()))
+    else:
+        pending = transaction.writes.get(table)
+        position = size + (len(pending.data) if pending else 0)
+        transaction.write(table, key, job_entry(key, call, position))
 
 
 def job_id_of(key: Key) -> str:
@@ -191,6 +226,27 @@ def _key_prefix(cell: str, handler: str, args: Sequence[Value]) -> str:
     return blake2b(text([cell, handler, *args]).encode(), digest_size=8).hexdigest()
 
 
+def _match_of(cell: str, handler: str, args: Sequence[Value]) -> str | None:
+    """Return a digest that ignores the order of Map keys, or None if the key prefix does too."""
+    reorderable: list[Value] = []
+
+    def ordered(value: Value) -> Value:
+        if type(value) is list:
+            return [ordered(item) for item in value]
+        if type(value) is Variant and value.items is not None:
+            return [value.name, *map(ordered, value.items)]
+        if type(value) is Variant and value.fields is not None:
+            return [value.name, ordered(value.fields)]
+        if type(value) is not dict:
+            return value
+        if len(value) > 1:
+            reorderable.append(value)
+        return {name: ordered(value[name]) for name in sorted(value)}
+
+    canonical = [ordered(arg) for arg in args]
+    return f"m{_key_prefix(cell, handler, canonical)}" if reorderable else None
+
+
 def cancel(
     transaction: Transaction,
     table: TableHandle,
@@ -199,17 +255,27 @@ def cancel(
 ) -> None:
     """Cancel the jobs that match `call` (cell, handler, arguments).
 
-    A running job finishes its current attempt, and its outcome is reported as usual.
+    Only the range of matching jobs is read, so other jobs never conflict with this. A running job
+    finishes its current attempt, and its outcome is reported as usual.
     """
-    prefix = _key_prefix(*call)
-    for key, entry in transaction.scan(table, KeyRange(f"{prefix}.", f"{prefix}/")):
+    for key, entry in dict(_candidates(transaction, table, call)).items():
         found = decode_job(entry.value)
-        if found.stage != CALL or found.cancelled:
-            continue
-        if (found.cell, found.handler, found.args) == call:
+        matches = (found.cell, found.handler, found.args) == call
+        if matches and found.stage == CALL and not found.cancelled:
             late = CANCELLED_LATE if (table, key) in running else CANCELLED
-            row = replace(found, cancelled=late, stopped=False).row()
-            transaction.write(table, key, TableEntry(row))
+            job = replace(found, cancelled=late, stopped=False)
+            transaction.write(table, key, job_entry(key, job))
+
+
+def _candidates(
+    transaction: Transaction, table: TableHandle, call: tuple[str, str, list[Value]]
+) -> Iterator[Item]:
+    prefix = _key_prefix(*call)
+    yield from transaction.scan(table, KeyRange(f"{prefix}.", f"{prefix}/"))
+    if (match := _match_of(*call)) is not None:
+        found = transaction.query(table, Query([QueryCondition(_MATCH, EQUAL, match)]))
+        rows = transaction.stream(table) if found is None else found.rows
+        yield from (row for row in rows if row[1].value.get(_MATCH) == match)
 
 
 def due_at(now: int, delay: Value, instant: Value) -> int:

@@ -1,32 +1,32 @@
-"""Execution of `each` in batches, with one transaction per batch (decision 020).
+"""The plan that a handler or timer block returns when it reaches an `each` (decision 020).
 
-A handler that reaches its `each` stops there and returns a plan; its commit is the first step. The
-external caller then runs the plan, each step like an ordinary call. So each step is durable before
-the next begins and is retried on its own after a conflict, and other calls can run in between.
+The commit of the handler is the first step, and `executor/each_runner.py` runs the others.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from inspect import isawaitable, iscoroutinefunction
-from typing import TYPE_CHECKING, Any
+from functools import wraps
+from inspect import isawaitable
+from typing import Any
 
-from ..base.timer_ticks import TICK
 from ..errors import TYPE, UNKNOWN, SomaError
 from . import Value
 
-if TYPE_CHECKING:
-    from ..executor.app import App
-    from ..txn.cell import Cell
+Continuation = Callable[..., "Steps"]
+"""A method that builds a plan from its items and the variables that the remaining code reads."""
+
+_DIGEST = "_soma_continuation"
 
 
 class Steps:
     """A plan: `step` for each batch of `size` items, then `rest`. `name` is the loop variable.
 
-    `start` is the number of items that an interrupted run has already processed.
+    `start` is the number of items that an interrupted run has already processed. `continuation`
+    is the digest and variables from which the plan can be rebuilt, if it can.
     """
 
-    __slots__ = ("items", "name", "rest", "size", "start", "step")
+    __slots__ = ("continuation", "items", "name", "rest", "size", "start", "step")
 
     def __init__(
         self,
@@ -42,6 +42,7 @@ class Steps:
         self.step = step
         self.rest = rest
         self.start = 0
+        self.continuation: tuple[str, tuple[Value, ...]] | None = None
 
     def parts(self) -> Iterator[Sequence[Value]]:
         """Yield the items in batches."""
@@ -74,28 +75,30 @@ class Steps:
         return f"each {self.name}: {where}: {cause.message}"
 
 
-async def run_batches(app: App, owner: Cell, plan: Steps, begun: bool) -> Value:
-    """Run a plan and return the value of its `rest`.
+def resumable(digest: str) -> Callable[[Continuation], Continuation]:
+    """Declare a continuation of a timer block. `digest` identifies its code across versions."""
 
-    Raises SomaError with the number of committed items. `begun` says whether the handler wrote
-    anything before its `each`.
-    """
-    import trio
+    def declare(method: Continuation) -> Continuation:
+        @wraps(method)
+        def plan_of(cell: object, items: Iterable[Value], *variables: Value) -> Steps:
+            plan = method(cell, items, *variables)
+            plan.continuation = digest, variables
+            return plan
 
-    token = TICK.set(None)  # the first step's commit consumed the timer's due time
-    stored = 0
-    try:
-        for items in plan.parts():
-            await trio.lowlevel.checkpoint()  # an in-memory commit does not yield to other tasks
-            await app.run(owner, iscoroutinefunction(plan.step), plan.step, (items,))
-            stored += len(items)
-        if plan.rest is None:
-            return None
-        return await app.run(owner, iscoroutinefunction(plan.rest), plan.rest)
-    except SomaError as error:
-        raise plan.failed(error, stored, begun) from error.__cause__
-    finally:
-        TICK.reset(token)
+        setattr(plan_of, _DIGEST, digest)
+        return plan_of
+
+    return declare
+
+
+def continuations_of(cell: object) -> dict[str, Continuation]:
+    """Return the continuations that a cell declares, by digest."""
+    members = vars(type(cell)).items()
+    return {
+        getattr(member, _DIGEST): getattr(cell, name)
+        for name, member in members
+        if hasattr(member, _DIGEST)
+    }
 
 
 def within(result: Value) -> Value:

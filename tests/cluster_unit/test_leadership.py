@@ -30,7 +30,9 @@ class Wall:
 def timer(kind: str, consistency: str | None, milliseconds: int = 1_000) -> Timer:
     scale = None if consistency is None else ScaleSpec(replicas=3, consistency=consistency)
     cell: Any = type("Made", (), {"soma_scale": scale})()
-    return Timer(cell, TimerInfo(kind, milliseconds, "_every_1"), "Made._every_1")
+    served: Any = SimpleNamespace(last=lambda hints, positional, now: positional)
+    info = TimerInfo(kind, milliseconds, "_every_1")
+    return Timer(cell, info, "Made._every_1", f"Made: {info.title} #1", served=served)
 
 
 class Node:
@@ -48,7 +50,7 @@ class Node:
         self.schedules = TimerOwnership("a", lambda: self.leader)
         core: Any = SimpleNamespace(schedules=self.schedules, context=context)
         order: Any = SimpleNamespace(fence=self.fence)
-        self.gate = TimerLeadership(core, order, self.clock)
+        self.gate = TimerLeadership(core, order, self.clock, None)
 
     def fence(self) -> ScheduleFence:
         return ScheduleFence(self.ticks, self.service.leads, self.raft.term)
@@ -57,26 +59,26 @@ class Node:
 def test_a_cell_without_scale_runs_its_blocks_on_every_node() -> None:
     node = Node()
     node.leader, node.service.leads = "b", False
-    assert node.gate.judge(timer("every", None)) == RUN
+    assert node.gate.judge(timer("every", None), None) == RUN
 
 
 @pytest.mark.parametrize("consistency", ["eventual", "causal"])
 def test_without_consensus_the_lowest_live_id_runs_them(consistency: str) -> None:
     node = Node()
-    assert node.gate.judge(timer("every", consistency)) == RUN
+    assert node.gate.judge(timer("every", consistency), None) == RUN
     node.leader = "0"
-    assert node.gate.judge(timer("every", consistency)) == SKIP
+    assert node.gate.judge(timer("every", consistency), None) == SKIP
 
 
 def test_an_after_timer_waits_until_this_node_leads() -> None:
     node = Node()
     node.leader = "0"
     block = timer("after", "eventual")
-    assert node.gate.judge(block) == LATER
+    assert node.gate.judge(block, None) == LATER
     node.leader = "a"
-    assert node.gate.judge(block) == RUN
-    node.gate.finished(block)
-    assert node.gate.judge(block) == SKIP
+    assert node.gate.judge(block, None) == RUN
+    node.gate.finished(block, None)
+    assert node.gate.judge(block, None) == SKIP
 
 
 def test_a_new_schedule_begins_with_a_tick_that_runs_nothing() -> None:
@@ -84,21 +86,21 @@ def test_a_new_schedule_begins_with_a_tick_that_runs_nothing() -> None:
     node = Node()
     block = timer("every", "strong", 60_000)
     node.clock.now += 320
-    assert node.gate.judge(block) == (False, ("Made._every_1", 1_000_320, 4, 0), 500)
+    assert node.gate.judge(block, None) == (False, ("Made._every_1", 1_000_320, 4, 0), 500)
     node.ticks["Made._every_1"] = (1_000_320, 4)
-    assert node.gate.judge(block) == (False, None, 1_020_000 - 1_000_320)
+    assert node.gate.judge(block, None) == (False, None, 1_020_000 - 1_000_320)
     node.clock.now = 1_020_001
-    assert node.gate.judge(block).run
+    assert node.gate.judge(block, None).run
 
 
 def test_ticks_lie_on_a_grid_and_each_due_time_is_served_once() -> None:
     node = Node()
     block = timer("every", "strong")
     node.ticks["Made._every_1"] = (1_000_000, 4)
-    early = node.gate.judge(block)
+    early = node.gate.judge(block, None)
     assert (early.run, early.then) == (False, 1_000)
     node.clock.now += 1_250
-    second = node.gate.judge(block)
+    second = node.gate.judge(block, None)
     assert second.tick is not None
     assert (second.tick.due, second.tick.since, second.then) == (1_001_000, 1_000_000, 750)
 
@@ -108,7 +110,7 @@ def test_leaders_whose_clocks_differ_mean_the_same_due_times() -> None:
     old.clock.now, new.clock.now = 1_000_010, 1_000_900
     old.ticks["Made._every_1"] = new.ticks["Made._every_1"] = (999_000, 3)
     block = timer("every", "strong")
-    first, again = old.gate.judge(block).tick, new.gate.judge(block).tick
+    first, again = old.gate.judge(block, None).tick, new.gate.judge(block, None).tick
     assert first is not None
     assert again is not None
     assert first.due == again.due == 1_000_000
@@ -137,7 +139,7 @@ def test_a_new_leader_catches_up_missed_runs_in_order() -> None:
     node.ticks["Made._every_1"] = (1_000_000, 3)
     node.clock.now += 3_500
     served = []
-    while (verdict := node.gate.judge(timer("every", "strong"))).run:
+    while (verdict := node.gate.judge(timer("every", "strong"), None)).run:
         assert verdict.tick is not None
         node.ticks["Made._every_1"] = verdict.tick[1:3]
         served.append(verdict.tick.due)
@@ -148,7 +150,7 @@ def test_missed_runs_older_than_the_limit_are_skipped() -> None:
     node = Node()
     node.ticks["Made._every_1"] = (1_000_000, 3)
     node.clock.now += 10 * CATCH_UP_MS + 10
-    verdict = node.gate.judge(timer("every", "strong"))
+    verdict = node.gate.judge(timer("every", "strong"), None)
     assert verdict.tick is not None
     assert node.clock.now - CATCH_UP_MS < verdict.tick.due <= node.clock.now
     assert (verdict.tick.due - 1_000_000) % 1_000 == 0
@@ -157,32 +159,32 @@ def test_missed_runs_older_than_the_limit_are_skipped() -> None:
 def test_a_follower_runs_no_fenced_timer() -> None:
     node = Node()
     node.service.leads = False
-    assert not node.gate.judge(timer("every", "strong")).run
-    assert node.gate.judge(timer("after", "strong")) == LATER
+    assert not node.gate.judge(timer("every", "strong"), None).run
+    assert node.gate.judge(timer("after", "strong"), None) == LATER
 
 
 def test_a_fenced_after_timer_runs_once_for_all_live_nodes() -> None:
     node = Node()
     block = timer("after", "strong")
     node.clock.now += 5
-    verdict = node.gate.judge(block)
+    verdict = node.gate.judge(block, None)
     assert verdict.tick is not None
     node.ticks["Made._every_1"] = verdict.tick[1:3]
-    assert node.gate.judge(block) == SKIP
+    assert node.gate.judge(block, None) == SKIP
 
 
 def test_a_late_joiner_does_not_repeat_an_after_timer() -> None:
     """Not even if it becomes leader. After all nodes have stopped, the block runs again."""
     first, block = Node(), timer("after", "strong")
-    verdict = first.gate.judge(block)
-    first.gate.finished(block)
+    verdict = first.gate.judge(block, None)
+    first.gate.finished(block, None)
     assert not first.schedules.announcements(), "it has failed, and is left to the next leader"
     assert verdict.tick is not None
     first.ticks["Made._every_1"] = verdict.tick[1:3]
-    first.gate.finished(block)
+    first.gate.finished(block, None)
     late = Node(started=first.clock.now + 60_000)
     late.ticks = first.ticks
-    assert late.gate.judge(block).run
+    assert late.gate.judge(block, None).run
     for message in first.schedules.announcements():
         late.schedules.heard(message)
-    assert late.gate.judge(block) == SKIP
+    assert late.gate.judge(block, None) == SKIP

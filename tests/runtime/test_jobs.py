@@ -382,7 +382,7 @@ def test_an_operator_retries_a_job(provider: Provider, job_owner: JobOwnership |
         await shop.until(1.5)
         assert shop.waiting()[0]["tried"] == (0 if job_owner else 1)
         await shop.until(30)
-        (call,) = list_jobs(shop.app)["calls"]
+        (call,) = (await list_jobs(shop.app))["calls"]
         assert (call["state"], call["tried"], call["error"]) == ("stopped", 3, "busy")
         assert await retry_jobs(shop.app, call["key"]) == 1
         await shop.until(60)
@@ -396,7 +396,7 @@ def test_an_operator_retries_a_job(provider: Provider, job_owner: JobOwnership |
 def test_secret_arguments_are_redacted() -> None:
     async def body(shop: Shop) -> None:
         await shop.call("hide", "s3cr3t")
-        found = list_jobs(shop.app)
+        found = await list_jobs(shop.app)
         assert (found["stopped"], found["waiting"]) == (0, 1)
         assert found["calls"][0]["call"] == "Shop.keep(…, 1)"
 

@@ -150,3 +150,46 @@ def test_timeouts_fire_in_order_of_entry(machine: Machine, monkeypatch: pytest.M
             app.clock.move(seconds=1)
         app.clock.move(hours=1)
         assert app.Shop.all() == list(range(30))
+
+
+LEASES = """
+cell Leases {
+    memory { taken: Map<String, Int> [persistent]  held_for: Map<String, Int> [persistent] }
+    state lease { initial: free  free -> held -> free  held -> held  held -> lost }
+    after 4s in held { held_for.set(_id, now_ms() - taken.get(_id))  transition(_id, "lost") }
+    on take(id: String) { transition(id, "held")  taken.set(id, now_ms()) }
+    on take_many(n: Int) { for i in range(0, n) { take("e{i}") } }
+    on give_back(id: String) { transition(id, "free") }
+    on times() { held_for.values }
+}
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("renewed", [False, True])
+def test_a_timeout_does_not_fire_at_the_time_of_an_earlier_stay(
+    machine: Machine, renewed: bool
+) -> None:
+    with machine.process(compiled(LEASES)) as app:
+        for entity in ("a", "b", "z"):
+            app.Leases.take(entity)
+            app.clock.move(seconds=1)
+        app.clock.move(seconds=1.5)
+        for entity in ("b", "z"):
+            if not renewed:
+                app.Leases.give_back(entity)
+            app.Leases.take(entity)
+        app.clock.move(seconds=10)
+        assert app.Leases.times() == [4000, 4000, 4000]
+        with pytest.raises(SomaError, match="Current state: 'lost'"):
+            app.Leases.take("z")
+
+
+@pytest.mark.slow
+def test_many_entities_that_arrived_together_time_out_after_a_restart(machine: Machine) -> None:
+    spec = compiled(LEASES)
+    with machine.process(spec) as app:
+        app.Leases.take_many(300)
+    with machine.process(spec) as app:
+        app.clock.move(seconds=4)
+        assert app.Leases.times() == [4000] * 300

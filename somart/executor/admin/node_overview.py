@@ -14,7 +14,7 @@ from ...base import limits
 from ...errors import SomaError
 from ...storage.entities import StateSummary
 from ...txn.call_metrics import HandlerName, RecentMetrics, to_wall
-from ...txn.job_outbox import job_id_of
+from ...txn.job_outbox import failed_jobs, job_id_of
 from .error_stats import NodeReport, faults, is_timer, report_of, urgent_errors
 from .operator_actions import PAUSED
 
@@ -49,11 +49,12 @@ def state_of(
     recent = app.call_metrics.recent()
     lifecycles = machine_summaries(app, starting=unready == "")
     paused = _readable(_paused(app))
+    failing = [alert for dead in (True, False) for alert in _readable(_failing_jobs(app, dead))]
     attention = [
         *_lagging_nodes(members, heard, now),
         *_overdue(lifecycles),
-        *_readable(_failing_jobs(app)),
-        *_errors(app, reports, len(members) > 1),
+        *failing,
+        *_errors(failing, reports, len(members) > 1),
         *map(_pause_warning, paused),
     ]
     attention.sort(key=lambda item: (item["level"] != BAD, item["since"] or 0))
@@ -202,11 +203,9 @@ def _calls(app: App, name: HandlerName, seen: RecentMetrics) -> Json:
     }
 
 
-def _errors(app: App, reports: Mapping[str, NodeReport], many: bool) -> Iterator[Json]:
+def _errors(failing: list[Json], reports: Mapping[str, NodeReport], many: bool) -> Iterator[Json]:
     """Yield alerts for errors by handler and line, naming the nodes if there are `many`."""
-    told = {
-        (row["cell"], row["handler"]) for t in app.failed_jobs.values() for row in t.rows.values()
-    }
+    told = {(alert["cell"], alert["handler"]) for alert in failing}
     for one, nodes in urgent_errors(reports):
         if (one.cell, one.handler) not in told:  # otherwise reported as a failed job
             yield {
@@ -223,14 +222,15 @@ def _errors(app: App, reports: Mapping[str, NodeReport], many: bool) -> Iterator
             }
 
 
-def _failing_jobs(app: App) -> Iterator[Json]:
-    """Yield alerts for jobs in the dead-letter queue and for failing jobs being retried."""
+def _failing_jobs(app: App, stopped: bool) -> Iterator[Json]:
+    """Yield alerts for the jobs in the dead-letter queue, or else for those being retried."""
     for owner, table in app.outboxes.items():
-        failed_jobs = app.failed_jobs[table]
-        groups: dict[tuple[str, str, bool], list[tuple[Any, Mapping[str, Any]]]] = {}
-        for key, row in failed_jobs.rows.items():
-            groups.setdefault((row["cell"], row["handler"], row["stopped"]), []).append((key, row))
-        for (cell, handler, stopped), rows in groups.items():
+        found = failed_jobs(app.engine.hints(), table, stopped)
+        groups: dict[tuple[str, str], list[tuple[Any, Mapping[str, Any]]]] = {}
+        for key, entry in sorted(found.rows, key=lambda row: row[1].value["made"]):
+            row = entry.value
+            groups.setdefault((row["cell"], row["handler"]), []).append((key, row))
+        for (cell, handler), rows in groups.items():
             yield {
                 "kind": "call",
                 "level": BAD if stopped else WARN,
@@ -239,6 +239,7 @@ def _failing_jobs(app: App) -> Iterator[Json]:
                 "stored_by": owner.soma_path,
                 "stopped": stopped,
                 "count": len(rows),
+                **({} if found.complete else {"at_least": True}),
                 "message": rows[-1][1]["error"],
                 "since": min(row["made"] for _, row in rows),
                 "calls": [
@@ -258,8 +259,8 @@ def count_jobs(app: App) -> int:
 
 
 def count_dead_letters(app: App) -> int:
-    """Return the number of jobs in the dead-letter queue."""
-    return sum(item["count"] for item in _readable(_failing_jobs(app)) if item["stopped"])
+    """Return the number of jobs in the dead-letter queue, up to a limit for each cell."""
+    return sum(item["count"] for item in _readable(_failing_jobs(app, stopped=True)))
 
 
 def _paused(app: App) -> Iterator[Json]:

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, NamedTuple
 from ...base.log_escaping import printable
 from ...base.timer_ticks import operator_actions_table
 from ...context.call_context import BY_HAND, call_scope
-from ...errors import type_error
+from ...errors import SomaError, type_error
 from ...model.slot_properties import SlotRules
 from ...storage.entities import HistoryRecord, parse_history_row
-from ...storage.interface import TableHandle
+from ...storage.interface import NotFetched, Reader, TableHandle
 from ...storage.rows import Key, TableEntry
 from ...txn.transaction import CURRENT
 
@@ -48,8 +48,9 @@ class OperatorActions:
         self.tables: dict[Cell, TableHandle] = {}
         self.on_change: list[Callable[[], None]] = []
         """Callbacks to run when something may have been paused or resumed."""
-        self._told: dict[tuple[TableHandle, Key], bool] = {}
-        """The last result of `is_paused` for each key."""
+        self._announced: dict[tuple[TableHandle, Key], bool] = {}
+        """The pause state of each row when the callbacks last ran for it."""
+        self._queues: set[tuple[str, str]] = set()
 
     def add(self, cell: Cell) -> None:
         """Create the table for a cell with timers or jobs. Call this before the data is opened."""
@@ -60,28 +61,34 @@ class OperatorActions:
 
     def _changed(self, table: TableHandle, key: Key | None) -> None:
         """Notify listeners unless the pause state is unchanged, as in a bulk retry of jobs."""
-        if key is not None and self._told.get((table, key)) == self._reads_paused(table, key):
+        try:
+            paused = None if key is None else _is_paused(self._app.engine.hints().get(table, key))
+        except (NotFetched, SomaError):
+            paused = None
+        if paused is None:
+            self._announced.clear()
+        elif self._announced.get((table, key)) == paused:
             return
+        else:
+            self._announced[table, key] = paused
         for tell in self.on_change:
             tell()
 
-    def is_paused(self, cell: Cell, kind: str, what: str) -> bool:
-        """Return whether a timer, or the job queue of a handler (`Cell.handler`), is paused."""
+    def is_paused(self, cell: Cell, kind: str, what: str, reader: Reader | None = None) -> bool:
+        """Return whether a timer, or the job queue of a handler (`Cell.handler`), is paused.
+
+        Unless `reader` is a transaction, the result is a hint.
+        """
         table = self.tables.get(cell)
         if table is None:
             return False
-        key = f"{kind} {what}"
-        paused = self._told[table, key] = self._reads_paused(table, key)
-        return paused
-
-    def _reads_paused(self, table: TableHandle, key: Key) -> bool:
-        return _is_paused(self._app.engine.hints().get(table, key))
+        if kind == QUEUE:
+            self._queues.add((cell.soma_path, what))
+        return _is_paused((reader or self._app.engine.hints()).get(table, f"{kind} {what}"))
 
     def queues(self) -> list[tuple[str, str]]:
         """Return the job queues that this node has seen, as (owning cell, `Cell.handler`)."""
-        cells = {table: cell.soma_path for cell, table in self.tables.items()}
-        asked = ((cells[table], *key.split(" ", 1)) for table, key in self._told)
-        return sorted((cell, what) for cell, kind, what in asked if kind == QUEUE)
+        return sorted(self._queues)
 
     def actions(self) -> Iterator[OperatorAction]:
         """Yield all recorded actions, unordered."""
@@ -102,11 +109,9 @@ class OperatorActions:
 
     async def pause(self, cell: Cell, kind: str, what: str, by: str, on: bool) -> None:
         """Pause a timer or queue, or resume it if `on` is true. Raises SomaError."""
-
-        async def body() -> None:
-            self.note(cell, kind, what, RUNNING if on else PAUSED, by)
-
-        await self._app.run(cell, True, body)
+        await self._app.run(
+            cell, False, self.note, (cell, kind, what, RUNNING if on else PAUSED, by)
+        )
 
 
 def _is_paused(entry: TableEntry | None) -> bool:

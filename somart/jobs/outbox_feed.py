@@ -1,0 +1,182 @@
+"""Feeds the dispatcher's queue with the jobs of an outbox that are due next (decision 057).
+
+Jobs are found through the index on their ranks and through change notifications. All reads happen
+in `update`, a bounded number between checkpoints, so a backlog does not stall the node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple, Protocol
+
+from ..base import limits
+from ..model.query import EQUAL, QueryCondition
+from ..storage.interface import Query, Store, TableHandle
+from ..storage.rows import Item, Key, TableEntry
+from ..txn.job_outbox import Job
+from ..txn.job_ranks import RANK, lane_end, lane_of
+from .due_queue import JobQueue, JobSchedule
+from .hints import checkpoint, first_rows, get_hint, hinted, scan_page
+from .job_window import JobWindow, Lane
+
+
+class JobRef(NamedTuple):
+    """The table and key under which a job is stored."""
+
+    table: TableHandle
+    key: Key
+
+
+class JobPolicy(Protocol):
+    """The dispatcher's decisions about single jobs."""
+
+    def job_of(self, ref: JobRef, entry: TableEntry | None) -> Job | None:
+        """Return the job in a row, or None if there is none that this version can read."""
+
+    async def runs_here(self, ref: JobRef, job: Job) -> bool:
+        """Return whether this node may run a job. The result is the same for its whole lane."""
+
+    def schedule_of(self, ref: JobRef, job: Job) -> JobSchedule:
+        """Return a job's due time and limits."""
+
+    def is_rescheduled(self, ref: JobRef) -> bool:
+        """Return whether a job's due time is known only in memory, so that its rank is outdated."""
+
+
+class _Search(NamedTuple):
+    """The position of a pass over an outbox: a rank, or a key if it cannot use the index."""
+
+    after: Key | None = None
+    by_key: bool = False
+
+
+class OutboxFeed:
+    """Keeps the first jobs of each lane of `table` in `queue`."""
+
+    def __init__(
+        self, store: Store, table: TableHandle, queue: JobQueue[JobRef], policy: JobPolicy
+    ) -> None:
+        self._store = store
+        self._table = table
+        self._queue = queue
+        self._policy = policy
+        self._window = JobWindow()
+        self._changed: dict[Key, None] = {}
+        self._search: _Search | None = None
+        self._outdated = True
+
+    @property
+    def has_work(self) -> bool:
+        """Whether `update` has more to read."""
+        searching = self._outdated or self._search is not None
+        return searching or bool(self._changed) or self._window.is_low
+
+    def changed(self, key: Key | None) -> None:
+        """Note that a job has changed, or with None that any may have become runnable or not."""
+        if key is None:
+            self._outdated = True
+        else:
+            self._changed[key] = None
+
+    def started(self, key: Key) -> None:
+        """Note that a job has left the queue."""
+        self._window.discard(key)
+
+    async def update(self) -> None:
+        """Bring the queue up to date, or closer to it if `has_work` remains. Raises SomaError."""
+        if self._outdated:
+            self._outdated, self._search = False, _Search()
+            queued = (ref.key for ref in self._queue.queued() if ref.table is self._table)
+            self._changed.update(dict.fromkeys(queued))
+        await self._read_changes()
+        for _ in range(limits.SEARCH_PAGES):
+            if self._search is None:
+                break
+            self._search = await self._search_page(self._search)
+            await checkpoint()
+        for lane in self._window.to_refill(self._store.clock()):
+            await self._refill(lane)
+            await checkpoint()
+
+    async def _read_changes(self) -> None:
+        for number, key in enumerate(list(self._changed), 1):
+            del self._changed[key]
+            try:
+                await self._offer(key, await get_hint(self._store, self._table, key))
+            except BaseException:
+                self._changed[key] = None  # at the end, so that it does not block the others
+                raise
+            if number % limits.HINTS_PER_TURN == 0:
+                await checkpoint()
+
+    async def _search_page(self, search: _Search) -> _Search | None:
+        """Offer the next page of jobs, skipping the rest of a lane that needs no more."""
+        if search.after is None and not await self._are_all_indexed():
+            search = _Search(by_key=True)
+        if search.by_key:
+            page = await scan_page(self._store, self._table, search.after)
+            await self._offer_all(sorted(page, key=_enqueue_order))
+            return _Search(page[-1][0], True) if len(page) == limits.HINTS_PER_TURN else None
+        page = await self._ranked(search.after or "", None, limits.HINTS_PER_TURN)
+        runs_here = await self._offer_all(page)
+        if len(page) < limits.HINTS_PER_TURN:
+            return None
+        last = page[-1][1].value[RANK]
+        is_needed = runs_here and not self._window.is_beyond(last)
+        return _Search(last if is_needed else lane_end(lane_of(last)))
+
+    async def _are_all_indexed(self) -> bool:
+        """Return whether the index is complete and all jobs have ranks."""
+        unranked = Query([QueryCondition(RANK, EQUAL, None)], limit=1)
+        found = await hinted(self._store, lambda reader: reader.query(self._table, unranked))
+        return found is not None and not found.rows
+
+    async def _refill(self, lane: Lane) -> None:
+        assert lane.frontier is not None
+        page = await self._ranked(lane.frontier, lane_end(lane.name), lane.size)
+        self._window.extend(lane, page[-1][1].value[RANK] if len(page) == lane.size else None)
+        try:
+            if not await self._offer_all(page):
+                self._window.extend(lane, None)  # a new search follows if that changes
+        except BaseException:
+            self._outdated = True
+            raise
+
+    async def _ranked(self, after: str, before: str | None, limit: int) -> list[Item]:
+        conditions = [QueryCondition(RANK, ">", after or "a")]
+        if before is not None:
+            conditions.append(QueryCondition(RANK, "<", before))
+        return await first_rows(self._store, self._table, conditions, RANK, limit)
+
+    async def _offer_all(self, rows: Iterable[Item]) -> bool:
+        """Offer rows. Return False if the last one is in a lane that does not run here."""
+        runs_here = True
+        for key, entry in rows:
+            runs_here = await self._offer(key, entry)
+        return runs_here
+
+    async def _offer(self, key: Key, entry: TableEntry | None) -> bool:
+        """Put a job into the queue or take it out. Return False if its lane does not run here."""
+        ref = JobRef(self._table, key)
+        job = self._policy.job_of(ref, entry)
+        runs_here = job is None or await self._policy.runs_here(ref, job)
+        if entry is None or job is None or not runs_here or ref in self._queue.running:
+            self._window.discard(key)
+            self._queue.note(ref, None)
+            return runs_here
+        rank = entry.value.get(RANK)
+        if rank is None or self._policy.is_rescheduled(ref):  # the index cannot find it again
+            self._window.discard(key)
+            left_out = []
+        else:
+            left_out = self._window.add(key, rank)
+        if key not in left_out:
+            self._queue.note(ref, self._policy.schedule_of(ref, job))
+        for other in left_out:
+            self._queue.note(JobRef(self._table, other), None)
+        return True
+
+
+def _enqueue_order(row: Item) -> tuple[int, str]:
+    value = row[1].value
+    return value.get("made", 0), value.get(RANK, "")

@@ -1,0 +1,20 @@
+"""The table that records when entities entered states that have a state timeout."""
+
+from __future__ import annotations
+
+from ..storage.rows import is_reserved_key
+
+ARRIVAL_INDEXES = (("since",),)
+
+_ESCAPE = "\x1f"
+
+
+def arrival_key(entity: str) -> str:
+    """Return the key of an entity's row. A reserved key is escaped, since no index would have
+    it."""
+    return _ESCAPE + entity if is_reserved_key(entity) else entity
+
+
+def entity_of(key: str) -> str:
+    """Return the entity for a result of `arrival_key`."""
+    return key[1:] if key[:1] == _ESCAPE and is_reserved_key(key[1:]) else key

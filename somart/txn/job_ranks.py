@@ -1,0 +1,49 @@
+"""Ranks: the indexed field by which the dispatcher finds due jobs (decision 057).
+
+A rank is a lane followed by a due time. The jobs of one lane are paused, owned, prioritized and
+limited together, so if its first job cannot start, the others need not be read.
+"""
+
+from __future__ import annotations
+
+from hashlib import blake2b
+
+RANK = "rank"
+"""The field of a job's row. Rows that version 0.1 wrote last do not have it."""
+
+UNLIMITED, ONE_KEY, MANY_KEYS, DEAD = "u", "k", "m", "x"
+"""The kinds of lane. Delayed jobs with different concurrency keys share a lane of kind MANY_KEYS,
+since otherwise each key would take memory until its job is due.
+"""
+
+_LANE_CHARS = 17
+_TIME_CHARS = 15
+_LATEST = 10**_TIME_CHARS - 1
+
+
+def rank_of(kind: str, alike: str, due: int, made: int, position: int, job_id: str) -> str:
+    """Return a unique rank. Jobs with the same `kind` and `alike` share a lane.
+
+    `position` orders the jobs that are enqueued within one millisecond.
+    """
+    lane = blake2b(alike.encode("utf-8", "surrogatepass"), digest_size=8).hexdigest()
+    return f"{kind}{lane}.{_time(due)}{_time(made)}{position:06x}{job_id[:32]}"
+
+
+def _time(milliseconds: int) -> str:
+    return f"{min(max(milliseconds, 0), _LATEST):0{_TIME_CHARS}d}"
+
+
+def lane_of(rank: str) -> str:
+    """Return the lane of a rank. It sorts before all of its ranks, and begins with its kind."""
+    return rank[:_LANE_CHARS]
+
+
+def lane_end(lane: str) -> str:
+    """Return a string that sorts between a lane's ranks and the next lane."""
+    return lane + "/"
+
+
+def due_of(rank: str) -> int:
+    """Return the due time in a rank, in Unix milliseconds."""
+    return int(rank[_LANE_CHARS + 1 : _LANE_CHARS + 1 + _TIME_CHARS])

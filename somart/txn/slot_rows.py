@@ -1,0 +1,103 @@
+"""Lets the steps of an `each` read their rows again (decision 057).
+
+A pipeline over `slot.values` yields values without keys. Its stages pass the values on unchanged,
+so the keys can be recovered by identity from what the transaction has read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from typing import Any, cast
+
+from ..storage.interface import ALL, KeyRange, Query, QueryResult, Reader, TableHandle
+from ..storage.rows import Item, Key
+from ..values import Value
+from .async_slot import SharedSlot
+from .slot import Slot
+from .transaction import CURRENT, fetched
+
+
+class SlotRows:
+    """The rows of one slot that an `each` iterates over."""
+
+    def __init__(self, slot: Slot | SharedSlot) -> None:
+        self._table = slot.table
+        self._seen: list[Item] = []
+
+    @contextmanager
+    def recording(self) -> Iterator[None]:
+        """Remember the rows of the slot that the transaction reads in this context."""
+        transaction = CURRENT.get()
+        base = transaction.base
+        transaction.base = cast("Reader", _RowRecorder(base, self._table, self._seen))
+        try:
+            yield
+        finally:
+            transaction.base = base
+        pending = transaction.writes.get(self._table)
+        if pending is not None:
+            self._seen += [(key, entry) for key, entry in pending.data.items() if entry is not None]
+
+    def keys_of(self, values: Iterable[Value]) -> list[Value]:
+        """Return the keys of recorded values. A record of the slot's log is wrapped in a List."""
+        found: dict[int, list[Key]] = {}
+        unique = {(id(entry.value), key): None for key, entry in self._seen}
+        for identity, key in sorted(unique, reverse=True):
+            found.setdefault(identity, []).append(key)
+        keys = [alike.pop() if (alike := found.get(id(one))) else [one] for one in values]
+        self._seen.clear()
+        return keys
+
+    def values(self, keys: list[Value]) -> list[Value]:
+        """Return the current values for the result of `keys_of`, without the deleted rows."""
+        transaction, found = CURRENT.get(), []
+        for key in keys:
+            if type(key) is list:
+                found += key
+            elif (entry := transaction.get(self._table, key)) is not None:
+                found.append(entry.value)
+        return found
+
+    def keys(self, keys: list[Value]) -> list[Value]:
+        """Return those of `keys` that still exist."""
+        transaction = CURRENT.get()
+        return [key for key in keys if transaction.get(self._table, key) is not None]
+
+    async def values_async(self, keys: list[Value]) -> list[Value]:
+        """Return the same as `values`, waiting for remote rows."""
+        return [value for key in keys for value in await fetched(self.values, [key])]
+
+    async def keys_async(self, keys: list[Value]) -> list[Value]:
+        """Return the same as `keys`, waiting for remote rows."""
+        return [key for key in keys if await fetched(self.keys, [key])]
+
+
+class _RowRecorder:
+    """A `Reader` that adds the rows it returns from one table to `seen`."""
+
+    def __init__(self, base: Reader, table: TableHandle, seen: list[Item]) -> None:
+        self._base = base
+        self._table = table
+        self._seen = seen
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._base, name)
+
+    def scan(self, table: TableHandle, wanted: KeyRange = ALL) -> list[Item]:
+        return self._record(table, self._base.scan(table, wanted))
+
+    def stream(self, table: TableHandle) -> Iterable[Item]:
+        rows = self._base.stream(table)
+        return self._record(table, list(rows)) if table is self._table else rows
+
+    def query(self, table: TableHandle, query: Query) -> QueryResult | None:
+        found = self._base.query(table, query)
+        if found is not None:
+            self._record(table, found.rows)
+        return found
+
+    def _record(self, table: TableHandle, rows: list[Item]) -> list[Item]:
+        if table is self._table:
+            self._seen += rows
+        return rows

@@ -1,0 +1,213 @@
+"""The dispatcher holds a bounded window of a backlog, and no backlog starves other due jobs."""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager
+from functools import cache
+
+import pytest
+import trio
+import trio.testing
+from restartable_apps import compiled
+
+from somart import App, StandaloneEngine
+from somart.base import limits
+from somart.executor.admin.node_overview import count_dead_letters
+from somart.executor.admin.operator_actions import QUEUE
+from somart.jobs.dispatcher import JobDispatcher
+from somart.jobs.job_admin import list_jobs, retry_jobs
+from somart.storage.rows import TableEntry
+from somart.txn.job_outbox import decode_job
+
+MANY = 300
+"""Enough rows for a table to have indexes."""
+PROGRAM = """
+cell A {
+    memory { log: List<String> [persistent] }
+    on plain(n: Int) { for i in range(0, n) { later note("{i}") } }
+    on delayed(n: Int) { for i in range(0, n) { later note("{i}") [in (n - i) * 1000] } }
+    on keyed(n: Int, who: String) {
+        for i in range(0, n) { later note("{who}{i}") [by who, rate 1 per 1h] }
+    }
+    on keyed_later(n: Int, who: String, wait: Int) {
+        for i in range(0, n) { later note("{who}{i}") [by who, rate 1 per 1h, in wait] }
+    }
+    on urgent() { later note("urgent") [priority 9] }
+    on other() { later second("other") }
+    on doomed(n: Int) { for i in range(0, n) { later fail(i) [tries 1] } }
+    on mapped() { later second(map("a", 1, "b", list(map("c", 2, "d", 3)))) [in 1s] }
+    on unmap() { cancel second(map("b", list(map("d", 3, "c", 2)), "a", 1)) }
+    on note(text: String) { log.append(text) }
+    on second(text: Any) { log.append("{text}") }
+    on fail(i: Int) { require log.len > 0 else Empty }
+    on lines() { log.list }
+}
+"""
+program = cache(lambda: compiled(PROGRAM))
+
+
+class Ownership:
+    """Makes a node run its own jobs, and those of the nodes in `dead`."""
+
+    dead = ()
+
+    def view(self):
+        return self.dead
+
+    def owns_job(self, owner, stored_by):
+        return stored_by == "" or stored_by in self.dead
+
+    def limits_start_at(self, owner):
+        return 0
+
+    def is_convergent(self, owner):
+        return False
+
+
+@pytest.fixture(autouse=True)
+def small_windows(monkeypatch):
+    for name, value in (("LANE_WINDOW", 8), ("KEY_WINDOW", 4), ("HINTS_PER_TURN", 32)):
+        monkeypatch.setattr(limits, name, value)
+    monkeypatch.setattr(limits, "CALLS_AT_ONCE", 1)
+
+
+class Jobs:
+    def __init__(self, app):
+        self.app, self.ownership = app, Ownership()
+        self.dispatcher = JobDispatcher(app, lambda _: None, job_owner=self.ownership)
+
+    async def call(self, name, *args):
+        return await self.app.invoke("A", name, args)
+
+    @asynccontextmanager
+    async def running(self):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self.dispatcher.run)
+            await trio.testing.wait_all_tasks_blocked()
+            yield
+            nursery.cancel_scope.cancel()
+
+    async def lines_after(self, seconds):
+        await trio.sleep(seconds)
+        return await self.call("lines")
+
+    @property
+    def held(self):
+        return len(list(self.dispatcher._queue.queued()))
+
+
+def run(body):
+    async def main():
+        start = trio.current_time()
+        engine = StandaloneEngine(clock=lambda: 10**12 + round((trio.current_time() - start) * 1e3))
+        with App(program(), engine) as app:
+            await body(Jobs(app))
+
+    trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+@pytest.mark.parametrize("restarted", [False, True])
+def test_a_backlog_runs_by_priority_and_then_in_order(restarted):
+    async def body(jobs):
+        if not restarted:
+            jobs.dispatcher.watch()
+        await jobs.call("plain", MANY)
+        await jobs.call("urgent")
+        async with jobs.running():
+            assert await jobs.lines_after(1) == ["urgent", *map(str, range(MANY))]
+
+    run(body)
+
+
+def test_only_the_next_jobs_are_held_in_memory():
+    async def body(jobs):
+        async with jobs.running():
+            await jobs.call("delayed", MANY)
+            for number in range(40):
+                await jobs.call("keyed_later", 1, f"k{number}", 86_400_000)
+            assert await jobs.lines_after(2.5) == [str(MANY - 1), str(MANY - 2)]
+            assert jobs.held <= 4 * limits.LANE_WINDOW
+            assert await jobs.lines_after(MANY) == [str(n) for n in reversed(range(MANY))]
+
+    run(body)
+
+
+@pytest.mark.parametrize("restarted", [False, True])
+@pytest.mark.parametrize("delay", [(), (1000,)])
+def test_a_limited_backlog_does_not_hold_up_another_key(restarted, delay):
+    async def body(jobs):
+        if not restarted:
+            jobs.dispatcher.watch()
+        for count, who in ((MANY, "ann"), (2, "bob")):
+            await jobs.call("keyed_later" if delay else "keyed", count, who, *delay)
+        async with jobs.running():
+            assert sorted(await jobs.lines_after(2)) == ["ann0", "bob0"]
+            assert delay or jobs.held <= 2 * limits.KEY_WINDOW + 1
+
+    run(body)
+
+
+def test_paused_and_foreign_backlogs_are_skipped_until_they_are_this_nodes():
+    async def body(jobs):
+        pause, cell = jobs.app.operator_actions.pause, jobs.app.cells["A"]
+        await pause(cell, QUEUE, "A.note", "operator", on=False)
+        await jobs.call("plain", MANY)
+        jobs.app.node = "peer"
+        await jobs.call("plain", MANY)
+        await jobs.call("other")
+        jobs.app.node = ""
+        await jobs.call("other")
+        async with jobs.running():
+            assert (await jobs.lines_after(1), jobs.held) == (["other"], 0)
+            await pause(cell, QUEUE, "A.note", "operator", on=True)
+            assert len(await jobs.lines_after(1)) == MANY + 1
+            jobs.ownership.dead = ("peer",)
+            assert len(await jobs.lines_after(5)) == 2 * MANY + 2
+
+    run(body)
+
+
+def test_jobs_that_version_0_1_stored_run_beside_new_ones():
+    async def body(jobs):
+        await jobs.call("plain", MANY)
+        (table,) = jobs.app.outboxes.values()
+        with jobs.app.transaction() as transaction:
+            for key, entry in transaction.scan(table)[::2]:
+                transaction.write(table, key, TableEntry(decode_job(entry.value).row()))
+        async with jobs.running():
+            assert sorted(map(int, await jobs.lines_after(1))) == list(range(MANY))
+
+    run(body)
+
+
+@pytest.mark.parametrize("counted", [5_000, 50])
+def test_dead_letters_are_listed_and_retried_among_a_backlog(monkeypatch, counted):
+    monkeypatch.setattr(limits, "FAILED_JOBS_COUNTED", counted)
+
+    async def body(jobs):
+        await jobs.call("keyed_later", MANY, "ann", 86_400_000)
+        await jobs.call("doomed", 60)
+        async with jobs.running():
+            await trio.sleep(1)
+            found = await list_jobs(jobs.app)
+            assert (found["stopped"], found["waiting"]) == (60, MANY)
+            assert [job["state"] for job in found["calls"][59:61]] == ["stopped", "waiting"]
+            assert count_dead_letters(jobs.app) == min(60, counted)
+            await jobs.call("note", "now it works")
+            assert await retry_jobs(jobs.app, "") == 60
+            await trio.sleep(1)
+            assert (await list_jobs(jobs.app))["stopped"] == count_dead_letters(jobs.app) == 0
+
+    run(body)
+
+
+@pytest.mark.parametrize("backlog", [0, MANY])
+def test_cancel_finds_an_equal_map_with_another_key_order(backlog):
+    async def body(jobs):
+        await jobs.call("keyed_later", backlog, "ann", 86_400_000)
+        await jobs.call("mapped")
+        await jobs.call("unmap")
+        async with jobs.running():
+            assert await jobs.lines_after(5) == []
+
+    run(body)
