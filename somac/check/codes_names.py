@@ -137,6 +137,19 @@ CODES: tuple[CodeInfo, ...] = (
         " each 1000 row in rows { s.set(row.id, row.n) } } }",
     ),
     CodeInfo(
+        "W225",
+        "`each` writes a slot from stale rows",
+        "Other transactions run between the steps of an `each`. Each step reads its rows again if"
+        " the loop iterates over a slot's `keys` or `values`, possibly filtered, sorted or"
+        " truncated. These items were computed from the rows instead, so a step may overwrite a"
+        " newer value or restore a deleted row. Iterate over the rows and transform them in the"
+        " body.",
+        "cell A { memory { s: Map<String, Map> } on f() {"
+        ' each 100 row in s.values |> map(r => with(r, "n", 0)) { s.set(row.id, row) } } }',
+        "cell A { memory { s: Map<String, Map> } on f() {"
+        ' each 100 row in s.values { s.set(row.id, with(row, "n", 0)) } } }',
+    ),
+    CodeInfo(
         "E270",
         "Manifest cannot be read",
         "The soma.toml next to the program is not valid TOML, is not UTF-8, is too large, or is"

@@ -15,8 +15,9 @@ from ..resolve.bodies import Body
 from ..resolve.call_syntax import literal_string
 from ..resolve.callgraph import CallEdge, CallGraph
 from ..resolve.each_loops import has_each, tail_each_nodes
+from ..resolve.each_sources import EachSources
 from ..resolve.name_resolution import Resolution, resolve
-from .context import CheckContext, error
+from .context import CheckContext, error, warning
 
 TRANSACTIONS = ("handler", "every", "after")
 """The kinds of body that are called externally or by a timer, and so may span transactions."""
@@ -31,8 +32,30 @@ _AROUND: dict[type[n.Node], str] = {
 
 
 def check_steps(context: CheckContext) -> Iterator[Diagnostic]:
-    """Report `step_errors` as a checker pass."""
+    """Report `step_errors` as a checker pass, and loops over stale rows."""
     yield from step_errors(context.program)
+    yield from _stale_items(context.program)
+
+
+def _stale_items(program: Program) -> Iterator[Diagnostic]:
+    """Warn about loops that change a slot on the basis of rows that steps cannot read again."""
+    resolution = resolve(program)
+    bodies = [body for body in resolution.bodies() if has_each(resolution.written(body.root))]
+    graph = CallGraph(program) if bodies else None
+    for body in bodies:
+        if graph is None or body.native:
+            continue
+        sources = EachSources(graph, body)
+        for node in resolution.nodes(body):
+            if isinstance(node, n.Each) and (slot := sources.stale_slot(node)) is not None:
+                yield warning(
+                    "W225",
+                    f"this `each` changes '{slot.name}' from items that were read before its first"
+                    " step, so it can undo writes and deletions made between steps",
+                    node,
+                    f"iterate over the rows themselves, as in `each {node.size} row in"
+                    f" {slot.name}.values |> filter(…)`, and transform each row in the loop body",
+                )
 
 
 def step_errors(program: Program) -> tuple[Diagnostic, ...]:

@@ -145,6 +145,7 @@ class CellClass(NamedTuple):
     invariants: list[Invariant]
     handlers: list[Handler]
     timers: list[Timer]
+    continuations: dict[str, Method]  # of the `each` loops in timers, by digest
     transition_hooks: list[TransitionHook]
     tests: list[Assertion | PropertyTest]
 
@@ -180,6 +181,7 @@ class CellLowering:
         self._routines = module.routines
         self._cell = cell
         self._names = module.routines.names.of(cell)
+        self._continuations: dict[str, Method] = {}
 
     def lower(self) -> CellClass:
         cell = self._cell
@@ -203,6 +205,7 @@ class CellLowering:
             invariants=list(self._invariants()),
             handlers=[self._handler(name, one) for name, one in handlers_of(cell).items()],
             timers=list(self._timers()),
+            continuations=self._continuations,
             transition_hooks=list(self._transition_hooks()),
             tests=list(self._tests()) if cell.kind == "test" else [],
         )
@@ -281,6 +284,10 @@ class CellLowering:
         else:
             out.span = routine.body.span
             lowering.deliver_expr(routine.body, RETURN)
+        for digest, method in lowering.continuations.items():
+            lines = list(method.body)
+            mark_unused(lines, routine)
+            self._continuations[digest] = method._replace(body=lines)
         mark_unused(out.lines, routine)
         return out.lines
 

@@ -93,13 +93,17 @@ class EffectAnalysis:
         )
 
     def _direct(self, routine: Routine) -> set[int]:
-        """Return the ids of the nodes that are passed directly to a higher-order builtin."""
-        return {
-            id(argument)
-            for node in routine.nodes
-            if isinstance(node, n.Call) and node.name in HIGHER_ORDER
-            for argument in node.args
-        }
+        """Return the ids of the lambdas that no variable can hold.
+
+        These are the arguments of higher-order builtins and the parts of an `each`.
+        """
+        found: set[int] = set()
+        for node in routine.nodes:
+            if isinstance(node, n.Call) and node.name in HIGHER_ORDER:
+                found.update(map(id, node.args))
+            elif isinstance(node, n.Each):
+                found.update((id(node.step), id(node.rest)))
+        return found
 
     def of(self, routine: Routine, node: n.Node) -> Effect:
         """Return the effect of evaluating the subtree at `node`."""

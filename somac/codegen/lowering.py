@@ -7,9 +7,10 @@ calls the runtime's `ops`. A statement's value is computed only where it is used
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 
 from somart.errors import several_transactions
 
@@ -20,6 +21,7 @@ from ..frontend.operators import COMPARISONS
 from ..frontend.slot_operations import HIDDEN_FIELDS, OPERATIONS
 from ..frontend.source import Span
 from ..resolve.call_syntax import is_piped, pipe_parts
+from ..resolve.each_sources import EachSources, RowSource
 from ..resolve.html_contexts import UNWRITTEN, read_template
 from ..resolve.index_queries import (
     ColumnPredicate,
@@ -33,8 +35,9 @@ from ..resolve.name_resolution import BuiltinCall, HandlerCall, LocalCall, Varia
 from ..resolve.pagination import PagedRead, paged_reads
 from ..resolve.scopes import FunctionScope, Var
 from . import type_inference as k
-from .code_writer import CodeLine, CodeWriter
+from .code_writer import CodeLine, CodeWriter, Method
 from .collection_types import fields_of, list_of
+from .continuations import Continuation, continuation_of
 from .counter_increments import Increment, increments_of
 from .effect_analysis import EffectAnalysis
 from .escape_analysis import EscapeAnalysis
@@ -131,6 +134,13 @@ class RoutineLowering:
         self.filtered: dict[str, tuple[str, str]] = {}
         self.loops = 0
         self.in_async = routine.is_async
+        self.continuations: dict[str, Method] = {}  # of the `each` loops of a timer, by digest
+        self.substitutes: dict[int, PyExpr] = {}  # for nodes whose value is already computed
+        self.row_readers: dict[int, str] = {}  # the `SlotRows` that record a statement's rows
+
+    @cached_property
+    def each_sources(self) -> EachSources:
+        return EachSources(self.routines.graph, self.routine.source)
 
     # --- names ---
 
@@ -218,6 +228,8 @@ class RoutineLowering:
     # --- dispatch ---
 
     def expr(self, node: n.Node) -> PyExpr:
+        if id(node) in self.substitutes:
+            return self.substitutes[id(node)]
         rule = _EXPRESSIONS.get(type(node))
         if rule is None:
             return self.literal(node)
@@ -283,7 +295,8 @@ class RoutineLowering:
     # --- variables ---
 
     def _let(self, node: n.Let, dest: Dest) -> bool:
-        return self._store(self.routine.scopes.var(node), node.value)
+        with self._recording_rows(node):
+            return self._store(self.routine.scopes.var(node), node.value)
 
     def _store(self, var: Var | None, value: n.Expr) -> bool:
         if var is None or not var.reads:
@@ -479,20 +492,101 @@ class RoutineLowering:
 
         See `somart/values/each_steps.py`.
         """
-        items = self._iterable(node.iterable)
-        step = self._part(
-            node.step, "_step", [self.py(self.routine.scopes.variables[id(node.step)])], DROP
-        )
+        source = self.each_sources.source(node)
+        with self._recording_rows(node):
+            items = self._iterable(node.iterable)
+            if id(node) in self.row_readers:
+                items = self.spill(PyExpr(items), "items").text
+        if source is not None and not source.keys:
+            items = f"{self.row_readers[id(source.statement)]}.keys_of({items})"
+        continuation = continuation_of(self.routine, self.each_sources, node, self.kinds.variable)
+        if continuation is None:
+            self._return_plan(node, items, source)
+        else:
+            self._call_continuation(node, items, source, continuation)
+        return True
+
+    @contextmanager
+    def _recording_rows(self, statement: n.Let | n.Each) -> Iterator[None]:
+        """Record the keys of the rows that `statement` reads, if an `each` iterates over them."""
+        nodes = self.routine.nodes if self.routine.in_steps else ()
+        sources = (self.each_sources.source(one) for one in nodes if isinstance(one, n.Each))
+        source = next((s for s in sources if s and s.statement is statement and not s.keys), None)
+        if source is None:
+            yield
+            return
+        name = self.row_readers[id(statement)] = self.temp("rows")
+        self.out.add(f"{name} = {self._slot_rows(source)}")
+        with self.out.suite(f"with {name}.recording():"):
+            yield
+
+    def _slot_rows(self, source: RowSource) -> str:
+        return f"{self.use('SlotRows')}({self.slot_path(*source.slot)})"
+
+    def _call_continuation(
+        self, node: n.Each, items: str, source: RowSource | None, continuation: Continuation
+    ) -> None:
+        """Build the plan in a method of its own, which the runtime can call again after a crash."""
+        name, variables = f"_each_{continuation.digest}", [*map(self.py, continuation.variables)]
+        self.out.add(f"return self.{name}({', '.join([items, *variables])})")
+        outer, self.out = self.out, CodeWriter(node.span)
+        for binding in continuation.lambdas:
+            self._store(self.routine.scopes.var(binding), binding.value)
+        params = [self.temp("items"), *variables]
+        self._return_plan(node, params[0], source)
+        typed = [f"{param}: {self.use('Value')}" for param in params]
+        self.continuations[continuation.digest] = Method(name, typed, self.out.lines)
+        self.out = outer
+
+    def _return_plan(self, node: n.Each, items: str, source: RowSource | None) -> None:
+        batch = self.py(self.routine.scopes.variables[id(node.step)])
+        current = None if source is None else self._current_rows(source)
+        step = self._part(node.step, "_step", [batch], DROP, current)
         plan = [str(node.size), string(node.loop.name), items, step]
         if node.rest is not None:
             plan.append(self._part(node.rest, "_rest", [], RETURN))
         self.out.add(f"return {self.use('ops')}.in_steps({', '.join(plan)})")
-        return True
 
-    def _part(self, node: n.Lambda, hint: str, params: list[str], dest: Dest) -> str:
-        """Emit part of the handler as a nested function that can be rerun, and return its name."""
+    def _current_rows(self, source: RowSource) -> tuple[str, bool]:
+        """Emit a function that reads a batch of rows again and filters them.
+
+        Return its name, and whether it is a coroutine.
+        """
+        shared = self.routines.shares(*source.slot)
+        tests = (arg for stage in source.filters for arg in stage.args[1:])
+        waits = shared or any(self.effects.of(self.routine, test).waits for test in tests)
+        waits |= any(
+            self.effects.single_builtin(self.routine, target, stage.name, stage.args)
+            for stage in source.filters
+            if isinstance(target := self.routines.call(self.routine, *stage), BuiltinCall)
+        )
+        name, rows = self.temp("current"), self.temp("batch")
+        head = f"{'async def' if waits else 'def'} {name}({rows}: {self.use('Value')}) -> Value:"
+        method = ("keys" if source.keys else "values") + ("_async" if shared else "")
+        with self.out.suite(head):
+            found = self.awaited(f"{self._slot_rows(source)}.{method}({rows})", shared)
+            for stage in source.filters:
+                self.out.add(f"{rows} = {found.text}")
+                self.substitutes[id(stage.args[0])] = PyExpr(rows, k.LIST, pure=True)
+                found = self.call_of(*stage)
+                del self.substitutes[id(stage.args[0])]
+            self.out.add(f"return {found.text}")
+        return name, waits
+
+    def _part(
+        self,
+        node: n.Lambda,
+        hint: str,
+        params: list[str],
+        dest: Dest,
+        current: tuple[str, bool] | None = None,
+    ) -> str:
+        """Emit part of the handler as a nested function that can be rerun, and return its name.
+
+        `current` is the result of `_current_rows`, through which a step passes its batch.
+        """
         inner = self.routine.scopes.functions[id(node)]
-        waits = self.effects.of(self.routine, node.body).waits
+        waits = self.effects.of(self.routine, node.body).waits or bool(current and current[1])
         defaults = [d.replace("=", ": Value = ", 1) for d in self._defaults(inner)]
         typed = [*(f"{param}: Value" for param in params), *defaults]
         name = self.namer.fresh(hint)
@@ -500,6 +594,9 @@ class RoutineLowering:
         self.use("Value")
         head = f"{'async def' if waits else 'def'} {name}({', '.join(typed)})"
         with self.out.suite(f"{head} -> {'None' if dest is DROP else 'Value'}:"):
+            if current is not None:
+                batch = self.awaited(f"{current[0]}({params[0]})", current[1])
+                self.out.add(f"{params[0]} = {batch.text}")
             self.begin()
             self._lambda_body(node.body, dest)
         self.function = outer

@@ -33,6 +33,7 @@ RUNTIME_NAMES = frozenset(
         "ScaleSpec",
         "ServeSpec",
         "SlotDecl",
+        "SlotRows",
         "SomaError",
         "SourceMap",
         "Value",
@@ -117,7 +118,9 @@ _PYTHON = frozenset(dir(builtins)) | frozenset(keyword.kwlist) | frozenset(keywo
 _LOOK_ALIKES = frozenset({"l", "I", "O"})  # pycodestyle E741
 # Annotations in a class body use these, so attributes must not shadow them.
 _ANNOTATIONS = frozenset({"bool", "dict", "float", "int", "list", "str", "tuple"})
-_OUR_METHODS = re.compile(r"_\w+_(native|checked|\d+)")  # generated methods; see cell_classes.py
+_OUR_METHODS = re.compile(
+    r"_\w+_(native|checked|\d+)|_each_\w{16}"
+)  # generated methods; see cell_classes.py
 
 
 def python_name(name: str) -> str:

@@ -1,0 +1,109 @@
+"""The continuation of an `each` in a timer block: the code that remains, and what it reads.
+
+It becomes a method of its own, so that the runtime can call it again with stored variables after a
+crash (`somart/jobs/resumable_runs.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from hashlib import sha256
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.pretty.expressions import ExpressionPrinter
+from ..resolve.each_sources import EachSources
+from ..resolve.scopes import Var
+from .routines import Routine
+
+_DIGEST_CHARS = 16
+
+
+class Continuation(NamedTuple):
+    """The parameters of a continuation, and the lambdas that it defines again.
+
+    `digest` depends only on the remaining code and the types of its variables, not on its position.
+    """
+
+    digest: str
+    variables: list[Var]
+    lambdas: list[n.Let]
+
+
+def continuation_of(
+    routine: Routine, sources: EachSources, each: n.Each, type_of: Callable[[Var], str]
+) -> Continuation | None:
+    """Return the continuation of `each`, or None if the routine is no timer block.
+
+    There is none either if it reads a variable that may be unassigned, which cannot be passed.
+    """
+    if routine.source.kind not in ("every", "after"):
+        return None
+    source = sources.source(each)
+    filters = [] if source is None else [arg for one in source.filters for arg in one.args[1:]]
+    roots = [*filters, each.step, *([each.rest] if each.rest is not None else [])]
+    variables: dict[Var, None] = {}
+    lambdas: dict[Var, n.Let] = {}
+
+    def collect(parts: Sequence[n.Node]) -> None:
+        for var in _free_variables(routine, parts):
+            binding = _constant_lambda(routine, sources, var, each)
+            if binding is None:
+                variables[var] = None
+            elif var not in lambdas:
+                collect([binding.value])
+                lambdas[var] = binding
+
+    collect(roots)
+    if not all(_is_assigned(routine, var, each) for var in variables):
+        return None
+    printer = ExpressionPrinter(None)
+    content = [
+        printer.block(n.Block((*lambdas.values(), each))),
+        "" if source is None else f"{source.slot[1].name} {source.keys}",
+        *map(printer.expr, filters),
+        *(f"{var.name}: {type_of(var)}" for var in variables),
+    ]
+    digest = sha256("\n".join(content).encode("utf-8", "surrogatepass")).hexdigest()
+    return Continuation(digest[:_DIGEST_CHARS], list(variables), list(lambdas.values()))
+
+
+def _free_variables(routine: Routine, roots: Sequence[n.Node]) -> Iterator[Var]:
+    """Yield the variables that `roots` use but do not declare, in source order."""
+    scopes = routine.scopes
+    nodes = [node for root in roots for node in walk(root, scopes.runs)]
+    inner = [scopes.functions[id(node)] for node in nodes if id(node) in scopes.functions]
+    used = [scopes.var(node) for node in nodes]
+    for var in (*used, *(outer for function in inner for outer in function.copies)):
+        if var is not None and var.function not in inner:
+            yield var
+
+
+def _constant_lambda(
+    routine: Routine, sources: EachSources, var: Var, each: n.Each
+) -> n.Let | None:
+    """Return the `let` of a lambda that means the same when it is evaluated again at `each`."""
+    binding = sources.definition(var)
+    if binding is None or not isinstance(binding.value, n.Lambda):
+        return None
+    captured = list(_free_variables(routine, [binding.value]))
+    here = routine.scopes.functions[id(each.step)].parent
+    if captured and var.function is not here:
+        return None  # other variables may have their names by now
+    return binding if all(one.writes <= 1 and one is not var for one in captured) else None
+
+
+def _is_assigned(routine: Routine, var: Var, each: n.Each) -> bool:
+    """Return whether `var` can be read when `each` is reached.
+
+    Steps already copy the variables that are assigned several times.
+    """
+    if var.origin != "assigned" or var.writes > 1:
+        return True
+    blocks = (node for node in routine.nodes if isinstance(node, n.Block))
+    return any(
+        any(node is each for node in walk(block))
+        for block in blocks
+        if any(routine.scopes.var(statement) is var for statement in block.statements)
+    )

@@ -1,0 +1,235 @@
+"""Finds the slot from which an `each` takes its items, so that each step can read them again.
+
+Other transactions run between the steps. A step that wrote back a row as it was when the loop began
+would undo their changes (decision 057).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
+from ..frontend.printer import type_text
+from ..frontend.slot_operations import OPERATIONS
+from .bodies import Body
+from .call_syntax import calls, pipe_parts
+from .callgraph import CallGraph
+from .name_resolution import BuiltinCall, FoundSlot, LocalCall
+from .scopes import Var
+
+_FILTERS = frozenset({"filter", "filter_by"})
+_SELECTIONS = _FILTERS | {
+    *("sort", "sort_by", "reverse", "distinct"),
+    *("take", "top", "bottom", "drop", "slice"),
+}
+"""The builtins that return some of their input's items unchanged."""
+_ROWS = frozenset({"values", "list"})
+_REPEATABLE = frozenset({"pure", "clock"})
+_STATE_READS = frozenset({"get_status", "valid_transitions"})
+
+
+class Stage(NamedTuple):
+    """A call in a pipeline. `node` is the callee, and the first argument is the input."""
+
+    node: n.Node
+    name: str
+    args: tuple[n.Expr, ...]
+
+
+class RowSource(NamedTuple):
+    """The items of an `each` are rows of `slot`, or its keys if `keys` is set.
+
+    `statement` contains the read: it is the `each` itself or an earlier `let`. `filters` are those
+    that a step can apply again, in order.
+    """
+
+    slot: FoundSlot
+    keys: bool
+    statement: n.Each | n.Let
+    filters: tuple[Stage, ...]
+
+
+class _SlotUse(NamedTuple):
+    slot: n.Slot
+    operation: str
+    node: n.Field | n.Method
+    writes: bool
+
+
+class EachSources:
+    """The sources of the `each` loops in one body."""
+
+    def __init__(self, graph: CallGraph, body: Body) -> None:
+        self._graph = graph
+        self._body = body
+        self._resolution = graph.resolution
+        self._scopes = self._resolution.scopes(body)
+        self._nodes = self._resolution.nodes(body)
+        self._order = {id(node): at for at, node in enumerate(self._nodes)}
+
+    def source(self, each: n.Each) -> RowSource | None:
+        """Return the rows that the steps of `each` read again, or None if they cannot."""
+        statement: n.Each | n.Let = each
+        items: n.Expr = each.iterable
+        filters: list[Stage] = []
+        while True:
+            if (stage := self._selection(items)) is not None:
+                filters[:0] = [stage] if stage.name in _FILTERS else []
+                items = stage.args[0]
+            elif (binding := self._binding(items, each)) is not None:
+                statement, items = binding, binding.value
+            else:
+                break
+        if not isinstance(items, n.Field | n.Method) or items.name not in OPERATIONS:
+            return None
+        slot, operation = self._resolution.slot(self._body, items.target), OPERATIONS[items.name]
+        if slot is None or operation.name not in (*_ROWS, "keys"):
+            return None
+        if operation.name == "list" and not type_text(slot[1].type).startswith("Map"):
+            return None  # the records of a log never change
+        between = self._nodes[self._order[id(statement)] : self._order[id(each)]]
+        if any(use.writes and use.slot is slot[1] for use in self._slot_uses(between)):
+            return None  # the program asks for the rows as they were before its own writes
+        repeated = (stage for stage in filters if self._is_repeatable(stage, each, between))
+        return RowSource(slot, operation.name == "keys", statement, tuple(repeated))
+
+    def stale_slot(self, each: n.Each) -> n.Slot | None:
+        """Return a slot that the loop changes although its items come from an earlier read of
+        it."""
+        if self.source(each) is not None:
+            return None
+        reads = self._slot_uses(self._origins(each.iterable))
+        read = {id(use.slot) for use in reads if use.operation in _ROWS}
+        uses = self._slot_uses(self._walk(each.loop.body))
+        changed = (use.slot for use in uses if use.writes and use.operation != "append")
+        return next((slot for slot in changed if id(slot) in read), None)
+
+    def definition(self, var: Var | None) -> n.Let | None:
+        """Return the `let` of a variable that is never assigned again."""
+        if var is None or var.origin != "let" or var.writes != 1:
+            return None
+        lets = (node for node in self._nodes if isinstance(node, n.Let))
+        return next((let for let in lets if self._scopes.var(let) is var), None)
+
+    # --- Pipelines --------------------------------------------------------------------------------
+
+    def _selection(self, node: n.Expr) -> Stage | None:
+        parts = pipe_parts(node) if isinstance(node, n.Pipe) else None
+        if isinstance(node, n.Call):
+            parts = node, node.name, node.args
+        if parts is None or parts[1] not in _SELECTIONS or not parts[2]:
+            return None
+        is_builtin = isinstance(self._resolution.call(self._body, *parts), BuiltinCall)
+        return Stage(*parts) if is_builtin else None
+
+    def _binding(self, node: n.Expr, each: n.Each) -> n.Let | None:
+        """Return the `let` that `node` names, if it runs in the transaction that reaches `each`."""
+        var = self._scopes.var(node) if isinstance(node, n.Name) else None
+        if var is None or var.function is not self._scopes.functions[id(each.step)].parent:
+            return None
+        return self.definition(var)
+
+    def _origins(self, node: n.Node) -> list[n.Node]:
+        """Return the nodes of an expression and of everything assigned to its variables."""
+        found, seen = list(self._walk(node)), set()
+        for inner in found:  # The list grows during iteration.
+            var = self._scopes.var(inner) if isinstance(inner, n.Name) else None
+            if var is not None and var not in seen:
+                seen.add(var)
+                for write in self._nodes:
+                    if (
+                        isinstance(write, n.Let | n.Assign | n.For)
+                        and self._scopes.var(write) is var
+                    ):
+                        found += self._walk(
+                            write.iterable if isinstance(write, n.For) else write.value
+                        )
+        return found
+
+    # --- Filters ----------------------------------------------------------------------------------
+
+    def _is_repeatable(self, stage: Stage, each: n.Each, between: Iterable[n.Node]) -> bool:
+        """Return whether a filter's result can change only through the row or other transactions.
+
+        A filter that draws random numbers, or compares rows to a cursor that the loop advances,
+        would drop rows that the program has selected.
+        """
+        nodes = [node for arg in stage.args[1:] for node in self._walk(self._inlined(arg))]
+        if not all(self._is_pure(body, node) for body, node in self._reached(nodes)):
+            return False
+        if self._order[id(stage.node)] < self._order[id(each)] and self._may_differ(nodes, between):
+            return False
+        written = {
+            id(use.slot) for use in self._slot_uses(self._walk(each.loop.body)) if use.writes
+        }
+        own = {id(node) for node in nodes}
+        return all(
+            id(use.slot) not in written or (id(use.node) in own and self._is_row_lookup(use.node))
+            for use in self._slot_uses(nodes)
+        )
+
+    def _inlined(self, arg: n.Expr) -> n.Expr:
+        """Return the lambda that `arg` names, or else `arg`."""
+        binding = self.definition(self._scopes.var(arg)) if isinstance(arg, n.Name) else None
+        return binding.value if binding is not None and isinstance(binding.value, n.Lambda) else arg
+
+    def _may_differ(self, nodes: list[n.Node], between: Iterable[n.Node]) -> bool:
+        """Return whether the statements `between` a filter and its loop may change its inputs."""
+        between = list(between)
+        assigned = {self._scopes.var(one) for one in between if isinstance(one, n.Let | n.Assign)}
+        used = (self._scopes.var(node) for node in nodes if isinstance(node, n.Name))
+        if any(var is not None and var.writes > 1 and var in assigned for var in used):
+            return True
+        written = {id(use.slot) for use in self._slot_uses(between) if use.writes}
+        if any(id(use.slot) in written for use in self._slot_uses(nodes)):
+            return True
+        return "transition" in self._called(between) and bool(_STATE_READS & self._called(nodes))
+
+    def _is_row_lookup(self, node: n.Field | n.Method) -> bool:
+        """Return whether a slot is read by a key that depends on the filter's row."""
+        args = node.args if isinstance(node, n.Method) else ()
+        used = (self._scopes.var(inner) for arg in args for inner in self._walk(arg))
+        return any(var is not None and var.origin == "lambda" for var in used)
+
+    def _is_pure(self, body: Body, node: n.Node) -> bool:
+        if isinstance(node, n.Emit | n.Later | n.PythonCall):
+            return False
+        if isinstance(node, n.Method | n.Field):
+            operation = OPERATIONS.get(node.name)
+            is_write = operation is not None and operation.writes
+            return not is_write or self._resolution.slot(body, node.target) is None
+        if isinstance(node, n.Call) and id(node) in self._resolution.scopes(body).piped:
+            return True  # judged with its pipe
+        for name, args, callee in calls([node]):
+            target = self._resolution.call(body, callee, name, args)
+            if isinstance(target, BuiltinCall):
+                return target.builtin.effect in _REPEATABLE or name in _STATE_READS
+            return not isinstance(target, LocalCall)
+        return True
+
+    # --- Effects ----------------------------------------------------------------------------------
+
+    def _walk(self, node: n.Node) -> Iterator[n.Node]:
+        return iter(walk(node, self._scopes.runs))
+
+    def _reached(self, nodes: Iterable[n.Node]) -> list[tuple[Body, n.Node]]:
+        """Return `nodes` and the nodes of all bodies that they may call, each with its body."""
+        found, seen = [(self._body, node) for node in nodes], set()
+        for body, node in found:  # The list grows during iteration.
+            for edge in self._graph.edges_at(body, node):
+                if id(edge.callee.root) not in seen:
+                    seen.add(id(edge.callee.root))
+                    found += [(edge.callee, one) for one in self._resolution.nodes(edge.callee)]
+        return found
+
+    def _called(self, nodes: Iterable[n.Node]) -> set[str]:
+        return {name for name, _, _ in calls(node for _, node in self._reached(nodes))}
+
+    def _slot_uses(self, nodes: Iterable[n.Node]) -> Iterator[_SlotUse]:
+        for body, node in self._reached(nodes):
+            if isinstance(node, n.Field | n.Method) and node.name in OPERATIONS:
+                slot, operation = self._resolution.slot(body, node.target), OPERATIONS[node.name]
+                if slot is not None:
+                    yield _SlotUse(slot[1], operation.name, node, operation.writes)

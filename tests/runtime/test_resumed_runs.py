@@ -1,0 +1,136 @@
+"""A timer's `each` that a crash has interrupted is finished, with each step applied once."""
+
+from __future__ import annotations
+
+from functools import cache
+
+import pytest
+import trio
+from restartable_apps import compiled
+
+from somart import App, StandaloneEngine
+from somart.base import limits
+from somart.jobs.timers import begin, run_timers, schedule_of
+
+pytestmark = pytest.mark.slow
+
+PROGRAM = """
+cell A {{
+    memory {{ log: List<String> [persistent]  rows: Map<String, Int> [persistent] }}
+    state s {{ initial: new  new -> open }}
+    on init() {{ transition("e", "open")  for i in range(0, 4) {{ rows.set(i, i) }} }}
+    on note(text: Any) {{ sleep(15)  log.append("{{text}}") }}
+    on lines() {{ log.list }}
+    {timers}
+}}
+"""
+SIMPLE = "every 1h { each 1 i in range(0, 5) { note(i) } }"
+program = cache(lambda timers: compiled(PROGRAM.format(timers=timers)))
+
+
+class Node:
+    """A data directory whose timers are due, and on which processes run and crash."""
+
+    def __init__(self, folder, timers):
+        self.folder, self.timers, self.said = folder, timers, []
+        self.now, self.lines, self.stored = 1_700_000_000_000, [], 0
+        with self.app() as app:
+            app.call("A", "init")
+            trio.run(begin, app, schedule_of(app), lambda: 0, self.said.append)
+        self.now += 3_600_000
+
+    def app(self):
+        return App(program(self.timers), StandaloneEngine(self.folder, clock=lambda: self.now))
+
+    def run_until(self, condition):
+        async def main():
+            with self.app() as app, trio.fail_after(20):
+                async with trio.open_nursery() as nursery:
+                    nursery.start_soon(run_timers, app, self.said.append, None, lambda _: None)
+                    while True:
+                        self.lines = await app.invoke("A", "lines")
+                        self.stored = app.engine.hints().count(app.engine.known("A.#runs"))
+                        if condition():
+                            break
+                        await trio.sleep(0.002)
+                    nursery.cancel_scope.cancel()
+
+        trio.run(main)
+
+    def crash_after(self, lines):
+        self.run_until(lambda: len(self.lines) >= lines)
+
+    def finish(self):
+        self.run_until(lambda: self.lines and not self.stored)
+        with self.app() as app:
+            return app.call("A", "lines")
+
+
+@pytest.mark.parametrize(
+    ("timers", "expected"),
+    [
+        (SIMPLE, "0 1 2 3 4"),
+        (
+            'after 1h in open { each 2 i in list(1, 2, 3) { note("{_id}{i}") } note("end") }',
+            "e1 e2 e3 end",
+        ),
+        (
+            "every 1h { let least = 1  let twice = n => 2 * n + least  let sum = 0"
+            "  each 1 n in rows.values |> filter(n => n >= least) { note(twice(n)) }"
+            '  sum += 7  note("then")'
+            '  each 1 c in list("a", "b") { note("{c}{sum}") }  note(sum) }',
+            "3 5 7 then a7 b7 7",
+        ),
+    ],
+)
+def test_a_run_is_finished_after_a_crash_at_any_step(tmp_path, timers, expected):
+    node = Node(tmp_path, timers)
+    for lines in range(1, len(expected.split())):
+        node.crash_after(lines)
+    assert node.finish() == expected.split()
+    assert not node.said
+
+
+def test_items_are_stored_in_parts_and_deleted_in_batches(tmp_path, monkeypatch):
+    monkeypatch.setattr(limits, "RUN_PART_CHARS", 8)
+    monkeypatch.setattr(limits, "RUN_PARTS_DELETED", 3)
+    node = Node(tmp_path, 'every 1h { each 1 x in list("a", "ü", 1.5, true, 7, 8) { note(x) } }')
+    node.crash_after(1)
+    assert node.stored > 6
+    assert node.finish() == ["a", "ü", "1.5", "true", "7", "8"]
+
+
+def test_a_run_is_found_by_its_code_wherever_the_block_has_moved(tmp_path):
+    node = Node(tmp_path, SIMPLE)
+    node.crash_after(1)
+    node.timers = 'every 9h { each 1 i in range(0, 5) { note("other") } }\n// moved\n' + SIMPLE
+    assert node.finish() == ["0", "1", "2", "3", "4"]
+
+
+def test_a_run_whose_code_is_gone_is_reported(tmp_path):
+    node = Node(tmp_path, SIMPLE.replace("5", "500"))
+    node.crash_after(1)
+    node.timers = SIMPLE.replace("note(i)", "note(-i)")
+    node.run_until(lambda: node.said)
+    assert f"after {len(node.lines)} of 500 items and cannot be finished" in node.said[0]
+    assert not node.stored
+
+
+def test_a_step_that_fails_ends_the_run_for_good(tmp_path):
+    node = Node(
+        tmp_path, "every 1h { each 1 i in range(0, 5) { require i != 2 else Two note(i) } }"
+    )
+    node.run_until(lambda: node.said)
+    assert "2 of 5 items are stored, item 3 failed" in node.said[0]
+    assert node.finish() == ["0", "1"]
+
+
+def test_a_run_that_cannot_be_stored_still_runs_and_says_so(tmp_path):
+    node = Node(tmp_path, "every 1h { each 1 f in list(n => n + 1) { note(f(1)) } }")
+    assert node.finish() == ["2"]
+    assert "will not resume after a crash" in node.said[0]
+
+
+def test_a_variable_that_may_be_unassigned_is_not_read_early(tmp_path):
+    body = "each 1 i in list(1) { note(if i > 1 { x } else { i }) }"
+    assert Node(tmp_path, f"every 1h {{ if rows.len > 9 {{ x = 1 }}  {body} }}").finish() == ["1"]
