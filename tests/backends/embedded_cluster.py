@@ -12,6 +12,7 @@ import trio
 from etcd_apps import until
 
 from somart import App, ProgramSpec
+from somart.backends.placement import strong_tables_of
 from somart.cluster.bootstrap import ClusterNode
 from somart.cluster.bus.server import Bus
 from somart.cluster.single_node import NodeAddresses
@@ -87,7 +88,8 @@ async def embedded_nodes(
                     node = await _started(nursery, spec, folder / f"n{index}", seeds)
                     found.append(node)
                     await _wait(lambda node=node: not node.member.unready())
-                await _wait(lambda: all(node.voters() == number for node in found))
+                if strong_tables_of(spec):
+                    await _wait(lambda: all(node.voters() == number for node in found))
                 yield found
                 nursery.cancel_scope.cancel()
     finally:  # when nothing is on its way to disk any more

@@ -16,11 +16,13 @@ from shells import Bystander
 
 from somart import App, ProgramSpec, SomaError
 from somart.backends.cluster_engine import ClusterEngine
-from somart.backends.sqlite.engine import StandaloneEngine
+from somart.backends.sqlite.engine import StandaloneEngine, wall_clock
 from somart.cluster.node_assembly import NodeComponents, NodeSettings
 from somart.cluster.single_node import NodeAddresses
 from somart.errors import NO_QUORUM
 from somart.protocols.wire.clocks import SystemClock
+from somart.sim.remote_database import RemoteDatabase
+from somart.sim.remote_store import Network, RemoteStore
 from somart.txn.event_hub import Event
 
 Host = Callable[[ProgramSpec], AbstractAsyncContextManager[Sequence[App]]]
@@ -30,6 +32,24 @@ Host = Callable[[ProgramSpec], AbstractAsyncContextManager[Sequence[App]]]
 async def standalone(spec: ProgramSpec) -> AsyncIterator[Sequence[App]]:
     with App(spec, StandaloneEngine()) as app:
         yield [app]
+
+
+def on_disk(folder: Path) -> Host:
+    """One node whose tables do not fit into its cache."""
+
+    @asynccontextmanager
+    async def host(spec: ProgramSpec) -> AsyncIterator[Sequence[App]]:
+        with App(spec, StandaloneEngine(folder / "data", cache=0)) as app:
+            yield [app]
+
+    return host
+
+
+@asynccontextmanager
+async def remote(spec: ProgramSpec) -> AsyncIterator[Sequence[App]]:
+    """Two stateless nodes on a simulated database server."""
+    database, network = RemoteDatabase(wall_clock), Network(random.Random(1), latency=0.0002)
+    yield [App(spec, RemoteStore(database, network)) for _ in range(2)]
 
 
 @asynccontextmanager

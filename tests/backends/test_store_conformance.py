@@ -1,0 +1,321 @@
+"""The specification of `Store`, which every backend passes for the consistency that it promises.
+
+The tests use nothing but the interface. A new backend joins by adding itself to `BACKENDS`.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from random import Random
+
+import pytest
+import trio
+from engine_hosts import embedded, of_three, on_disk, on_etcd, remote, standalone
+from etcd_apps import until
+
+from somac.codegen import generate, load_in_memory
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somart.base import limits
+from somart.errors import NO_QUORUM, SomaError
+from somart.model.query import QueryCondition
+from somart.storage.interface import ALL, Conflict, KeyRange, Query, RunPlan
+from somart.storage.rows import TableEntry
+from somart.txn.transaction import CURRENT, Transaction, fetched
+
+pytestmark = pytest.mark.slow
+
+SOURCE = """cell Shop {
+    memory {
+        rows: Map<String, Map> [persistent]
+        brief: Map<String, Int> [persistent, ttl(1h)]
+        kept: Map<String, Int> [persistent, versioned]
+    }
+    scale { replicas: 3, SCALE, tolerance: 1 }
+    on of(g: Int) { rows.values |> filter(r => r.g == g) }
+    on top(g: Int) { rows.values |> filter(r => r.g == g) |> sort_by("n", "desc") |> take(2) }
+    on keep(n: Int) { kept.set("k", n) }
+    on draw() { next_id() }
+}"""
+STRONG = "consistency: strong"
+BACKENDS = {
+    "memory": (lambda _: standalone, STRONG),
+    "sqlite": (on_disk, STRONG),
+    "raft-1": (lambda _: embedded, STRONG),
+    "raft-3": (of_three, STRONG),
+    "etcd": (None, STRONG),
+    "remote": (lambda _: remote, STRONG),
+    "eventual": (of_three, "consistency: eventual"),
+    "causal": (of_three, "consistency: causal"),
+    "sharded": (of_three, "shard: rows, consistency: eventual"),
+}
+
+
+@cache
+def compiled(scale):
+    loaded = load_text(SOURCE.replace("SCALE", scale), "shop.cell")
+    assert loaded.program is not None, loaded.diagnostics
+    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+
+
+class Node:
+    """One node's store, and the handles of the test tables in it."""
+
+    def __init__(self, app):
+        self.app, self.store, self.cell = app, app.engine, app.top_level[0]
+        self.rows, self.brief = self.cell.rows.table, self.cell.brief.table
+        self.log = self.cell.rows.local.log
+
+    async def run(self, body):
+        """Run `body(transaction)`, again while there is no leader yet."""
+        while True:
+            try:
+                return await self.app.run(self.cell, False, lambda: body(CURRENT.get()))
+            except SomaError as error:
+                if error.kind != NO_QUORUM:
+                    raise
+            await trio.sleep(0.02)
+
+    async def put(self, rows):
+        await self.run(lambda transaction: write(transaction, self.rows, rows))
+
+    async def values(self):
+        return plain(await self.run(lambda transaction: transaction.scan(self.rows)))
+
+
+def write(transaction, table, rows):
+    for key, value in rows.items():
+        transaction.write(table, key, None if value is None else TableEntry(value))
+
+
+def plain(items):
+    return [(key, entry.value) for key, entry in items]
+
+
+def of_group(group, **options):
+    return Query([QueryCondition("g", "==", group)], **options)
+
+
+class Backend:
+    """The running nodes of one backend."""
+
+    def __init__(self, name, apps):
+        self.name, self.strong = name, BACKENDS[name][1] == STRONG
+        self.nodes = [Node(app) for app in apps]
+        self.first, self.last = self.nodes[0], self.nodes[-1]
+
+    async def reset(self, rows):
+        """Replace all rows, and wait until every node has them."""
+        await self.first.put({key: None for key, _ in await self.first.values()} | rows)
+        await self.everywhere(sorted(rows.items()))
+
+    async def everywhere(self, expected):
+        """Strong memory shows a commit on every node at once, and other memory in the end."""
+        for node in self.nodes:
+            while (found := await node.values()) != expected:
+                assert not self.strong, (found, expected)
+                await trio.sleep(0.01)
+
+
+async def point_reads_return_exact_values(backend):
+    node, value = backend.first, {"z": 1, "a": 1.0, "big": 1 << 80, "list": [None, True, "1\0"]}
+    await backend.reset({"a": value})
+    await node.put({"__hidden": {"g": 0}})
+    for reader in backend.nodes:
+        found = await reader.run(lambda t, table=reader.rows: t.get(table, "a").value)
+        assert repr(found) == repr(value)
+    assert await node.run(lambda t: t.get(node.rows, "b")) is None
+    assert await node.run(lambda t: t.get(node.rows, "__hidden").value) == {"g": 0}
+    assert await node.run(lambda t: (t.keys(node.rows), t.count(node.rows))) == (["a"], 1)
+    await node.put({"__hidden": None})
+
+
+async def ranges_counts_and_queries_see_own_writes(backend):
+    rng, node = Random(1), backend.last
+
+    def some_rows(number):
+        keys = (f"k{rng.randrange(20):02}" for _ in range(number))
+        return {
+            k: rng.choice([None, *[{"g": rng.randrange(3), "n": rng.randrange(9)}] * 3])
+            for k in keys
+        }
+
+    def check(transaction, own, wanted, group):
+        write(transaction, node.rows, own)
+        rows = sorted((key, row) for key, row in (stored | own).items() if row is not None)
+        assert transaction.count(node.rows) == len(rows)
+        assert plain(transaction.stream(node.rows)) == rows
+        assert plain(transaction.scan(node.rows, wanted)) == within(rows, wanted)
+        assert transaction.keys(node.rows, wanted) == [key for key, _ in within(rows, wanted)]
+        matching = [one for one in rows if one[1]["g"] == group]
+        if (found := transaction.query(node.rows, of_group(group))) is not None:
+            assert plain(found.rows) == matching
+        odd = lambda _, entry: entry.value["n"] % 2 == 1  # noqa: E731
+        top = of_group(group, order="n", descending=True, limit=2, accept=odd)
+        if (found := transaction.query(node.rows, top)) is not None:
+            answered.append(top)
+            matching.sort(key=lambda one: -one[1]["n"])
+            assert plain(found.rows) == [one for one in matching if one[1]["n"] % 2][:2]
+        transaction.restart()
+
+    stored, answered = {key: row for key, row in some_rows(30).items() if row}, []
+    await backend.reset(stored)
+    bounds = [None, "k05", "k10", "k15"]
+    for _ in range(25):
+        wanted = KeyRange(rng.choice(bounds), rng.choice(bounds), rng.choice([None, 0, 1, 4]))
+        wanted = rng.choice([wanted, wanted, KeyRange(limit=3, last=True)])
+        case = some_rows(rng.randrange(4)), wanted, rng.randrange(3)
+        await node.run(lambda transaction, case=case: check(transaction, *case))
+    assert answered or backend.name == "sharded", "the backend never uses an index"
+
+
+def within(rows, wanted):
+    after, before, limit, last = wanted
+    rows = [one for one in rows if (after or "") < one[0] and (before is None or one[0] < before)]
+    return rows[-limit:] if last else rows[:limit]
+
+
+ROWS = {key: {"g": 1 + n // 2, "n": n} for n, key in enumerate("bdfh")}
+NEW = {"g": 1, "n": 9}
+POINT, RANGE = False, True
+VALIDATION = [
+    # a read, a concurrent commit that invalidates it, one that does not, and the kind of read
+    (lambda t, rows: t.get(rows, "b"), {"b": NEW}, {"d": NEW}, POINT),
+    (lambda t, rows: t.get(rows, "c"), {"c": NEW}, {"e": NEW}, POINT),
+    (lambda t, rows: t.get(rows, "b"), {"b": None}, {"d": None}, POINT),
+    (lambda t, rows: t.count(rows), {"c": NEW}, {"b": NEW}, POINT),
+    (lambda t, rows: t.keys(rows, ALL), {"b": None}, {"b": NEW}, POINT),
+    (lambda t, rows: t.scan(rows, KeyRange(limit=2)), {"c": NEW}, {"e": NEW}, RANGE),
+    (lambda t, rows: t.scan(rows, KeyRange("d", "f")), {"e": NEW}, {"g": NEW}, RANGE),
+    (lambda t, rows: t.scan(rows, KeyRange(limit=1, last=True)), {"i": NEW}, {"g": NEW}, RANGE),
+    (lambda t, rows: t.query(rows, of_group(1)), {"f": NEW}, {"f": {"g": 3, "n": 0}}, RANGE),
+    (lambda t, rows: t.query(rows, of_group(1)), {"b": None}, {"h": None}, RANGE),
+]
+
+
+async def commits_after(backend, read, change):
+    """Return whether a transaction commits although `change` was committed after its `read`."""
+    node = backend.last
+    await backend.reset(ROWS)
+    transaction = Transaction(node.app, node.store.begin(RunPlan("test", atomic=False)))
+    await fetched(read, transaction, node.rows)
+    await (backend.first if backend.strong else node).put(change)
+    write(transaction, node.rows, {"z": {"g": 7, "n": 7}})
+    try:
+        await node.store.wait_durable(node.store.commit(transaction))
+    except Conflict:
+        committed = False
+    else:
+        committed = True
+    rows = await node.values()
+    assert ("z" in dict(rows)) is committed
+    await backend.everywhere(rows)
+    return committed
+
+
+async def a_commit_validates_exactly_what_was_read(backend):
+    """Without `strong` this holds within one node, and of a sharded table for single keys."""
+    for read, related, unrelated, kind in VALIDATION[: 3 if backend.name == "sharded" else None]:
+        assert not await commits_after(backend, read, related), related
+        if kind is POINT or backend.name != "etcd":  # etcd cannot look into rows
+            assert await commits_after(backend, read, unrelated), unrelated
+
+
+async def a_failed_transaction_leaves_nothing(backend):
+    def fail(transaction):
+        write(transaction, backend.first.rows, {"a": NEW, "b": None})
+        raise SomaError("no")
+
+    await backend.reset(ROWS)
+    with pytest.raises(SomaError, match="no"):
+        await backend.first.run(fail)
+    await backend.everywhere(sorted(ROWS.items()))
+
+
+async def concurrent_increments_are_all_counted(backend):
+    def increment(transaction, table):
+        write(transaction, table, {"n": {"g": 0, "n": transaction.get(table, "n").value["n"] + 1}})
+
+    await backend.reset({"n": {"g": 0, "n": 0}})
+    nodes = backend.nodes if backend.strong else [backend.last]
+    async with trio.open_nursery() as nursery:
+        for number in range(24):
+            node = nodes[number % len(nodes)]
+            nursery.start_soon(node.run, lambda t, table=node.rows: increment(t, table))
+    await backend.everywhere([("n", {"g": 0, "n": 24})])
+
+
+async def expired_rows_are_invisible(backend):
+    node = backend.first
+
+    def fill(transaction):
+        now = node.store.clock()
+        for key, expires in (("a", now - 1), ("b", now + 60_000), ("c", now - 1)):
+            transaction.write(node.brief, key, TableEntry(1, now - 10, expires))
+
+    def look(transaction):
+        first = transaction.keys(node.brief, KeyRange(limit=1))
+        found = transaction.get(node.brief, "a"), transaction.count(node.brief), first
+        assert not transaction.has_writes
+        return found
+
+    await node.run(fill)
+    assert await node.run(look) == (None, 1, ["b"])
+
+
+async def changes_reach_the_listeners_of_all_nodes(backend):
+    heard = [set() for _ in backend.nodes]
+    for node, keys in zip(backend.nodes, heard, strict=True):
+        node.store.watch(node.brief, lambda _table, key, keys=keys: keys.add(key))
+    await backend.first.run(lambda t: write(t, backend.first.brief, {"watched": 1}))
+    await until(lambda: all("watched" in keys for keys in heard))
+    for node in backend.nodes:
+        assert (await fetched(node.store.hints().get, node.brief, "watched")).value == 1
+
+
+async def ids_are_unique_and_records_keep_their_order(backend):
+    ids = [await node.app.invoke("Shop", "draw") for node in backend.nodes * 3]
+    assert len(set(ids)) == len(ids)
+    node = backend.first
+    for number in range(4):
+        await node.run(lambda t, n=number: write(t, node.log, {node.store.record_key(node.log): n}))
+    assert [n for _, n in plain(await node.run(lambda t: t.scan(node.log)))] == [0, 1, 2, 3]
+
+
+async def a_bounded_log_keeps_its_newest_records(backend):
+    node = backend.first
+    for number in range(9):
+        await node.app.invoke("Shop", "keep", [number])
+    found = await node.run(lambda t: t.scan(node.cell.kept.local._history))
+    assert [entry.value["value"] for _, entry in found] == [5, 6, 7]
+
+
+LAWS = [
+    point_reads_return_exact_values,
+    ranges_counts_and_queries_see_own_writes,
+    a_commit_validates_exactly_what_was_read,
+    a_failed_transaction_leaves_nothing,
+    concurrent_increments_are_all_counted,
+    expired_rows_are_invisible,
+    changes_reach_the_listeners_of_all_nodes,
+    ids_are_unique_and_records_keep_their_order,
+    a_bounded_log_keeps_its_newest_records,
+]
+
+
+@pytest.mark.parametrize("name", BACKENDS)
+def test_the_backend_obeys_every_law(name, request, tmp_path, monkeypatch):
+    """The laws share one start of the backend, which takes longer than all of them."""
+    monkeypatch.setattr(limits, "VERSIONS_PER_SLOT", 3)
+    monkeypatch.setattr(limits, "INDEXED_ROWS", 2)
+    monkeypatch.setattr(limits, "INDEX_SHARE", 0.01)
+    make, scale = BACKENDS[name]
+    host = make(tmp_path) if make else on_etcd(request.getfixturevalue("endpoints"))
+
+    async def check():
+        async with host(compiled(scale)) as apps:
+            for law in LAWS:
+                with trio.fail_after(30):
+                    await law(Backend(name, apps))
+
+    trio.run(check)
