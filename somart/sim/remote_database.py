@@ -16,7 +16,8 @@ from ..model.slot_properties import SlotRules
 from ..storage.entities import HistoryRecord
 from ..storage.index_keys import column_index_key, comparable, may_match, sort_key, sortable
 from ..storage.interface import KeyRange, Query, QueryResult
-from ..storage.rows import Item, Key, TableEntry, TableWrites, TransitionEntry, is_reserved_key
+from ..storage.rows import Item, Key, TableEntry, TransitionEntry, is_reserved_key
+from ..storage.table_writes import TableWrites
 
 
 @dataclass(eq=False)

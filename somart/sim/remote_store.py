@@ -33,7 +33,8 @@ from ..storage.interface import (
     RunPlan,
 )
 from ..storage.overlay import Overlay
-from ..storage.rows import Item, Key, Move, TableEntry, TableWrites, TransitionEntry
+from ..storage.rows import Item, Key, Move, TableEntry, TransitionEntry
+from ..storage.table_writes import TableWrites
 from .remote_database import Rank, Read, RemoteDatabase, RemoteTable, Snapshot
 
 

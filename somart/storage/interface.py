@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ..model.query import Columns, QueryCondition
 from ..model.slot_properties import SlotRules
-from .rows import Event, Item, Key, TableEntry, TableWrites
+from .rows import Event, Item, Key, TableEntry
+from .table_writes import TableWrites
 
 if TYPE_CHECKING:
     from .entities import Entities, MachineLayout

@@ -11,12 +11,11 @@ from heapq import merge
 from operator import itemgetter
 from typing import Any
 
-from .index_keys import column_index_key, comparable, may_match, sort_key, sortable
+from ..model.query import EQUAL, QueryCondition, is_state
+from .index_keys import comparable, index_key, may_satisfy, sort_key, sortable
 from .interface import ALL, KeyRange, Query, QueryResult, Reader
-from .rows import Item, Key, TableEntry, TableWrites, is_reserved_key
-
-Changed = dict[Key, TableEntry | None]
-"""Entries by key. None stands for a deletion."""
+from .rows import Item, Key, TableEntry, is_reserved_key
+from .table_writes import Changed, TableWrites
 
 _MISSING: Any = object()
 
@@ -75,46 +74,61 @@ class Overlay:
     # --- indexes ----------------------------------------------------------------------------------
 
     def query(self, table: Any, query: Query) -> QueryResult | None:
-        own = self._unindexed(table, query)
-        if not own:
+        pending = self._unindexed(table, query)
+        if pending is None or not (own := pending.data):
             return self.base.query(table, query)
-        accept = query.accept
+        accept, order = query.accept, query.order
+        if not all(comparable(pending.column(c).sorts, op, v) for c, op, v in query.conditions):
+            return None  # a full scan raises the error, or does not, in the right order
 
         def unchanged(key: Key, entry: TableEntry) -> bool:
             return key not in own and (accept is None or accept(key, entry))
 
-        present = _present(own, ALL)
-        if accept is not None and not all(_is_well_typed(query, *one) for one in present):
-            return None  # a full scan raises the error, or does not, in the right order
         found = self.base.query(table, query._replace(accept=unchanged))
         if found is None:
             return None
-        sorts, order = found.sorts, query.order
-        for key, entry in present if order else ():
-            sorts |= column_index_key(order, key, entry.value, "")[1]
-        if order and not sortable(sorts):
+        sorts = found.sorts | (pending.column(order).sorts if order else 0)
+        if not sortable(sorts):
             return None
-        rows = found.rows + [one for one in present if self._matches(query, *one)]
-        rows.sort(key=itemgetter(0))
+        if not (matching := self._matching(pending, query)):
+            return QueryResult(found.rows, sorts)
+        rows = sorted(found.rows + matching, key=itemgetter(0))
         if order:
             rows.sort(key=lambda one: sort_key(order, one[1].value), reverse=query.descending)
         return QueryResult(rows[: query.limit], sorts)
 
-    def _unindexed(self, table: Any, query: Query) -> Changed:
+    def _unindexed(self, table: Any, query: Query) -> TableWrites | None:
         """Return the rows whose value or state differs from what the indexes of `base` hold."""
-        own = self._changed(table)
         if query.machine is None or not (moved := self._changed(query.machine)):
-            return own
-        return {**own, **{key: self.get(table, key) for key in moved}}
+            return self.writes.get(table)
+        found = TableWrites()
+        for key in (*self._changed(table), *moved):
+            found.put(key, self.get(table, key))
+        return found
 
-    def _matches(self, query: Query, key: Key, entry: TableEntry) -> bool:
-        def state() -> str:
-            found = self.get(query.machine, key)
-            return query.initial if found is None else str(found.value)
+    def _matching(self, pending: TableWrites, query: Query) -> list[Item]:
+        """Return the rows of `pending` that may satisfy the conditions and are accepted."""
+        keys: Iterable[Key] = pending.data
+        # Equality narrows the keys fastest, and a state takes a read.
+        for column, op, value in sorted(query.conditions, key=_cost):
+            index, wanted = pending.column(column), index_key(value)[0]
+            if is_state(column):
+                keys = [key for key in keys if key in index.places]
+                keys = [key for key in keys if may_satisfy(self._state(query, key), op, wanted)]
+            elif op == EQUAL:
+                equal = index.by_place.get(wanted, {})
+                keys = equal if keys is pending.data else [key for key in keys if key in equal]
+            else:
+                places = index.places
+                keys = [
+                    key for key in keys if key in places and may_satisfy(places[key], op, wanted)
+                ]
+        rows = _present({key: pending.data[key] for key in keys}, ALL)
+        return rows if query.accept is None else [one for one in rows if query.accept(*one)]
 
-        if not may_match(query.conditions, key, entry.value, state):
-            return False
-        return query.accept is None or query.accept(key, entry)
+    def _state(self, query: Query, key: Key) -> str:
+        found = self.get(query.machine, key)
+        return query.initial if found is None else str(found.value)
 
     def tally(self, table: Any, column: str) -> list[tuple[str, int]] | None:
         return None if self._changed(table) else self.base.tally(table, column)
@@ -183,8 +197,5 @@ def _limited(found: list[Any], wanted: KeyRange) -> list[Any]:
     return found[max(0, len(found) - wanted.limit) :] if wanted.last else found[: wanted.limit]
 
 
-def _is_well_typed(query: Query, key: Key, entry: TableEntry) -> bool:
-    return all(
-        comparable(column_index_key(column, key, entry.value, "")[1], op, value)
-        for column, op, value in query.conditions
-    )
+def _cost(condition: QueryCondition) -> tuple[bool, bool]:
+    return is_state(condition.column), condition.op != EQUAL

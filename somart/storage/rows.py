@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Sequence
 from typing import Any, Protocol
 
 from ..context.call_context import CallContext
@@ -74,61 +74,6 @@ class Event(Protocol):
 
     @property
     def published(self) -> bool: ...
-
-
-class TableWrites:
-    """Uncommitted writes to one table. None in `data` stands for a deleted key."""
-
-    __slots__ = ("_counter", "data")
-
-    def __init__(self) -> None:
-        self.data: dict[Key, TableEntry | None] = {}
-        self._counter: _GrowthCounter | None = None
-
-    def put(self, key: Key, entry: TableEntry | None) -> None:
-        """Add or replace the write of a key."""
-        self.data[key] = entry
-        if self._counter is not None:
-            self._counter.uncounted[key] = None
-
-    def discard(self, key: Key) -> None:
-        """Remove the write of a key."""
-        del self.data[key]
-        if self._counter is not None:
-            self._counter.uncounted[key] = None
-
-    def renumber(self, keys: Sequence[Key], next_key: Callable[[], Key]) -> None:
-        """Give these new records of a log other keys, in the same order."""
-        for entry in [self.data.pop(key) for key in sorted(keys)]:
-            self.data[next_key()] = entry
-        self._counter = None
-
-    def growth(self, version: Hashable, exists: Callable[[Key], bool]) -> int:
-        """Return by how much the writes change the number of keys, given the committed ones.
-
-        While `version` stays the same, only the keys written since the last call are examined.
-        """
-        counter, data = self._counter, self.data
-        if counter is None or counter.version != version:
-            counter = self._counter = _GrowthCounter(version, dict.fromkeys(data))
-        for key in list(counter.uncounted):
-            change = 0
-            if key in data and not is_reserved_key(key):
-                change = (data[key] is not None) - exists(key)
-            counter.total += change - counter.changes.get(key, 0)
-            counter.changes[key] = change
-            del counter.uncounted[key]
-        return counter.total
-
-
-class _GrowthCounter:
-    __slots__ = ("changes", "total", "uncounted", "version")
-
-    def __init__(self, version: Hashable, uncounted: dict[Key, None]) -> None:
-        self.version = version
-        self.uncounted = uncounted
-        self.changes: dict[Key, int] = {}
-        self.total = 0
 
 
 def is_reserved_key(key: Key) -> bool:

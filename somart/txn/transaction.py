@@ -16,7 +16,8 @@ from ..context.call_context import CAUSE, CallContext
 from ..errors import FINAL, SomaError, type_error
 from ..storage.interface import NotFetched, Reader, TableHandle
 from ..storage.overlay import Overlay
-from ..storage.rows import Key, TableEntry, TableWrites
+from ..storage.rows import Key, TableEntry
+from ..storage.table_writes import TableWrites
 
 if TYPE_CHECKING:
     from .event_hub import Event

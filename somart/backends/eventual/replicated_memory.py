@@ -33,7 +33,8 @@ from ...protocols.wire.clocks import Clock
 from ...protocols.wire.cluster_config import ClusterConfig
 from ...protocols.wire.messages import Write, size_of
 from ...storage.interface import DURABLE, Commit, Conflict
-from ...storage.rows import IncrementEntry, Key, TableEntry, TableWrites, TransitionEntry
+from ...storage.rows import IncrementEntry, Key, TableEntry, TransitionEntry
+from ...storage.table_writes import TableWrites
 from ...storage.value_codec import check_key
 from ...txn.program import ProgramSpec
 from ..placement import Placement, counters_of, placements_of

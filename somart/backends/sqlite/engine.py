@@ -19,7 +19,8 @@ from ...model.query import Columns
 from ...model.slot_properties import SlotRules
 from ...storage.entities import MachineLayout
 from ...storage.interface import DURABLE, Commit, RunPlan
-from ...storage.rows import Event, Key, TableEntry, TableWrites, TransitionEntry
+from ...storage.rows import Event, Key, TableEntry, TransitionEntry
+from ...storage.table_writes import TableWrites
 from ...storage.value_codec import check_key
 from ..history.entity_records import EntityRecords
 from ..maintenance import maintain

@@ -16,7 +16,7 @@ from ...protocols.raft.errors import ConsensusFailure
 from ...protocols.raft.proposal import Proposal, TransactionId, TurnRequest
 from ...protocols.wire.clocks import Clock
 from ...storage.interface import Busy, RunPlan
-from ...storage.rows import TableWrites
+from ...storage.table_writes import TableWrites
 from ..eventual.remote_reads import Waiter
 from ..tables.table import Table
 from .order_interface import EngineHost, Sequencer

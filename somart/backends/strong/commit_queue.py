@@ -20,7 +20,7 @@ from ...protocols.raft.errors import ConsensusFailure
 from ...protocols.raft.keepalive import PART
 from ...protocols.raft.replicated_state import DEPOSED, CommandOutcome
 from ...storage.interface import Conflict
-from ...storage.rows import TableWrites
+from ...storage.table_writes import TableWrites
 from ..tables.read_set import ReadSet
 from ..tables.table import Table
 from .local_half import LocalHalves, merge_local_writes

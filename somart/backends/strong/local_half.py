@@ -24,7 +24,8 @@ from ...protocols.raft.proposal import Proposal, Row, TransactionId
 from ...protocols.raft.replicated_state import CommandOutcome
 from ...protocols.replica.key_versions import ABSENT, KeyState, decode_version, encode_version
 from ...storage.interface import DURABLE
-from ...storage.rows import IncrementEntry, Key, TableEntry, TableWrites, TransitionEntry
+from ...storage.rows import IncrementEntry, Key, TableEntry, TransitionEntry
+from ...storage.table_writes import TableWrites
 from ..eventual.replicated_memory import ReplicatedStore
 from ..sqlite.engine import LocalCommit, StandaloneEngine
 from ..tables.table import Table

@@ -19,7 +19,8 @@ from ...protocols.raft.proposal import (
 from ...protocols.raft.replicated_state import WINDOW, WINDOW_KEYS, RevisionChange
 from ...storage.index_keys import ROUGH, index_key
 from ...storage.range_reads import RangeRead
-from ...storage.rows import Key, Move, TableWrites, TransitionEntry
+from ...storage.rows import Key, Move, TransitionEntry
+from ...storage.table_writes import TableWrites
 from ..tables.log_tables import NEW_RECORDS
 from ..tables.read_set import ReadSet
 from ..tables.table import Table
@@ -135,7 +136,7 @@ class PendingTransaction:
                     rows[name, key] = None
             if moves and table.beside is not None:
                 self.steps.append((name, table.beside.tell(moves), table.beside.mark))
-        self.size = size + sum(len(str(key)) for _, key in (*rows, *self.keys))
+        self.size = size + sum([len(key) for _, key in (*rows, *self.keys) if key.__class__ is str])
 
     def changed_table(self, change: RevisionChange, tables: Mapping[str, Table]) -> str | None:
         """Return a table in which an applied change invalidates a read, or None."""

@@ -7,7 +7,8 @@ from itertools import pairwise
 from typing import TypeVar
 
 from ...protocols.raft.keepalive import with_keepalive
-from ...storage.rows import Key, TableEntry, TableWrites
+from ...storage.rows import Key, TableEntry
+from ...storage.table_writes import TableWrites
 from ..tables.read_set import PartialRead, ReadSet
 from ..tables.table import Table
 from .pending_transaction import PendingTransaction

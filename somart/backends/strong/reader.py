@@ -8,7 +8,8 @@ from typing import Any
 from ...base import limits
 from ...storage.interface import ALL, KeyRange, Query, QueryResult, RunPlan
 from ...storage.overlay import Overlay
-from ...storage.rows import Item, Key, TableEntry, TableWrites
+from ...storage.rows import Item, Key, TableEntry
+from ...storage.table_writes import TableWrites
 from ..tables.read_set import ReadSet
 from ..tables.reader import TableReader
 from ..tables.table import Table

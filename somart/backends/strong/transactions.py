@@ -17,7 +17,8 @@ from ...protocols.raft.proposal import Proposal, TransactionId, TurnRequest
 from ...protocols.raft.replicated_state import CommandOutcome
 from ...protocols.wire.clocks import Clock
 from ...storage.interface import DURABLE, Busy, Commit, Conflict, RunPlan
-from ...storage.rows import Key, TableWrites
+from ...storage.rows import Key
+from ...storage.table_writes import TableWrites
 from ...storage.value_codec import check_key
 from ...values.json_codec import to_json
 from ..eventual.remote_reads import Waiter

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from ...storage.rows import Key, TableWrites
+from ...storage.rows import Key
+from ...storage.table_writes import TableWrites
 from .table import Table
 
 NEW_RECORDS = 1 << 62

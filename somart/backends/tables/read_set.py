@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ...storage.interface import Busy, Conflict, KeyRange
-from ...storage.rows import Key, TableWrites
+from ...storage.rows import Key
+from ...storage.table_writes import TableWrites
 from .table import Table
 
 if TYPE_CHECKING:

@@ -13,7 +13,8 @@ from typing import Any
 
 from ...base import limits
 from ...storage.interface import ALL, KeyRange, Query, QueryResult
-from ...storage.rows import Item, Key, TableEntry, TableWrites, is_reserved_key
+from ...storage.rows import Item, Key, TableEntry, is_reserved_key
+from ...storage.table_writes import TableWrites
 from .eviction import EvictionOrder, Victims
 from .index_scan import scan_index
 from .read_set import PageRead, ReadSet

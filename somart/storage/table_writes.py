@@ -1,0 +1,117 @@
+"""Uncommitted writes to one table, with the summaries that counts and queries need.
+
+A summary is created when it is first asked for. From then on it examines only the keys that were
+written since its last use, so a loop that writes and asks takes linear time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Sequence
+
+from .index_keys import Place, column_index_key
+from .rows import Key, TableEntry, is_reserved_key
+
+Changed = dict[Key, TableEntry | None]
+"""Entries by key. None stands for a deletion."""
+
+
+class ColumnIndex:
+    """The index keys of the written rows in one column, and the type flags that they have had."""
+
+    __slots__ = ("by_place", "places", "sorts", "stale")
+
+    def __init__(self, data: Changed) -> None:
+        self.places: dict[Key, Place] = {}
+        self.by_place: dict[Place, dict[Key, None]] = {}
+        self.sorts = 0
+        self.stale = dict.fromkeys(data)
+
+    def update(self, column: str, data: Changed) -> None:
+        """Index the keys that were written since the last update."""
+        for key in self.stale:
+            if (old := self.places.pop(key, None)) is not None:
+                del self.by_place[old][key]
+                if not self.by_place[old]:
+                    del self.by_place[old]
+            if (entry := data.get(key)) is not None and not is_reserved_key(key):
+                place, sort = column_index_key(column, key, entry.value, "")
+                self.places[key] = place
+                self.by_place.setdefault(place, {})[key] = None
+                self.sorts |= sort
+        self.stale.clear()
+
+
+class _Growth:
+    """By how much each write, and all together, change the number of keys."""
+
+    __slots__ = ("changes", "stale", "total", "version")
+
+    def __init__(self, data: Changed, version: Hashable) -> None:
+        self.version = version
+        self.changes: dict[Key, int] = {}
+        self.total = 0
+        self.stale = dict.fromkeys(data)
+
+
+class TableWrites:
+    """The writes in `data`, which is changed only through these methods."""
+
+    __slots__ = ("_summaries", "data")
+
+    def __init__(self) -> None:
+        self.data: Changed = {}
+        self._summaries: dict[str | None, ColumnIndex | _Growth] | None = None
+
+    def put(self, key: Key, entry: TableEntry | None) -> None:
+        """Add or replace the write of a key."""
+        self.data[key] = entry
+        if self._summaries is not None:
+            self._invalidate(key)
+
+    def discard(self, key: Key) -> None:
+        """Remove the write of a key."""
+        del self.data[key]
+        if self._summaries is not None:
+            self._invalidate(key)
+
+    def _invalidate(self, key: Key) -> None:
+        assert self._summaries is not None
+        for name, summary in list(self._summaries.items()):
+            summary.stale[key] = None
+            if len(summary.stale) > 2 * len(self.data) + 64:  # nobody asks any more
+                del self._summaries[name]
+
+    def renumber(self, keys: Sequence[Key], next_key: Callable[[], Key]) -> None:
+        """Give these new records of a log other keys, in the same order."""
+        for entry in [self.data.pop(key) for key in sorted(keys)]:
+            self.data[next_key()] = entry
+        self._summaries = None
+
+    def column(self, column: str) -> ColumnIndex:
+        """Return an index of the written rows. A state column has no states, only type flags."""
+        summaries = self._summaries = self._summaries or {}
+        index = summaries.get(column)
+        if not isinstance(index, ColumnIndex):
+            index = summaries[column] = ColumnIndex(self.data)
+        if index.stale:
+            index.update(column, self.data)
+        return index
+
+    def growth(self, version: Hashable, exists: Callable[[Key], bool]) -> int:
+        """Return by how much the writes change the number of keys, given the committed ones.
+
+        `version` must change whenever a result of `exists` does.
+        """
+        summaries, data = self._summaries or {}, self.data
+        self._summaries, growth = summaries, summaries.get(None)
+        if not isinstance(growth, _Growth) or growth.version != version:
+            growth = summaries[None] = _Growth(data, version)
+        for key in list(growth.stale):
+            change = 0
+            if key in data and not is_reserved_key(key):
+                change = (data[key] is not None) - exists(key)
+            growth.total += change - growth.changes.pop(key, 0)
+            if change:
+                growth.changes[key] = change
+            del growth.stale[key]
+        return growth.total
