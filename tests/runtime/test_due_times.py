@@ -147,3 +147,19 @@ def test_a_new_time_of_the_day_waits_for_its_first_day(machine: Machine) -> None
         assert app.Reports.all() == []
         app.clock.move(hours=1)
         assert hours(app.Reports.all()) == [15.5]
+
+
+@pytest.mark.slow
+def test_a_calendar_timer_runs_again_after_a_clock_that_was_ahead(machine: Machine) -> None:
+    spec = compiled("""cell A {
+        memory { runs: List<Int> [persistent] }
+        every day at 09:30 { runs.append(now()) }
+        on count() { runs.len }
+    }""")
+    correct = machine.now
+    machine.now = correct.replace(year=correct.year + 1)
+    machine.run(spec)
+    machine.now = correct
+    with machine.process(spec) as app:
+        app.clock.move(hours=1)
+        assert app.A.count() == 1

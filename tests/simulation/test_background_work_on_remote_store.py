@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from random import Random
 
 import pytest
@@ -11,8 +12,10 @@ from programs import compiled
 
 from somart import App
 from somart.base import limits
+from somart.executor.admin.node_overview import state_of
 from somart.executor.admin.operator_actions import QUEUE
 from somart.jobs.dispatcher import JobDispatcher
+from somart.jobs.hints import hinted
 from somart.jobs.job_admin import drop, list_jobs
 from somart.jobs.timers import run_timers
 from somart.sim.remote_database import RemoteDatabase
@@ -66,6 +69,8 @@ def test_all_background_work_happens_once_on_two_nodes(tmp_path, monkeypatch, fa
             network.failures = failures
             await trio.sleep(60)
             network.failures = 0
+            state = await hinted(first.engine, partial(state_of, first, {}, None, None, ""))
+            assert [one["count"] for one in state["attention"] if one["kind"] == "call"] == [1]
             assert (await list_jobs(first))["stopped"] == await drop(second, "") == 1
             found = dict(await second.invoke("A", "all"))
             nursery.cancel_scope.cancel()

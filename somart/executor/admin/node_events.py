@@ -17,6 +17,7 @@ from ...base.build_certificate import CERTIFICATE
 from ...base.log_escaping import printable
 from ...model.slot_properties import SlotRules
 from ...storage.entities import HistoryRecord, parse_history_row
+from ...storage.interface import Reader
 from ...storage.rows import TableEntry
 from ...txn.transaction import CURRENT
 
@@ -46,10 +47,10 @@ class NodeEvents:
             HistoryRecord(self._app.engine.clock(), printable(_VIEW.sub(_describe_view, what)))
         )
 
-    def steps(self) -> Iterator[HistoryRecord]:
+    def steps(self, hints: Reader | None = None) -> Iterator[HistoryRecord]:
         """Yield all known events, unordered. Each record's `state` holds the description."""
         yield from self._heard
-        entry = self._app.engine.hints().get(self._table, "builds")
+        entry = (hints or self._app.engine.hints()).get(self._table, "builds")
         yield from () if entry is None else parse_history_row(entry.value)
 
     def begin(self) -> None:

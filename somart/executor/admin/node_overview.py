@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from ...base import limits
 from ...errors import SomaError
 from ...storage.entities import StateSummary
+from ...storage.interface import Reader
 from ...txn.call_metrics import HandlerName, RecentMetrics, to_wall
 from ...txn.job_outbox import failed_jobs, job_id_of
 from .error_stats import NodeReport, faults, is_timer, report_of, urgent_errors
@@ -36,20 +37,25 @@ def state_of(
     unready: str | None,
     others: Mapping[str, NodeReport | None] | None = None,
     build: str = "",
+    hints: Reader | None = None,
 ) -> Json:
     """Return the node's whole status, except for the details of individual entities.
 
     `cluster` is the data of `/__soma/cluster`. `unready` is why the node is not ready, or None.
-    `others` holds the reports of the other nodes.
+    `others` holds the reports of the other nodes. On a remote store, pass the same `hints` each
+    time that this raises `NotFetched`.
     """
+    hints = hints or app.engine.hints()
     heard = {node: report for node, report in (others or {}).items() if report is not None}
     reports = {**heard, str(cluster.get("node")): report_of(app, build, unready)}
     members = cluster.get("members", [])
     now = app.engine.clock()
     recent = app.call_metrics.recent()
     lifecycles = machine_summaries(app, starting=unready == "")
-    paused = _readable(_paused(app))
-    failing = [alert for dead in (True, False) for alert in _readable(_failing_jobs(app, dead))]
+    paused = _readable(_paused(app, hints))
+    failing = [
+        alert for dead in (True, False) for alert in _readable(_failing_jobs(app, hints, dead))
+    ]
     attention = [
         *_lagging_nodes(members, heard, now),
         *_overdue(lifecycles),
@@ -76,7 +82,7 @@ def state_of(
         "leader": cluster.get("leader"),
         "nodes": [_node(member, reports.get(member["id"])) for member in members],
         "unheard": sorted((others or {}).keys() - heard.keys()),
-        "changes": _changes(app, reports),
+        "changes": _changes(app, hints, reports),
     }
 
 
@@ -222,10 +228,10 @@ def _errors(failing: list[Json], reports: Mapping[str, NodeReport], many: bool) 
             }
 
 
-def _failing_jobs(app: App, stopped: bool) -> Iterator[Json]:
+def _failing_jobs(app: App, hints: Reader, stopped: bool) -> Iterator[Json]:
     """Yield alerts for the jobs in the dead-letter queue, or else for those being retried."""
     for owner, table in app.outboxes.items():
-        found = failed_jobs(app.engine.hints(), table, stopped)
+        found = failed_jobs(hints, table, stopped)
         groups: dict[tuple[str, str], list[tuple[Any, Mapping[str, Any]]]] = {}
         for key, entry in sorted(found.rows, key=lambda row: row[1].value["made"]):
             row = entry.value
@@ -258,17 +264,18 @@ def count_jobs(app: App) -> int:
     return count
 
 
-def count_dead_letters(app: App) -> int:
+def count_dead_letters(app: App, hints: Reader | None = None) -> int:
     """Return the number of jobs in the dead-letter queue, up to a limit for each cell."""
-    return sum(item["count"] for item in _readable(_failing_jobs(app, stopped=True)))
+    alerts = _failing_jobs(app, hints or app.engine.hints(), stopped=True)
+    return sum(item["count"] for item in _readable(alerts))
 
 
-def _paused(app: App) -> Iterator[Json]:
+def _paused(app: App, hints: Reader) -> Iterator[Json]:
     """Yield the timers and queues that an operator has paused."""
-    actions = app.operator_actions.actions()
+    actions = app.operator_actions.actions(hints)
     last = {(one.cell, one.kind, one.what): one.step for one in actions if one.step.state == PAUSED}
     for (cell, kind, what), step in sorted(last.items()):
-        if app.operator_actions.is_paused(app.cells[cell], kind, what):
+        if app.operator_actions.is_paused(app.cells[cell], kind, what, hints):
             yield {"cell": cell, "kind": kind, "what": what, "by": step.by, "since": step.at}
 
 
@@ -304,11 +311,11 @@ def _lagging_nodes(
             }
 
 
-def _changes(app: App, reports: Mapping[str, NodeReport]) -> list[Json]:
+def _changes(app: App, hints: Reader, reports: Mapping[str, NodeReport]) -> list[Json]:
     """Return node events, operator actions and each error's first occurrence, newest first."""
-    news = _readable(app.news.steps())
+    news = _readable(app.news.steps(hints))
     found: list[Json] = [{"at": step.at, "what": step.state} for step in news]
-    for action in _readable(app.operator_actions.actions()):
+    for action in _readable(app.operator_actions.actions(hints)):
         step, what = action.step, f"{action.kind} {action.cell}: {action.what}"
         found.append({"at": step.at, "what": f"{what} {step.state} by {step.by or 'an operator'}"})
     for one in faults(reports):

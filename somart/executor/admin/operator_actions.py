@@ -90,10 +90,10 @@ class OperatorActions:
         """Return the job queues that this node has seen, as (owning cell, `Cell.handler`)."""
         return sorted(self._queues)
 
-    def actions(self) -> Iterator[OperatorAction]:
+    def actions(self, hints: Reader | None = None) -> Iterator[OperatorAction]:
         """Yield all recorded actions, unordered."""
         for cell, table in self.tables.items():
-            for key, entry in self._app.engine.hints().scan(table):
+            for key, entry in (hints or self._app.engine.hints()).scan(table):
                 kind, _, what = str(key).partition(" ")
                 for step in parse_history_row(entry.value):
                     yield OperatorAction(cell.soma_path, kind, what, step)
