@@ -1,0 +1,32 @@
+"""The language features that generated programs combine, each with its reference model.
+
+Nothing in this package imports `somart` or `somac`.
+"""
+
+from .accounts import Accounts
+from .batches import Backfill
+from .causality import Causes
+from .counters import Counters
+from .jobs import Jobs
+from .local_memory import LocalCounters, UnscaledCell
+from .logs import Log
+from .queries import Queue
+from .slots import Slot
+from .state_machines import StateMachine
+from .timers import Timers
+
+FEATURES = (
+    Slot,
+    Slot,  # twice, since it has the most variants
+    Accounts,
+    Counters,
+    Causes,
+    Log,
+    Queue,
+    StateMachine,
+    Jobs,
+    Timers,
+    Backfill,
+    LocalCounters,
+    UnscaledCell,
+)

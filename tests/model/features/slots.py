@@ -1,0 +1,105 @@
+"""A slot with a random combination of `ttl`, `capacity`, `evict`, `immutable`, `versioned` and an
+invariant."""
+
+from .base import Feature, Rejected, expect, operation
+
+VERSIONS = 4
+"""The number of previous values that a `versioned` slot retains while the model tests run."""
+VERSIONS_SLACK = 24
+"""How many more it may hold, because concurrent transactions delete the same old versions."""
+
+
+class Slot(Feature):
+    def __init__(self, name, rng, backend):
+        super().__init__(name, rng, backend)
+        self.ttl = rng.choice([None, 400, 2500]) if backend.virtual_time else None
+        self.capacity = rng.choice([None, None, 3, 4])
+        self.evicts = self.capacity is not None and rng.random() < 0.5
+        self.versioned = rng.random() < 0.4
+        self.immutable = not (self.evicts or self.versioned) and rng.random() < 0.4
+        self.max_total = rng.choice([None, None, 18])
+        self.reads_clock = self.ttl is not None
+        self.inspected_tables = [(name, "#versions")] if self.versioned else []
+        self.rows = {}
+        """Each key's value and time of writing, in the order of insertion."""
+        self.versions = []
+
+    def declarations(self, event):
+        properties = ["persistent"]
+        properties += [f"ttl({self.ttl}ms)"] if self.ttl else []
+        properties += [f"capacity({self.capacity})"] if self.capacity else []
+        properties += ["evict(fifo)"] if self.evicts else []
+        properties += ["immutable"] if self.immutable else []
+        properties += ["versioned"] if self.versioned else []
+        total = "($.values |> reduce(0, p => p.acc + p.val))"
+        invariant = f"\ninvariant {total} <= {self.max_total}" if self.max_total else ""
+        return f"memory {{\n$: Map<String, Int> [{', '.join(properties)}]{invariant}\n}}"
+
+    def visible(self, now, rows=None):
+        rows = self.rows if rows is None else rows
+        return {k: v for k, (v, at) in rows.items() if not self.ttl or now < at + self.ttl}
+
+    def commit(self, rows, call):
+        """Replace all rows after a write to `call.k`, unless that violates the invariant."""
+        if self.max_total and sum(self.visible(call.now, rows).values()) > self.max_total:
+            raise Rejected
+        if call.k in (before := self.visible(call.now)):
+            self.versions.append([call.k, before[call.k]])
+        self.rows = rows
+
+    def write(self, call, value):
+        rows, visible = dict(self.rows), self.visible(call.now)
+        if call.k in visible and self.immutable:
+            raise Rejected
+        if call.k not in visible:
+            rows.pop(call.k, None)
+            while self.capacity and len(others := self.visible(call.now, rows)) >= self.capacity:
+                if not self.evicts:
+                    raise Rejected
+                del rows[next(iter(others))]
+        rows[call.k] = value, call.now
+        self.commit(rows, call)
+
+    @operation("$.set(k, v)", writes=True, may_fail=True)
+    def set(self, call):
+        self.write(call, call.v)
+
+    @operation("$.set(k, ($.get(k) ?? 0) + 1)", writes=True, may_fail=True)
+    def increment(self, call):
+        self.write(call, self.visible(call.now).get(call.k, 0) + 1)
+
+    @operation("$.delete(k)", writes=True, may_fail=True)
+    def delete(self, call):
+        if call.k not in self.visible(call.now):
+            return False
+        self.commit({key: row for key, row in self.rows.items() if key != call.k}, call)
+        return True
+
+    @operation("$.get(k)")
+    def get(self, call):
+        return self.visible(call.now).get(call.k)
+
+    @operation("$.len")
+    def length(self, call):
+        return len(self.visible(call.now))
+
+    @operation("$.keys |> filter(key => key > k) |> take(2)")
+    def page(self, call):
+        return sorted(key for key in self.visible(call.now) if key > call.k)[:2]
+
+    @operation("[$.keys, $.values]")
+    def contents(self, call):
+        visible = self.visible(call.now)
+        return [sorted(visible), [visible[key] for key in sorted(visible)]]
+
+    def check_end(self, now, tables):
+        if not self.versioned:
+            return
+        stored = [[record["key"], record["value"]] for record in tables[self.name, "#versions"]]
+        count, replaced = len(stored), len(self.versions)
+        expect(
+            min(replaced, VERSIONS) <= count <= VERSIONS + VERSIONS_SLACK,
+            f"versions: {self.name} retains {count} of {replaced}, and the limit is {VERSIONS}",
+        )
+        latest = self.versions[replaced - count :]
+        expect(stored == latest, f"versions: {self.name} retains {stored} instead of {latest}")

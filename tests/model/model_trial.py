@@ -1,0 +1,149 @@
+"""One trial: the program and scenario of a seed, run on a backend and compared with the model."""
+
+from __future__ import annotations
+
+import signal
+import traceback
+from bisect import bisect_left
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import lru_cache
+
+import pytest
+from features.base import Mismatch
+from features.slots import VERSIONS
+from history_recorder import History
+from model_checker import check
+from program_generator import Program
+from scenario_generator import Scenario, generate_scenario
+
+from somac.check import check as check_program
+from somac.codegen import generate, load_in_memory
+from somac.frontend.diagnostics import Severity
+from somac.frontend.load import load_text
+from somac.manifest import Manifest
+from somart.base import limits
+from somart.sim.failure_minimizer import ddmin
+
+BURSTS = 10
+MINIMIZER_RUNS = 60
+CPU_SECONDS_PER_BURST = 1
+"""About ten times what a run needs."""
+SMALL_LIMITS = {
+    "VERSIONS_PER_SLOT": VERSIONS,
+    "INDEXED_ROWS": 2,
+    "SWEEP_SECONDS": 3.0,
+}
+"""Limits that are lowered so that short runs reach them."""
+
+
+@lru_cache(maxsize=32)
+def _compile(source):
+    loaded = load_text(source, "generated.cell")
+    assert loaded.program is not None, f"{loaded.diagnostics}\n{source}"
+    errors = [
+        one for one in check_program(loaded.program, Manifest()) if one.severity is Severity.ERROR
+    ]
+    assert not errors, f"{errors}\n{source}"
+    return load_in_memory(generate(loaded.program, Manifest(), runtime="somart"))
+
+
+class _Interrupted(BaseException):
+    """Passes through the runtime's handlers for `Exception`."""
+
+
+@contextmanager
+def _cpu_limit(seconds, report):
+    """Interrupt the block and report a livelock, which virtual time alone would never end."""
+    stacks = []
+
+    def interrupt(_, frame):
+        stacks.append(" > ".join(one.name for one in traceback.extract_stack(frame)[-14:]))
+        raise _Interrupted
+
+    previous = signal.signal(signal.SIGPROF, interrupt)
+    signal.setitimer(signal.ITIMER_PROF, seconds, 1)
+    try:
+        yield
+    except BaseException:  # trio wraps the interruption in exceptions of its own
+        if not stacks:
+            raise
+        report(f"livelock in {stacks[0]}")
+    finally:
+        signal.setitimer(signal.ITIMER_PROF, 0)
+        signal.signal(signal.SIGPROF, previous)
+
+
+class Trial:
+    def __init__(self, backend, seed, bursts=BURSTS):
+        self.backend, self.seed, self.bursts = backend, seed, bursts
+        self.program = Program(seed, backend)
+        self.scenario = generate_scenario(seed, self.program.handlers, backend, bursts)
+        self.history = None
+
+    def _spec(self, upgraded):
+        return _compile(self.program.source(upgraded))
+
+    def mismatch(self, scenario=None):
+        """Run the scenario. Return how it differs from the model, or "" if it does not."""
+        backend, scenario = self.backend, scenario or self.scenario
+        with pytest.MonkeyPatch.context() as patch:
+            for name, value in SMALL_LIMITS.items():
+                patch.setattr(limits, name, value)
+            self.history = History(scenario.faults)
+            with _cpu_limit(CPU_SECONDS_PER_BURST * self.bursts, self.history.crashes.append):
+                self.history = backend.record(
+                    backend, self._spec, self.seed, scenario, self.program
+                )
+        try:
+            check(self.program, self.history, backend)
+        except Mismatch as mismatch:
+            return str(mismatch)
+        return ""
+
+    def report(self, mismatch, runs=MINIMIZER_RUNS):
+        """Minimize a failing trial, and return its seed, program and remaining history."""
+        smallest = self.scenario, self.history, mismatch
+
+        def still_fails(scenario):
+            nonlocal smallest, runs
+            runs -= 1
+            found = self.mismatch(scenario) if runs >= 0 else ""
+            same = found.partition(":")[0] == mismatch.partition(":")[0]
+            if same:
+                smallest = scenario, self.history, found
+            return same
+
+        # Dropping the last clients cannot disturb the timing of the others, so it comes first.
+        clients = self.scenario.clients
+        bisect_left(
+            range(len(clients)),
+            True,
+            key=lambda count: still_fails(replace(self.scenario, clients=clients[:count])),
+        )
+        ddmin(self.scenario.faults, lambda kept: still_fails(replace(smallest[0], faults=kept)))
+        ddmin(smallest[0].clients, lambda kept: still_fails(replace(smallest[0], clients=kept)))
+        requests = [request for client in smallest[0].clients for request in client.requests]
+        ddmin(requests, lambda kept: still_fails(_with_requests(smallest[0], kept)))
+        return self._describe(*smallest)
+
+    def _describe(self, scenario, history, mismatch):
+        events = [(call.at, str(call)[:200]) for call in history.calls]
+        events += [(fault.at, str(fault)) for fault in scenario.faults]
+        command = f"tests/soak/model_campaign.py {self.backend.name} 1 {self.seed}"
+        return "\n".join(
+            [
+                self.program.source(),
+                *(f"{at:>7} ms  {text}" for at, text in sorted(events, key=lambda one: one[0])),
+                f"\n{mismatch}",
+                f"seed {self.seed}; to reproduce: python {command} --bursts {self.bursts}",
+            ]
+        )
+
+
+def _with_requests(scenario, kept):
+    clients = [
+        client._replace(requests=tuple(one for one in client.requests if one in kept))
+        for client in scenario.clients
+    ]
+    return Scenario(tuple(clients), scenario.faults)

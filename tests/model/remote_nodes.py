@@ -1,0 +1,64 @@
+"""Stateless nodes on the simulated remote store, where every read waits and may fail."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import trio
+from simulated_cluster import SimulatedCluster
+
+from somart import App
+from somart.sim.remote_database import RemoteDatabase
+from somart.sim.remote_store import Network, RemoteStore
+from somart.sim.simulated_app import StandaloneProcess
+from somart.sim.virtual_time import EPOCH_MS
+from somart.storage.table_writes import TableWrites
+
+FAILURE_RATE = 0.1
+"""The share of messages that are lost during a `database` fault."""
+
+
+class CommitOrderedDatabase(RemoteDatabase):
+    """Numbers log records at their commit, so that the journal shows the serial order."""
+
+    def apply(self, writes, uses):
+        renumbered = dict(writes)
+        for table in (table for table in writes if table.log):
+            renumbered[table] = TableWrites()
+            for key, entry in sorted(writes[table].data.items()):
+                renumbered[table].put(key if entry is None else self.next_number(), entry)
+        super().apply(renumbered, uses)
+
+
+class RemoteProcess(StandaloneProcess):
+    def __init__(self, cluster, context, spec):
+        self._store = RemoteStore(cluster.database, cluster.links[context.machine.name])
+        super().__init__(context, spec)
+
+    def _open(self, context, spec):
+        return App(spec, self._store)
+
+    def stop(self):
+        super().stop()
+        self._store.close()
+
+
+class RemoteCluster(SimulatedCluster):
+    def __init__(self, specs, backend, seed):
+        super().__init__(specs, backend, seed, partial(RemoteProcess, self))
+        self.database = CommitOrderedDatabase(lambda: EPOCH_MS + self.world.now)
+        names = (machine.name for machine in self.machines)
+        self.links = {name: Network(self.world.stream(f"database/{name}")) for name in names}
+
+    async def inject(self, fault):
+        if fault.kind != "database":
+            await super().inject(fault)
+            return
+        link = self.links[self.machines[fault.node or 0].name]
+        link.failures = FAILURE_RATE
+        await trio.sleep(fault.lasts / 1000)
+        link.failures = 0
+
+
+def record_on_remote_store(backend, specs, seed, scenario, program):
+    return RemoteCluster(specs, backend, seed).record(scenario, program)

@@ -1,0 +1,165 @@
+"""Fixed bugs, patched back into the runtime. Ordinary generated programs must expose each."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+import pytest
+from model_backends import BACKENDS
+from model_trial import Trial
+
+from somart.backends.strong import transactions
+from somart.backends.strong.local_half import LocalHalves
+from somart.backends.strong.pending_writes import PendingWrites
+from somart.jobs.resumable_runs import ResumableRuns
+from somart.jobs.served_ticks import ServedTicks
+from somart.jobs.state_timeouts import StateTimeout
+from somart.storage.interface import KeyRange
+from somart.txn import job_outbox
+from somart.txn.arrivals import arrival_key
+from somart.txn.slot import Slot
+from somart.txn.slot_rows import SlotRows
+from somart.txn.transaction import CURRENT
+
+
+class Bug(NamedTuple):
+    """`symptom` is a part of the mismatch that it causes, and `first` the first seed to try."""
+
+    revert: Callable
+    backend: str
+    symptom: str
+    first: int
+
+    def find(self, seeds):
+        """Return the first of `seeds` that shows the symptom and its mismatch, or None.
+
+        The same trial must pass with the fix, so that no other bug gets the credit.
+        """
+        for seed in seeds:
+            trial = Trial(BACKENDS[self.backend], seed)
+            with pytest.MonkeyPatch.context() as patch:
+                self.revert(patch)
+                mismatch = trial.mismatch()
+            if self.symptom in mismatch and not trial.mismatch():
+                return seed, mismatch
+        return None
+
+
+BUGS = {}
+
+
+def bug(backend, symptom, first):
+    def declare(revert):
+        BUGS[revert.__name__] = Bug(revert, backend, symptom, first)
+
+    return declare
+
+
+@bug("memory", "ms early", first=5)
+def timeout_of_an_earlier_visit(patch):
+    """State timeouts trust the due times of their last scan."""
+
+    async def run(self, runs, tell):
+        now = self._app.engine.clock()
+        for due in vars(self).get("scanned", ()):
+            if due.at <= now:
+                await self._run_for(runs, tell, arrival_key(due.instance))
+        self.scanned = sorted(self.waiting())
+        return max(1, self.scanned[0].at - now) if self.scanned else self._info.milliseconds
+
+    def begin(self, instance):
+        entry = self._entry(instance)
+        if entry is None or not self._due(entry):
+            return None
+        self._record_attempt(instance, entry, 0, 0)
+        return entry.value["since"]
+
+    patch.setattr(StateTimeout, "run", run)
+    patch.setattr(StateTimeout, "begin", begin)
+
+
+@bug("raft-3", "job: it ran", first=1)
+def cancel_misses_a_job(patch):
+    """`cancel` looks for jobs outside the transaction, so finding none is never validated."""
+
+    def candidates(transaction, table, call):
+        prefix = job_outbox._key_prefix(*call)
+        keys = transaction.app.engine.hints().keys(table, KeyRange(f"{prefix}.", f"{prefix}/"))
+        own = transaction.writes[table].data if table in transaction.writes else ()
+        keys += [key for key in own if key.startswith(prefix)]
+        return [(key, entry) for key in keys if (entry := transaction.get(table, key))]
+
+    patch.setattr(job_outbox, "_candidates", candidates)
+
+
+@bug("sqlite", " sees ", first=10)
+def each_writes_stale_rows(patch):
+    """`each` reads its rows only once."""
+    patch.setattr(SlotRows, "keys_of", lambda self, values: [[value] for value in values])
+
+
+@bug("raft-1", "never finished", first=26)
+def each_in_a_timer_is_abandoned(patch):
+    """The remaining steps of a timer's `each` are lost with the node that runs them."""
+    patch.setattr(ResumableRuns, "interrupted", lambda self, hints: [])
+
+
+@bug("raft-1", "timer: ", first=8)
+def timers_are_named_by_position(patch):
+    """After an upgrade that reorders them, a block inherits the due time of another."""
+    plain = ServedTicks.__init__
+
+    def init(self, app, table, key, position):
+        plain(self, app, table, position, position)
+
+    patch.setattr(ServedTicks, "__init__", init)
+
+
+@bug("raft-1", "local result", first=19)
+def local_commits_ignore_mixed_ones(patch):
+    """A transaction on local memory neither sees nor waits for a pending mixed transaction."""
+    plain = transactions.StrongCommitter.begin
+
+    def begin(self, plan):
+        reader = plain(self, plan)
+        reader.writes = {table: writes for table, writes in reader.writes.items() if table.strong}
+        return reader
+
+    patch.setattr(transactions.StrongCommitter, "begin", begin)
+    patch.setattr(PendingWrites, "unseen_write", lambda self, reads: None)
+
+
+@bug("raft-3", "partial commit", first=39)
+def local_half_is_dropped(patch):
+    """After a crash or a timeout, the local writes of a mixed transaction are discarded."""
+    plain = LocalHalves._on_fenced
+    patch.setattr(LocalHalves, "_on_fenced", lambda self, _, answer: plain(self, False, answer))
+
+
+@bug("raft-1", "versions: ", first=8)
+def strong_versions_are_unbounded(patch):
+    """Old values of a strong `versioned` slot are never deleted."""
+    plain = transactions.prepare_writes
+
+    def prepare_writes(writes):
+        plain({table: one for table, one in writes.items() if table.rules.keep_newest is None})
+
+    patch.setattr(transactions, "prepare_writes", prepare_writes)
+
+
+@bug("raft-1", "[outside] handler writes nothing", first=6)
+def ttl_readers_delete(patch):
+    """A reader of a strong slot deletes its expired rows."""
+
+    def deleting(read):
+        def delete_and_read(self, *arguments, **options):
+            for key in self.table.overdue(self._clock()) if self.table.strong else ():
+                if CURRENT.get().get(self.table, key) is None:
+                    CURRENT.get().write(self.table, key, None)
+            return read(self, *arguments, **options)
+
+        return delete_and_read
+
+    for name in ("get", "len", "keys"):
+        patch.setattr(Slot, name, deleting(getattr(Slot, name)))

@@ -1,0 +1,43 @@
+"""Generated programs behave like the reference model on every backend."""
+
+import ast
+from pathlib import Path
+
+import pytest
+from etcd_members import needs_etcd
+from features import FEATURES
+from history_recorder import OK
+from model_backends import BACKENDS
+from model_trial import Trial
+from program_generator import Program
+
+pytestmark = pytest.mark.slow
+
+RAFT_SEEDS = (4, 12, 16, 20, 23)
+TRIALS = [
+    pytest.param(name, seed, marks=[needs_etcd] if name == "etcd" else [])
+    for name in BACKENDS
+    for seed in (RAFT_SEEDS if name == "raft-3" else [10])
+]
+
+
+@pytest.mark.parametrize(("backend", "seed"), TRIALS)
+def test_the_model_explains_the_history(backend, seed):
+    trial = Trial(BACKENDS[backend], seed)
+    if mismatch := trial.mismatch():
+        pytest.fail(trial.report(mismatch), pytrace=False)
+    assert sum(call.status == OK for call in trial.history.calls) >= 20
+
+
+def test_the_short_run_uses_every_feature():
+    programs = [Program(seed, BACKENDS["raft-3"]) for seed in RAFT_SEEDS]
+    used = {type(feature) for program in programs for feature in program.features.values()}
+    assert used == set(FEATURES)
+
+
+def test_the_model_imports_no_product_code():
+    folder = Path(__file__).parent
+    for path in [*(folder / "features").glob("*.py"), folder / "model_checker.py"]:
+        for node in ast.walk(ast.parse(path.read_text())):
+            if isinstance(node, ast.Import | ast.ImportFrom):
+                assert "soma" not in ast.unparse(node), path
