@@ -49,6 +49,7 @@ def metrics(app: App, ready: bool, status: Mapping[str, Any]) -> Iterator[Metric
         "soma_ready", GAUGE, "Whether requests may come here.", [MetricSample(ready)]
     )
     yield from _calls(app)
+    yield from _contention(app)
     if ready:  # otherwise the tables may not be loaded yet
         yield from _entities(app)
         yield from _job_metrics(app)
@@ -83,6 +84,18 @@ def _calls(app: App) -> Iterator[MetricFamily]:
             for sample in _histogram(labels, tally.buckets, tally.seconds)
         ],
     )
+
+
+def _contention(app: App) -> Iterator[MetricFamily]:
+    counted = app.call_metrics
+    reruns = [MetricSample(n, name._asdict(), "_total") for name, n in counted.reruns.items()]
+    yield MetricFamily("soma_reruns", COUNTER, "Runs of a handler that had to be repeated.", reruns)
+    conflicts = [
+        MetricSample(count, {**name._asdict(), "slot": slot}, "_total")
+        for (name, slot), count in counted.conflicts.items()
+    ]
+    text = "Runs that conflicted with another transaction, by the slot of the conflict."
+    yield MetricFamily("soma_conflicts", COUNTER, text, conflicts)
 
 
 def _histogram(labels: dict[str, str], buckets: list[int], total: float) -> Iterator[MetricSample]:

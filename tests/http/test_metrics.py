@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 from prometheus_client import openmetrics, parser
 from prometheus_client.openmetrics import parser as open_parser
 from serve_cells import run, serving
 
+from somart.context.call_context import CallContext
 from somart.http.application import SiteOptions
 from somart.http.prometheus import COUNTER, MetricFamily, MetricSample, exposition
 
@@ -38,6 +41,22 @@ def test_its_parser_takes_the_metrics(accept: str) -> None:
     assert calls["boom", "failed"] == 1
     buckets = families["soma_call_duration_seconds"].samples
     assert {s.value for s in buckets if s.labels == {"cell": "Shop", "handler": "add"}} >= {2}
+
+
+def test_conflicts_are_counted_by_handler_and_slot() -> None:
+    async def test() -> None:
+        async with serving(SiteOptions(page_everywhere=True)) as server:
+            client = server.client()
+            await client.ask("GET", "/add/1/2")
+            for table in ("Shop.items", "Shop.items", None):
+                server.app.call_metrics.count_rerun(CallContext("Shop", "add"), table)
+            text = (await client.ask("GET", "/__soma/metrics"))[2].decode()
+            assert 'soma_reruns_total{cell="Shop",handler="add"} 3' in text
+            assert 'soma_conflicts_total{cell="Shop",handler="add",slot="Shop.items"} 2' in text
+            (call,) = json.loads((await client.ask("GET", "/__soma/state"))[2])["calls"]
+            assert (call["reruns"], call["conflicts"]) == (3, {"Shop.items": 2})
+
+    run(test)
 
 
 def test_metrics_require_dashboard_access() -> None:

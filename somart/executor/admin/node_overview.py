@@ -206,6 +206,10 @@ def _calls(app: App, name: HandlerName, seen: RecentMetrics) -> Json:
         "timer": is_timer(app, name),
         "total": tally.calls,
         "last": to_wall(tally.last),
+        "reruns": app.call_metrics.reruns[name],
+        "conflicts": {
+            slot: n for (of, slot), n in app.call_metrics.conflicts.items() if of == name
+        },
     }
 
 

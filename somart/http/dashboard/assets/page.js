@@ -217,6 +217,13 @@ function call(one) {
     h("td", { class: "n hide" }, number(one.refused)), h("td", { class: "n" }, failed));
 }
 
+function contention(one) {
+  const slots = Object.entries(one.conflicts).filter(([slot]) => slot).sort((a, b) => b[1] - a[1]);
+  return h("p", null, code(`${one.cell}.${title(one.handler)}`),
+    ` was rerun ${number(one.reruns)} time${one.reruns === 1 ? "" : "s"} in ${number(one.total)} calls`,
+    slots.map(([slot, count], at) => [at ? ", " : ", with conflicts on ", code(slot), ` (${number(count)})`]).flat(), ".");
+}
+
 function node(one) {
   const builds = new Set(state.nodes.map(other => other.build).filter(Boolean));
   const here = one.status === "alive", level = here ? "ok" : one.status === "left" ? "warn" : "bad";
@@ -261,6 +268,7 @@ function draw() {
     "aria-label": "Calls by handler" }, h("table", null, h("thead", null, h("tr", null, columns.map((word, at) =>
     h("th", { class: at === 4 ? "n hide" : at ? "n" : null }, word)))),
   h("tbody", null, [...state.calls].sort((a, b) => b.rate - a.rate).map(call)))),
+  state.calls.filter(one => one.reruns).sort((a, b) => b.reruns - a.reruns).map(contention),
   state.queues.map(one => h("p", { class: "row" }, "Jobs of ", code(one.what),
     isPaused(one.cell, "calls", one.what) ? " paused" : "", brake(one.cell, "calls", one.what))),
   state.stored.waiting ? h("p", null, state.stored.waiting === 1 ? "1 job pending." : `${number(state.stored.waiting)} jobs pending.`) : null);
