@@ -25,6 +25,7 @@ from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from somart.backends.sqlite.engine import StandaloneEngine
+from somart.backends.tables.log_tables import final_key
 from somart.backends.tables.read_set import ReadSet
 from somart.backends.tables.reader import TableReader
 from somart.backends.tables.table import Table
@@ -106,6 +107,10 @@ class _ExplorerEngine(StandaloneEngine):
         table = super().table(name, *args, **options)
         table.merges_increments = name in self.merged
         return table
+
+    def record_key(self, table: Table) -> Key:
+        """Return a final key at once, because the explorer never commits."""
+        return final_key(table)
 
 
 class ModelWorld:

@@ -101,7 +101,7 @@ class ClusterEngine:
         if witness is not None:
             self.commit = partial(witness.commit, strong.commit)
             self.wait_durable = partial(witness.wait_durable, strong.wait_durable)
-        self.begin, self.record_key = strong.begin, strong.record_key
+        self.begin, self.record_key = strong.begin, self.shared.record_key
         self.admits, self.admit, self.leave = admission.admits, admission.admit, admission.leave
         self.when_decided, self.id_after = strong.tickets.when_decided, self.shared.id_after
         self.clock, self.index, self.watch = local.clock, local.index, local.watch

@@ -37,6 +37,9 @@ from ..storage.rows import Item, Key, Move, TableEntry, TransitionEntry
 from ..storage.table_writes import TableWrites
 from .remote_database import Rank, Read, RemoteDatabase, RemoteTable, Snapshot
 
+_PROVISIONAL = 1 << 62
+"""Record keys from here on are replaced at commit."""
+
 
 class Network:
     """The link to the database. Each way takes up to `latency` seconds, and fails at `failures`."""
@@ -258,7 +261,7 @@ class RemoteStore:
         return last + 1
 
     def record_key(self, table: RemoteTable) -> Key:
-        return self.database.next_number()
+        return _PROVISIONAL + self.database.next_number()
 
     def watch(self, table: RemoteTable, listener: Callable[[Any, Key | None], None]) -> None:
         self._listeners.setdefault(table.name, []).append(listener)

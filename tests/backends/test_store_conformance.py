@@ -282,6 +282,18 @@ async def ids_are_unique_and_records_keep_their_order(backend):
     assert [n for _, n in plain(await node.run(lambda t: t.scan(node.log)))] == [0, 1, 2, 3]
 
 
+async def records_are_in_the_order_of_their_commits(backend):
+    if not backend.strong:
+        return
+    node = backend.first
+    slow = Transaction(node.app, node.store.begin(RunPlan("test", atomic=False)))
+    write(slow, node.log, {node.store.record_key(node.log): "began first"})
+    await node.run(lambda t: write(t, node.log, {node.store.record_key(node.log): "began last"}))
+    await node.store.wait_durable(node.store.commit(slow))
+    found = await node.run(lambda t: t.scan(node.log, KeyRange(limit=2, last=True)))
+    assert [value for _, value in plain(found)] == ["began last", "began first"]
+
+
 async def a_bounded_log_keeps_its_newest_records(backend):
     node = backend.first
     for number in range(9):
@@ -299,6 +311,7 @@ LAWS = [
     expired_rows_are_invisible,
     changes_reach_the_listeners_of_all_nodes,
     ids_are_unique_and_records_keep_their_order,
+    records_are_in_the_order_of_their_commits,
     a_bounded_log_keeps_its_newest_records,
 ]
 

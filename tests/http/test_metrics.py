@@ -49,7 +49,7 @@ def test_conflicts_are_counted_by_handler_and_slot() -> None:
             client = server.client()
             await client.ask("GET", "/add/1/2")
             for table in ("Shop.items", "Shop.items", None):
-                server.app.call_metrics.count_rerun(CallContext("Shop", "add"), table)
+                server.site.app.call_metrics.count_rerun(CallContext("Shop", "add"), table)
             text = (await client.ask("GET", "/__soma/metrics"))[2].decode()
             assert 'soma_reruns_total{cell="Shop",handler="add"} 3' in text
             assert 'soma_conflicts_total{cell="Shop",handler="add",slot="Shop.items"} 2' in text

@@ -154,6 +154,18 @@ def test_readers_of_expired_rows_write_nothing():
     directed(script)
 
 
+def test_writing_an_expired_row_again_conflicts_with_a_count():
+    async def script(stage, leader, one, other):
+        await stage.ask(leader, "login", 2)
+        stage.member(leader).engine.order.overdue = lambda table: []
+        await stage.wait(11_000)
+        calls = [stage.call(one, "renew", "s0"), stage.call(other, "renew", "s1")]
+        await stage.wait(500)
+        assert sorted(call.result for call in calls) == [1, 2]
+
+    directed(script)
+
+
 def test_mixed_commits_lose_no_local_update():
     async def script(stage, leader, follower, _):
         calls = []

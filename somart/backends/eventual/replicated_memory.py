@@ -41,6 +41,7 @@ from ..placement import Placement, counters_of, placements_of
 from ..sqlite.engine import StandaloneEngine
 from ..sqlite.group_commit import Told
 from ..sqlite.undo_log import Undo
+from ..tables.log_tables import final_key, prepare_writes
 from ..tables.read_set import ReadSet
 from ..tables.reader import TableReader
 from ..tables.table import Table
@@ -339,6 +340,7 @@ class ReplicatedStore:
         reader: TableReader = transaction.base
         if type(reader) is ShardedReader and self._commits.is_lost(reader.wait_for):
             raise Conflict  # it may have fetched a commit of this node that the disk has refused
+        prepare_writes(transaction.writes, final_key)
         plan = self._plan(transaction)
         changes = self._local.changes(transaction)
         writes = [self._to_write(change, changes) for change in plan]

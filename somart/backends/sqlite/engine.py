@@ -27,7 +27,7 @@ from ..maintenance import maintain
 from ..tables.durable_table import StoredTable
 from ..tables.index_file import DeferredRows, IndexJournal
 from ..tables.indexes import TableIndexes
-from ..tables.log_tables import next_record_key, prepare_writes
+from ..tables.log_tables import final_key, prepare_writes, provisional_key
 from ..tables.read_set import ReadSet
 from ..tables.reader import TableReader
 from ..tables.row_cache import RowCache, size_of
@@ -211,9 +211,9 @@ class StandaloneEngine:
         return last + 1
 
     def record_key(self, table: Table) -> Key:
-        """The key of the next record of a log: 1, 2, 3 …"""
+        """See `Store.record_key`."""
         table.ready()
-        return self._key_after(table) if table.textual else next_record_key(table)
+        return self._key_after(table) if table.textual else provisional_key(table)
 
     def _key_after(self, table: Table) -> Key:
         """A node of a cluster has used this data directory: go on as it does."""
@@ -334,7 +334,7 @@ class StandaloneEngine:
         """Apply a transaction in memory, and queue it for the disk. See `Store.commit`."""
         ticket = self.confirm(transaction.base)
         if transaction.writes:
-            prepare_writes(transaction.writes)
+            prepare_writes(transaction.writes, final_key)
             changes = self.changes(transaction)
             undo = self.apply(transaction)
             if changes:

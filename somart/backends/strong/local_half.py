@@ -155,9 +155,6 @@ class LocalHalves:
         writes: dict[Table, TableWrites] = {}
         for table_name, key, encoded in rows:
             if (table := self._local.known(table_name)) is not None:
-                table.ready()
-                if table.log and not table.textual:
-                    table.next_key = max(table.next_key, key + 1)
                 writes.setdefault(table, TableWrites()).put(key, _decode(key, encoded))
         self._intent = _Intent(node, name, writes, stored=True)
         self.doubt()

@@ -40,11 +40,9 @@ class PendingWrites:
         member.after = {**member.sources, **self.predecessors(member.writes)}
         self.members[member] = None
         for row in member.reads.keys:
-            if row[0].strong:
-                self._readers.setdefault(row, {})[member] = None
+            self._readers.setdefault(row, {})[member] = None
         for table in _range_tables(member.reads):
-            if table.strong:
-                self._range_readers.setdefault(table, {})[member] = None
+            self._range_readers.setdefault(table, {})[member] = None
         for table, pending in member.writes.items():
             self._table_writers.setdefault(table, {})[member] = None
             overlay = self.overlay.get(table) or self.overlay.setdefault(table, TableWrites())

@@ -24,7 +24,7 @@ from ...values.json_codec import to_json
 from ..eventual.remote_reads import Waiter
 from ..eventual.replicated_memory import ReplicatedStore
 from ..sqlite.engine import LocalCommit, StandaloneEngine
-from ..tables.log_tables import next_record_key, prepare_writes
+from ..tables.log_tables import prepare_writes, provisional_key
 from ..tables.read_set import ReadSet
 from ..tables.table import Table
 from .admission import Admission
@@ -67,10 +67,6 @@ class StrongCommitter:
         self._pending = self.queue.pending
         self.admission = Admission(shared.node_id, order, self._pending, shell, clock, waiter)
 
-    def record_key(self, table: Table) -> Key:
-        """See `Store.record_key`. The key of a strong record is provisional."""
-        return next_record_key(table) if table.strong else self._shared.record_key(table)
-
     def begin(self, plan: RunPlan) -> NodeReader:
         """See `Store.begin`."""
         root, grant = self._shared.reader(ReadSet()), plan.admission
@@ -94,7 +90,7 @@ class StrongCommitter:
         tick = TICK.get()
         if not writes and tick is None:
             return self.confirm(reader)
-        prepare_writes(writes)
+        prepare_writes(writes, provisional_key)
         self._shared.attach_remote_states(reader.root, writes)
         proposes = tick is not None or any(table.strong for table in writes)
         if proposes:

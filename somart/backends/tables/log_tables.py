@@ -1,8 +1,12 @@
-"""Keeps the records of a log in commit order, and their number within its bound."""
+"""Keeps the records of a log in commit order, and their number within its bound.
+
+A new record has a provisional key, above all others, until its commit numbers it. The timestamp
+keys of an eventual log are final from the start, and promise no order.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 
 from ...storage.rows import Key
@@ -10,43 +14,38 @@ from ...storage.table_writes import TableWrites
 from .table import Table
 
 NEW_RECORDS = 1 << 62
-"""Keys of a strong log from here on are provisional, until the proposal is applied."""
+"""Int keys from here on are provisional."""
 
 _EXTRA_TRIMMED = 8
 """A log that an older version let grow beyond its bound shrinks by this much with each commit."""
 
 
-def next_record_key(table: Table) -> Key:
-    """Return the next Int key of a log."""
-    if table.strong:
-        table.provisional += 1
-        return NEW_RECORDS + table.provisional
+def provisional_key(table: Table) -> Key:
+    """Return a provisional key that is greater than all earlier ones."""
+    table.provisional += 1
+    return NEW_RECORDS + table.provisional
+
+
+def final_key(table: Table) -> Key:
+    """Return the number of the next record of a log that only this node writes."""
     table.next_key += 1
     return table.next_key - 1
 
 
-def prepare_writes(writes: Mapping[Table, TableWrites]) -> None:
-    """Load the tables that a commit writes, and adjust its writes to logs."""
+def prepare_writes(writes: Mapping[Table, TableWrites], next_key: Callable[[Table], Key]) -> None:
+    """Load the tables that a commit writes, renumber its new records, and bound its logs."""
     for table, pending in writes.items():
         if table.loading:
             table.ready()
         if table.log:
-            _put_last(table, pending)
+            if not table.textual:
+                pending.renumber(_added(pending), partial(next_key, table))
             if table.rules.keep_newest is not None:
                 _trim(table, pending, table.rules.keep_newest)
 
 
 def _added(pending: TableWrites) -> list[Key]:
     return [key for key, entry in pending.data.items() if entry is not None]
-
-
-def _put_last(table: Table, pending: TableWrites) -> None:
-    """Renumber the new records if another transaction has drawn a key since the first of them."""
-    if table.textual or not (added := _added(pending)):  # timestamps promise no order
-        return
-    last = NEW_RECORDS + table.provisional if table.strong else table.next_key - 1
-    if min(added) + len(added) - 1 != last:
-        pending.renumber(added, partial(next_record_key, table))
 
 
 def _trim(table: Table, pending: TableWrites, most: int) -> None:

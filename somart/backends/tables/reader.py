@@ -34,13 +34,13 @@ class TableReader:
     learns the result.
     """
 
-    __slots__ = ("clock", "reads", "uses", "wait_for")
+    __slots__ = ("_counted_at", "clock", "reads", "uses", "wait_for")
 
     def __init__(self, clock: Callable[[], int], reads: ReadSet | None = None) -> None:
         self.clock = clock
         self.reads = reads
         self.uses: Uses | None = None
-        self.wait_for = 0
+        self.wait_for = self._counted_at = 0
 
     @property
     def has_reads(self) -> bool:
@@ -79,9 +79,12 @@ class TableReader:
         return self._range(table, wanted, values=True)
 
     def _range(self, table: Table, wanted: KeyRange, values: bool) -> list[Any]:
-        read = partial(read_range, table, wanted, values, self._open(table))
+        hide = self._open(table)
+        read = partial(read_range, table, wanted, values, hide)
         found, reads = read(), self.reads
         if reads is not None:
+            if hide and not values:
+                _record_hidden(reads, table, hide)
             if wanted == ALL or (table.strong and len(reads.parts) >= limits.SPANS):
                 reads.add_table(table, values)
             else:
@@ -117,19 +120,21 @@ class TableReader:
     # --- counts -----------------------------------------------------------------------------------
 
     def count(self, table: Table, local: bool = False) -> int:
-        hide = self._open(table)
+        hide = self._counted_at = self._open(table)
         if self.reads is not None:
             self.reads.add_table(table, values=False)
+            if hide:
+                _record_hidden(self.reads, table, hide)
         return table.visible() - _hidden(table, hide)
 
     def has(self, table: Table, key: Key, local: bool = False) -> bool:
         if not (table.timed and table.strong):
             return table.has(key)
         entry = table.entry(key)
-        return entry is not None and not 0 < entry.expires <= self.clock()
+        return entry is not None and not 0 < entry.expires <= self._counted_at
 
     def key_version(self, table: Table, local: bool = False) -> Hashable:
-        return table.shape, _hidden(table, self._open(table))
+        return table.shape, _hidden(table, self._counted_at if table.strong else 0)
 
     def estimate(self, table: Table) -> int:
         table.ready()
@@ -180,6 +185,16 @@ def read_range(table: Table, wanted: KeyRange, values: bool, hide: int = 0) -> l
         after, size = page[-1][0], min(4 * size, limits.ROWS_PER_PAGE)
     found = found[:limit][::-1] if backwards else found[:limit]
     return found if values else list(map(itemgetter(0), found))
+
+
+def _record_hidden(reads: ReadSet, table: Table, hide: int) -> None:
+    """Record the hidden rows. Writing one again adds a key, although the table has it already."""
+    hidden = table.overdue(hide, limits.SPAN_KEYS + 1)
+    if len(hidden) > limits.SPAN_KEYS:
+        reads.add_table(table, values=True)
+    else:
+        for key in hidden:
+            reads.keys.setdefault((table, key), table.revision(key))
 
 
 def _hidden(table: Table, hide: int) -> int:

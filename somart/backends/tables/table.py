@@ -219,7 +219,7 @@ class Table:
         self.shape = 0
         self.ticket = 0
         self.next_key: Key = 1  # for logs; the last key if `textual`
-        self.provisional = 0  # for strong logs: the number of provisional keys drawn
+        self.provisional = 0  # for logs: the number of provisional keys drawn
         self.rng = _RNG
         self.dead: list[Key] = []  # expired in memory, not yet deleted from the database
         self.loading = False
