@@ -62,3 +62,12 @@ def best_declared_index(
 def is_state(column: str) -> bool:
     """Return whether a column is the state of a row's entity rather than a field."""
     return column == STATE or column.startswith(STATE_OF)
+
+
+def field_columns(columns: Columns) -> Columns:
+    """Return the columns that the index of a sharded slot has.
+
+    States are left out, because the owners of the rows may not yet know a transition that the
+    querying node has seen.
+    """
+    return tuple(column for column in columns if not is_state(column))

@@ -7,7 +7,8 @@ invariant, the operation is undone, waits for the data and runs again.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Iterable
-from functools import partial
+from functools import cache, partial
+from types import FunctionType
 from typing import TYPE_CHECKING, Any
 
 from ..model.query import Asked
@@ -18,6 +19,15 @@ from .transaction import fetched
 if TYPE_CHECKING:
     from .cell import Cell
     from .entity_state_machine import Machine
+
+
+def _evaluated_once(condition: Asked) -> Asked:
+    """Keep a computed operand, such as the time, the same when the query is repeated."""
+    column, op, value = condition
+    if type(value) is not FunctionType:
+        return condition
+    once = cache(value)
+    return column, op, lambda: once()
 
 
 class SharedSlot:
@@ -49,7 +59,7 @@ class SharedSlot:
         return fetched(self.local.values, most, last)
 
     def among(self, *conditions: Asked, few: bool = False) -> Awaitable[Iterable[Any]]:
-        return fetched(partial(self.local.among, few=few), *conditions)
+        return fetched(partial(self.local.among, few=few), *map(_evaluated_once, conditions))
 
     def first(
         self,
@@ -60,7 +70,7 @@ class SharedSlot:
         descending: bool = False,
     ) -> Awaitable[Values]:
         first = partial(self.local.first, by=by, descending=descending)
-        return fetched(first, most, test, *conditions)
+        return fetched(first, most, test, *map(_evaluated_once, conditions))
 
     def list(self, most: Value = None, last: bool = False) -> Awaitable[Values]:
         return fetched(self.local.list, most, last)
