@@ -7,10 +7,10 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from somart.backends.tables.table import Table
 from somart.jobs.state_timeouts import StateTimeout
 from somart.model.program_spec import TimerInfo
 from somart.model.retry_policy import FAILED
+from somart.storage.interface import TableHandle
 from somart.storage.rows import Key, TableEntry
 from somart.txn.job_outbox import ANSWER, CALL, Job, decode_job, error_of
 from somart.txn.transaction import CURRENT
@@ -209,7 +209,7 @@ class TimeActions:
             if call.due <= now or not self.counts:
                 yield self._job_action(table, key, call)
 
-    def _job_action(self, table: Table, key: Key, call: Job) -> Action:
+    def _job_action(self, table: TableHandle, key: Key, call: Job) -> Action:
         world = self._world
         cell = world.app.cells[call.cell]
 
