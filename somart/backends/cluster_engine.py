@@ -107,9 +107,7 @@ class ClusterEngine:
         self.clock, self.index, self.watch = local.clock, local.index, local.watch
         self.index_some, self.close = local.index_some, local.close
 
-    def table(
-        self, name: str, rules: SlotRules, log: bool = False, *, scanned: bool = False
-    ) -> Table:
+    def table(self, name: str, rules: SlotRules, log: bool = False) -> Table:
         """See `Store.table`. Raises SomaError for a strong table that cannot be kept."""
         table = self.local.known(name)
         if table is None:
@@ -117,7 +115,6 @@ class ClusterEngine:
                 table = self.order.table(self.local, name, rules, log)
             else:
                 table = self.local.table(name, rules, log)
-            table.looked_through = scanned
             self.shared.add(table)
         return table
 

@@ -26,7 +26,7 @@ from ..txn.call_metrics import CallMetrics
 from ..txn.cell import Cell, Handler
 from ..txn.entity_state_machine import Machine
 from ..txn.event_hub import EventHub
-from ..txn.job_outbox import OUTBOX, FailedJobs
+from ..txn.job_outbox import OUTBOX, OUTBOX_INDEXES
 from ..txn.program import ProgramSpec
 from ..txn.sessions import SessionRegistry
 from ..txn.transaction import CURRENT, Transaction
@@ -91,8 +91,6 @@ class App:
         """Every cell by its path."""
         self.outboxes: dict[Cell, TableHandle] = {}
         """The job table of each cell that enqueues jobs."""
-        self.failed_jobs: dict[TableHandle, FailedJobs] = {}
-        """The failed jobs in each of these tables."""
         self.calls_running: Container[tuple[TableHandle, Key]] = ()
         """The jobs that are running on this node, by table and key."""
         self.at_close: list[Callable[[], None]] = []
@@ -119,9 +117,9 @@ class App:
                 slots = [rules_of(slot.props) for slot in cell.soma_slots.values()]
                 sealed = any(rules.encrypted for rules in slots)
                 rules = SlotRules(persistent=self.persistent, encrypted=sealed)
-                outbox = self.engine.table(f"{cell.soma_path}.{OUTBOX}", rules, scanned=True)
+                outbox = self.engine.table(f"{cell.soma_path}.{OUTBOX}", rules)
                 self.outboxes[cell] = outbox
-                self.failed_jobs[outbox] = FailedJobs(self.engine, outbox)
+                self.engine.index(outbox, OUTBOX_INDEXES)
         machines = [machine for cell in self.top_level for machine in cell.soma_bound]
         if len(machines) == 1:
             self.only_machine = machines

@@ -234,9 +234,7 @@ class RemoteStore:
         self._in_flight: dict[int, trio.Event] = {}
         self._last_ticket = DURABLE
 
-    def table(
-        self, name: str, rules: SlotRules, log: bool = False, *, scanned: bool = False
-    ) -> RemoteTable:
+    def table(self, name: str, rules: SlotRules, log: bool = False) -> RemoteTable:
         return self._tables.setdefault(name, RemoteTable(name, rules, log))
 
     def index(

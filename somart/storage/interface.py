@@ -244,10 +244,8 @@ class Store(Protocol):
 
     # --- schema and lifetime ----------------------------------------------------------------------
 
-    def table(
-        self, name: str, rules: SlotRules, log: bool = False, *, scanned: bool = False
-    ) -> TableHandle:
-        """Declare a table; the same name gives the same handle. `scanned`: often read whole."""
+    def table(self, name: str, rules: SlotRules, log: bool = False) -> TableHandle:
+        """Declare a table; the same name gives the same handle."""
 
     def index(
         self, table: Any, indexes: Sequence[Columns], machine: Any = None, initial: str = ""

@@ -15,6 +15,7 @@ from ..storage.entities import MachineLayout
 from ..storage.interface import TableHandle
 from ..storage.rows import TableEntry
 from ..values import Value, operand_type_name, text
+from .arrivals import ARRIVAL_INDEXES, arrival_key
 from .transaction import CURRENT, fetched
 
 if TYPE_CHECKING:
@@ -39,8 +40,10 @@ class Machine:
         name = f"{cell.soma_path}.#machine.{decl.name}"
         self.table = engine.table(name, rules)
         self._timed = timed_states(type(cell), decl)
-        self.since = engine.table(name + SINCE, rules, scanned=True) if self._timed else None
+        self.since = engine.table(name + SINCE, rules) if self._timed else None
         """When entities entered states that have a state timeout (`jobs/state_timeouts.py`)."""
+        if self.since is not None:
+            engine.index(self.since, ARRIVAL_INDEXES)
         history, home = cell.app.spec.manifest.history, _entity_table(cell)
         layout = MachineLayout(cell.soma_path, decl.initial, decl.states, decl.final, home, history)
         self.entities = engine.entities(self.table, layout)
@@ -127,13 +130,13 @@ class Machine:
         if names["_to"] in self._timed:
             self.arrived(instance, names["_to"])
         elif self.since is not None and names["_from"] in self._timed:
-            transaction.write(self.since, instance, None)
+            transaction.write(self.since, arrival_key(instance), None)
 
     def arrived(self, instance: str, state: str) -> None:
         """Record that an entity entered `state` now, which starts its state timeouts."""
         assert self.since is not None
         stay = {"state": state, "since": self.cell.app.engine.clock(), "runs": {}}
-        CURRENT.get().write(self.since, instance, TableEntry(stay))
+        CURRENT.get().write(self.since, arrival_key(instance), TableEntry(stay))
 
     def _targets(self, current: str) -> list[Value]:
         return [arrow.target for arrow in self.decl.arrows if arrow.source in (current, "*")]

@@ -18,7 +18,7 @@ from ..base import limits
 from ..errors import SomaError, type_error
 from ..model.query import EQUAL, QueryCondition
 from ..model.retry_policy import DEFAULT, DONE, FAILED, RetryPolicy
-from ..storage.interface import KeyRange, Query, Reader, Store, TableHandle
+from ..storage.interface import KeyRange, Query, Reader, TableHandle
 from ..storage.rows import Item, Key, TableEntry
 from ..storage.value_codec import storable
 from ..values import Value, Variant, text
@@ -139,13 +139,6 @@ def job_entry(key: Key, job: Job, position: int = 0) -> TableEntry:
     if (match := _match_of(job.cell, job.handler, job.args)) is not None:
         row[_MATCH] = match
     return TableEntry(row)
-
-
-class FailedJobs:
-    """Declares the indexes by which jobs are found."""
-
-    def __init__(self, store: Store, table: TableHandle) -> None:
-        store.index(table, OUTBOX_INDEXES)
 
 
 class FailedRows(NamedTuple):

@@ -171,18 +171,18 @@ def test_a_timeout_does_not_fire_at_the_time_of_an_earlier_stay(
     machine: Machine, renewed: bool
 ) -> None:
     with machine.process(compiled(LEASES)) as app:
-        for entity in ("a", "b", "z"):
+        for entity in ("a", "b", "__c"):
             app.Leases.take(entity)
             app.clock.move(seconds=1)
         app.clock.move(seconds=1.5)
-        for entity in ("b", "z"):
+        for entity in ("b", "__c"):
             if not renewed:
                 app.Leases.give_back(entity)
             app.Leases.take(entity)
         app.clock.move(seconds=10)
-        assert app.Leases.times() == [4000, 4000, 4000]
+        assert app.Leases.times() == [4000, 4000]
         with pytest.raises(SomaError, match="Current state: 'lost'"):
-            app.Leases.take("z")
+            app.Leases.take("__c")
 
 
 @pytest.mark.slow

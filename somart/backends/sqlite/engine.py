@@ -147,7 +147,6 @@ class StandaloneEngine:
         rules: SlotRules,
         log: bool = False,
         *,
-        scanned: bool = False,
         ahead: DeferredWriter | None = None,
     ) -> Table:
         """The table of that name; without a data directory it is never durable."""
@@ -160,7 +159,6 @@ class StandaloneEngine:
             found.journal = self._journal
             if ahead is not None:
                 self._ahead[found] = ahead
-        found.looked_through = found.looked_through or scanned
         return found
 
     def index(

@@ -1,8 +1,7 @@
 """A node's local table. A durable one stays fully in memory while small, and moves to disk when
 large.
 
-Slots with eviction are bounded and examine all their entries, so they always stay in memory, as do
-other tables that are scanned often.
+Slots with eviction are bounded and examine all their entries, so they always stay in memory.
 """
 
 from __future__ import annotations
@@ -87,8 +86,7 @@ class StoredTable(Table):
     @property
     def movable(self) -> bool:
         """Whether the table may be moved to disk."""
-        looked_through = self.looked_through or self.order is not None
-        return self._rows is not None and not looked_through
+        return self._rows is not None and self.order is None
 
     @property
     def size(self) -> int:

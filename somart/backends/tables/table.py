@@ -180,7 +180,6 @@ class Table:
         "journal",
         "loading",
         "log",
-        "looked_through",
         "many",
         "merges_increments",
         "name",
@@ -233,8 +232,6 @@ class Table:
         self.many = sys.maxsize
         """Once a transaction has written this many keys, `on_many` is called for each one."""
         self.on_many: Callable[[int], None] = _noop_counter
-        self.looked_through = False
-        """Whether the table is scanned often, which keeps it in memory."""
         self.by_key = False
         """Whether handlers only look up single keys, which is cheap on disk."""
         self.strong = False

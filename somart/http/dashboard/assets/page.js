@@ -136,7 +136,7 @@ function problem(one) {
       button("Delete", { do: "drop", key: call.key }, `Delete the job ${name} permanently?`)))
       : [" ", brake(one.stored_by, "calls", name)];
     return [tag(one.level, "job"), h("span", null, code(name), what, h("b", null, one.message), steps),
-      dim(`${number(one.count)} ${one.count === 1 ? "job" : "jobs"} ${since}`)];
+      dim(`${many(one)} ${one.count === 1 ? "job" : "jobs"} ${since}`)];
   }
   const word = one.kind === "timer" ? "timer" : "errors";
   const said = one.level === "bad" ? " fails: " : " rejects calls: ";
