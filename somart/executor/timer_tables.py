@@ -33,3 +33,16 @@ def timer_tables(app: App, cell: Cell) -> dict[str, SlotRules]:
     elif app.is_persistent(cell) and any(info.kind == "every" for info in cell.soma_timers):
         found[due_table(cell.soma_path)] = SlotRules(persistent=True)
     return found
+
+
+def runs_table(app: App, cell: Cell) -> str:
+    """Return the name of the table that holds the progress of a cell's `each` loops.
+
+    A node of version 0.1 drops its link when it receives a write to an `eventual` or `causal` table
+    that it lacks. Such a cell therefore uses its table of due times if it can, and otherwise a
+    table that stays on the node.
+    """
+    tables, own, due = timer_tables(app, cell), cell.soma_path + RUNS, due_table(cell.soma_path)
+    scale = type(cell).soma_scale
+    is_convergent = scale is not None and scale.consistency != "strong"
+    return due if is_convergent and due in tables and not tables[own].encrypted else own

@@ -10,13 +10,13 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ..base import limits
-from ..base.timer_ticks import RUNS, TICKS, due_table, ticking
 from ..base.timer_ticks import TICK as TICK
+from ..base.timer_ticks import TICKS, due_table, ticking
 from ..base.timer_ticks import Tick as Tick
 from ..context.call_context import timer_scope
 from ..errors import DEPOSED, SomaError
 from ..executor.admin.operator_actions import TIMER as PAUSABLE
-from ..executor.timer_tables import timer_tables
+from ..executor.timer_tables import runs_table, timer_tables
 from ..model.error_location import locate
 from ..model.program_spec import TimerInfo
 from ..txn.transaction import fetched
@@ -155,7 +155,11 @@ def _timers_of(app: App, cell: Cell, log: Log, gate: TimerGate | None) -> Iterat
     ticks = tables.get(path + TICKS)
     due_times = TimerDueTimes(app, tables.get(due_table(path)), agreed=ticks is not None)
     runs = ResumableRuns(
-        app, cell, tables[path + RUNS], lambda node: gate is None or gate.resumes(cell, node), log
+        app,
+        cell,
+        tables[runs_table(app, cell)],
+        lambda node: gate is None or gate.resumes(cell, node),
+        log,
     )
     alike: Counter[str] = Counter()
     for info in (*cell.soma_timers, RECOVERY):
