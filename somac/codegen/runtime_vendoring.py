@@ -308,7 +308,7 @@ def _literal_constants(source: str) -> Iterator[tuple[str, object]]:
         except ValueError:
             continue
         for target in statement.targets:
-            if isinstance(target, ast.Name) and isinstance(value, str | int | float):
+            if isinstance(target, ast.Name) and isinstance(value, str | int | float | tuple):
                 yield target.id, value
             elif isinstance(target, ast.Tuple):
                 yield from zip(map(ast.unparse, target.elts), value, strict=True)

@@ -46,7 +46,8 @@ _FORMAT = 1
 _MATCH = "match"
 """The field by which `cancel` finds a job whose arguments can be written in several key orders."""
 
-OUTBOX_INDEXES = ((RANK,), ("stopped", "due"), ("stopped", "tried"), (_MATCH,))
+OUTBOX_INDEXES = (("rank",), ("stopped", "due"), ("stopped", "tried"), ("match",))
+"""A literal, so that packages without jobs can leave this module out."""
 
 
 @dataclass(frozen=True, slots=True)
