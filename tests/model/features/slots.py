@@ -35,6 +35,12 @@ class Slot(Feature):
         invariant = f"\ninvariant {total} <= {self.max_total}" if self.max_total else ""
         return f"memory {{\n$: Map<String, Int> [{', '.join(properties)}]{invariant}\n}}"
 
+    def operations(self):
+        found = super().operations()
+        if self.evicts:  # a key that one commit deletes and sets again keeps its place in the order
+            del found["delete"]
+        return found
+
     def visible(self, now, rows=None):
         rows = self.rows if rows is None else rows
         return {k: v for k, (v, at) in rows.items() if not self.ttl or now < at + self.ttl}
