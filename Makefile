@@ -70,6 +70,7 @@ soak: $(READY) ## the long campaigns: fuzzers, kills, examples, seeds, keys, fau
 	$(BIN)/python tests/soak/payment_campaign.py 1000
 	$(BIN)/python tests/soak/simulate_campaign.py mutants
 	$(BIN)/python tests/soak/model_campaign.py all 300
+	$(BIN)/python tests/soak/model_campaign.py raft-3 100 1000 --crowd 5
 	$(BIN)/python tests/soak/model_campaign.py reverted 300
 	$(BIN)/python tests/soak/raft_campaign.py 1000
 	$(BIN)/python tests/soak/many_keys.py $(KEYS)

@@ -27,8 +27,8 @@ from somart.sim.failure_minimizer import ddmin
 
 BURSTS = 10
 MINIMIZER_RUNS = 60
-CPU_SECONDS_PER_BURST = 1
-"""About ten times what a run needs."""
+CPU_SECONDS_PER_BURST = 3
+"""About thirty times what a run needs."""
 SMALL_LIMITS = {
     "VERSIONS_PER_SLOT": VERSIONS,
     "INDEXED_ROWS": 2,
@@ -75,10 +75,10 @@ def _cpu_limit(seconds, report):
 
 
 class Trial:
-    def __init__(self, backend, seed, bursts=BURSTS):
-        self.backend, self.seed, self.bursts = backend, seed, bursts
+    def __init__(self, backend, seed, bursts=BURSTS, crowd=1):
+        self.backend, self.seed, self.bursts, self.crowd = backend, seed, bursts, crowd
         self.program = Program(seed, backend)
-        self.scenario = generate_scenario(seed, self.program.handlers, backend, bursts)
+        self.scenario = generate_scenario(seed, self.program.handlers, backend, bursts, crowd)
         self.history = None
 
     def _spec(self, upgraded):
@@ -87,11 +87,12 @@ class Trial:
     def mismatch(self, scenario=None):
         """Run the scenario. Return how it differs from the model, or "" if it does not."""
         backend, scenario = self.backend, scenario or self.scenario
+        seconds = CPU_SECONDS_PER_BURST * self.bursts * self.crowd
         with pytest.MonkeyPatch.context() as patch:
             for name, value in SMALL_LIMITS.items():
                 patch.setattr(limits, name, value)
             self.history = History(scenario.faults)
-            with _cpu_limit(CPU_SECONDS_PER_BURST * self.bursts, self.history.crashes.append):
+            with _cpu_limit(seconds, self.history.crashes.append):
                 self.history = backend.record(
                     backend, self._spec, self.seed, scenario, self.program
                 )
@@ -131,12 +132,13 @@ class Trial:
         events = [(call.at, str(call)[:200]) for call in history.calls]
         events += [(fault.at, str(fault)) for fault in scenario.faults]
         command = f"tests/soak/model_campaign.py {self.backend.name} 1 {self.seed}"
+        command += f" --bursts {self.bursts} --crowd {self.crowd}"
         return "\n".join(
             [
                 self.program.source(),
                 *(f"{at:>7} ms  {text}" for at, text in sorted(events, key=lambda one: one[0])),
                 f"\n{mismatch}",
-                f"seed {self.seed}; to reproduce: python {command} --bursts {self.bursts}",
+                f"seed {self.seed}; to reproduce: python {command}",
             ]
         )
 

@@ -8,12 +8,15 @@ import trio
 from simulated_cluster import SimulatedCluster
 
 from somart import App
+from somart.jobs.dispatcher import JobDispatcher
+from somart.jobs.timers import run_timers
 from somart.sim.remote_database import RemoteDatabase
 from somart.sim.remote_store import Network, RemoteStore
 from somart.sim.simulated_app import StandaloneProcess
 from somart.sim.virtual_time import EPOCH_MS
 from somart.storage.table_writes import TableWrites
 
+LATENCY_SECONDS = 0.002
 FAILURE_RATE = 0.1
 """The share of messages that are lost during a `database` fault."""
 
@@ -44,11 +47,29 @@ class RemoteProcess(StandaloneProcess):
 
 
 class RemoteCluster(SimulatedCluster):
-    def __init__(self, specs, backend, seed):
+    def __init__(self, specs, backend, seed, latency):
         super().__init__(specs, backend, seed, partial(RemoteProcess, self))
         self.database = CommitOrderedDatabase(lambda: EPOCH_MS + self.world.now)
         names = (machine.name for machine in self.machines)
-        self.links = {name: Network(self.world.stream(f"database/{name}")) for name in names}
+        self.links = {
+            name: Network(self.world.stream(f"database/{name}"), latency) for name in names
+        }
+
+    def start_background_work(self, machine):
+        """Run the production loops, because the simulator's timers cannot wait for reads."""
+        process = machine.process
+        rng = self.world.stream(f"jobs/{machine.name}/{machine.life}")
+        process.app.new_key = lambda: f"{rng.getrandbits(128):032x}"
+        process.app.node = process.id
+
+        async def run():
+            with process.tape.running():
+                async with trio.open_nursery() as nursery:
+                    nursery.start_soon(run_timers, process.app, _discard)
+                    if process.app.outboxes:
+                        nursery.start_soon(JobDispatcher(process.app, _discard, rng=rng).run)
+
+        self.spawn(machine, run, lasting=True)
 
     async def inject(self, fault):
         if fault.kind != "database":
@@ -60,5 +81,13 @@ class RemoteCluster(SimulatedCluster):
         link.failures = 0
 
 
+def _discard(line):
+    pass
+
+
 def record_on_remote_store(backend, specs, seed, scenario, program):
-    return RemoteCluster(specs, backend, seed).record(scenario, program)
+    # The model gives a transaction one instant. With expiry, reads therefore wait but take no time.
+    instant = any(feature.reads_clock for feature in program.features.values())
+    return RemoteCluster(specs, backend, seed, 0 if instant else LATENCY_SECONDS).record(
+        scenario, program
+    )

@@ -12,6 +12,7 @@ from model_trial import Trial
 from somart.backends.strong import transactions
 from somart.backends.strong.local_half import LocalHalves
 from somart.backends.strong.pending_writes import PendingWrites
+from somart.backends.tables import log_tables
 from somart.jobs.resumable_runs import ResumableRuns
 from somart.jobs.served_ticks import ServedTicks
 from somart.jobs.state_timeouts import StateTimeout
@@ -41,6 +42,7 @@ class Bug(NamedTuple):
             with pytest.MonkeyPatch.context() as patch:
                 self.revert(patch)
                 mismatch = trial.mismatch()
+            assert "Error: " not in mismatch, f"the patch no longer fits the code: {mismatch}"
             if self.symptom in mismatch and not trial.mismatch():
                 return seed, mismatch
         return None
@@ -140,15 +142,11 @@ def local_half_is_dropped(patch):
 @bug("raft-1", "versions: ", first=8)
 def strong_versions_are_unbounded(patch):
     """Old values of a strong `versioned` slot are never deleted."""
-    plain = transactions.prepare_writes
-
-    def prepare_writes(writes):
-        plain({table: one for table, one in writes.items() if table.rules.keep_newest is None})
-
-    patch.setattr(transactions, "prepare_writes", prepare_writes)
+    plain = log_tables._trim
+    patch.setattr(log_tables, "_trim", lambda table, *rest: table.strong or plain(table, *rest))
 
 
-@bug("raft-1", "[outside] handler writes nothing", first=6)
+@bug("raft-1", "[outside] handler writes nothing", first=10)
 def ttl_readers_delete(patch):
     """A reader of a strong slot deletes its expired rows."""
 

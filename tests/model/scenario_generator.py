@@ -49,7 +49,8 @@ class Scenario:
     faults: tuple[Fault, ...]
 
 
-def generate_scenario(seed, handlers, backend, bursts):
+def generate_scenario(seed, handlers, backend, bursts, crowd):
+    """Return a scenario with `bursts` bursts. `crowd` multiplies their numbers of clients."""
     rng = Random(f"scenario/{seed}")
     clients, faults, at, number = [], [], FIRST_BURST_MS, 0
     fault_rate = rng.choice([0, 0.3, 0.6]) if backend.faults else 0
@@ -58,7 +59,7 @@ def generate_scenario(seed, handlers, backend, bursts):
         names = rng.choices(handlers, k=rng.choice([2, 4, 20]))
         keys = rng.sample(KEYS, rng.choice([1, 3, len(KEYS)]))
         nodes = rng.choices(range(backend.nodes), k=rng.choice([1, 6]))
-        for _ in range(rng.choice([1, 3, 6, 12])):
+        for _ in range(crowd * rng.choice([1, 3, 6, 12])):
             requests = []
             for _ in range(rng.randint(1, 5)):
                 delay, node = rng.choice([0, 0, 0, 2, 60]), rng.choice(nodes)

@@ -15,6 +15,15 @@ SETTLE_SECONDS = 14
 """The time after the last fault in which all background work that is due must have run."""
 
 
+class BackgroundWork(ClientWorkload):
+    """A workload without clients, which calls `start` for each new process."""
+
+    def __init__(self, spec, start):
+        super().__init__(spec, ())
+        self.observer.watch = lambda *_: None  # the model checks the state machines
+        self.start_jobs_and_timers, self._born = self._born, start
+
+
 class SimulatedCluster(Stage):
     """The nodes of one run. `start_process(context, spec)` creates the process of a node."""
 
@@ -27,14 +36,12 @@ class SimulatedCluster(Stage):
         def factory(context):
             return start_process(context, specs(context.machine.name in self._upgraded))
 
-        self.clients = ClientWorkload(specs(False), ())  # runs only jobs and timers here
-        self.clients.observer.watch = lambda *_: None  # the model checks the state machines
+        self.clients = BackgroundWork(specs(False), self.start_background_work)
         Simulation.__init__(self, SimulationSettings(self.size, seed), factory, self.clients)
         self.world.note = lambda *_: None
-        for machine in self.machines:
-            machine.born.append(self._start_maintenance)
 
-    def _start_maintenance(self, machine):
+    def start_background_work(self, machine):
+        self.clients.start_jobs_and_timers(machine)
         self.spawn(machine, machine.process.app.engine.maintain, lasting=True)
 
     def record(self, scenario, program):

@@ -29,7 +29,7 @@ def compare(backend, seeds: range, options: argparse.Namespace) -> bool:
     """Run programs on one backend, and return whether the model explains all of them."""
     began, programs, calls, mismatches = time.process_time(), 0, 0, 0
     for seed in seeds:
-        trial = Trial(backend, seed, options.bursts)
+        trial = Trial(backend, seed, options.bursts, options.crowd)
         mismatch = trial.mismatch()
         programs, calls = programs + 1, calls + len(trial.history.calls)
         if mismatch:
@@ -60,6 +60,7 @@ def main() -> int:
     parser.add_argument("seeds", type=int, help="the number of programs for each backend")
     parser.add_argument("first", type=int, nargs="?", default=0, help="the first seed")
     parser.add_argument("--bursts", type=int, default=BURSTS, help="the length of each run")
+    parser.add_argument("--crowd", type=int, default=1, help="multiplies the number of clients")
     parser.add_argument("--brief", action="store_true", help="only list the mismatches")
     options = parser.parse_args()
     seeds = range(options.first, options.first + options.seeds)
