@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from somart.base.limits import INDEXED_ROWS
-from somart.model.query import STATE_OF, is_state
+from somart.model.query import STATE_OF, Columns, field_columns, is_state
 
+from .check.slot_properties import implied_properties, property_table
 from .frontend import nodes as n
 from .frontend.lazy_dataclass import Frozen
 from .frontend.printer import expr_text
@@ -24,11 +26,16 @@ from .resolve.index_queries import (
     index_of,
 )
 from .resolve.pagination import PagedRead, paged_reads
+from .resolve.scale_settings import consistency_of, is_replicated, scale_of
 
 _ALL = frozenset({"values", "keys", "list", "all", "entries"})
 _INDEXES = f"""\
-Indexes are kept from {INDEXED_ROWS} rows on. All rows are read where a field holds what the
-comparison cannot take, such as texts among numbers, and where a large part of the rows fits."""
+A slot has indexes from {INDEXED_ROWS} rows on. A query scans if a field has values that it cannot
+compare, such as strings among numbers, or if a large part of the rows matches.
+Indexes on disk survive a restart, also in a cluster. Queries scan while an index is rebuilt:
+after a restart if the slot is in memory, and after a power failure or a Raft snapshot."""
+_ENCRYPTED = "only while the slot fits in the cache: an encrypted slot has no index on disk"
+_MERGED = "on every node; this node merges their results"
 _HELP = (
     "an index could answer comparisons of a field at the beginning of the lambda:",
     "filter(o => o.status == s && …), and so with find, any and count",
@@ -68,10 +75,36 @@ def plans(program: Program) -> Iterator[QueryPlan]:
             slot = resolution.slot(body, node.target)
             if slot is not None:
                 one = within.get(id(node)) or asked.get(id(node))
-                columns = () if one is None else index_of(one)
                 page = paged.get(id(node)) if one is None else None
-                lines = _lines(node, one) if page is None else (_page(page),)
-                yield QueryPlan(node, body, slot[1].name, columns, tuple(lines))
+                storage = _storage(program, *slot)
+                columns = _usable_index(one, storage)
+                if page is not None:
+                    lines = (_page(page), *([_MERGED] if storage.sharded else []))
+                else:
+                    lines = tuple(_lines(node, one, columns, storage))
+                yield QueryPlan(node, body, slot[1].name, columns, lines)
+
+
+class _Storage(NamedTuple):
+    """The properties of a slot that limit the use of its indexes."""
+
+    sharded: bool
+    encrypted_on_disk: bool
+
+
+def _storage(program: Program, cell: n.Cell, slot: n.Slot) -> _Storage:
+    implied = implied_properties(slot, property_table(program))
+    names = {*(prop.name for prop in slot.properties), *implied}
+    spread = consistency_of(cell) != "strong" and (scale_of(cell) or {}).get("shard") == slot.name
+    return _Storage(
+        spread and is_replicated(cell, names), "encrypted" in names and "ephemeral" not in names
+    )
+
+
+def _usable_index(one: Asking | None, storage: _Storage) -> Columns:
+    if one is None or (storage.sharded and isinstance(one, GroupCountQuery)):
+        return ()
+    return field_columns(index_of(one)) if storage.sharded else index_of(one)
 
 
 def _page(page: PagedRead) -> str:
@@ -81,25 +114,36 @@ def _page(page: PagedRead) -> str:
     return f"reads the {end} {most}{after}"
 
 
-def _lines(node: n.Field | n.Method, one: Asking | None) -> Iterator[str]:
-    if one is None:
-        yield f"reads all of {expr_text(node.target)}"
-        if node.name == "values":
+def _lines(
+    node: n.Field | n.Method, one: Asking | None, columns: Columns, storage: _Storage
+) -> Iterator[str]:
+    if one is None or not columns:
+        yield f"reads all of {expr_text(node.target)}{' from every node' * storage.sharded}"
+        if one is None and node.name == "values":
             yield from _HELP
-        return
+    else:
+        yield _selection(one, storage)
+        where = f" {_MERGED}" if storage.sharded else ""
+        yield f"by an index of {' and '.join(map(_column, columns))}{where}"
+        if storage.encrypted_on_disk:
+            yield _ENCRYPTED
+    if storage.sharded and one is not None and any(map(is_state, one.columns)):
+        yield "the indexes of a sharded slot do not cover get_status: this node tests each row"
+
+
+def _selection(one: Asking, storage: _Storage) -> str:
+    """Describe the rows that an index selects."""
     rows = "" if isinstance(one, GroupCountQuery) else _rows(one.conditions)
     if isinstance(one, GroupCountQuery):
-        yield f"counts the rows of each {one.column}, and reads none"
-    elif isinstance(one, TopNQuery):
+        return f"counts the rows of each {one.column}, and reads none"
+    if isinstance(one, TopNQuery):
         order = f"in the order of {one.order}" if one.order else "in the order of their keys"
         if one.descending:
             order += ", the last ones first"
         first = "row" if one.most is None else f"{expr_text(one.most)} rows"
-        yield f"reads the first {first} {rows}{order}"
-    else:
-        until = ", up to the first one that fits" if one.few else ""
-        yield f"reads the rows {rows.rstrip()}{until}"
-    yield f"by an index of {' and '.join(map(_column, index_of(one)))}"
+        return f"reads the first {first} {rows}{order}"
+    until = ", up to the first one that fits" if one.few and not storage.sharded else ""
+    return f"reads the rows {rows.rstrip()}{until}"
 
 
 def _column(column: str) -> str:

@@ -116,3 +116,34 @@ def test_a_plan_names_the_page_that_is_read() -> None:
         ("reads the first 5 entries after k",),
         ("reads the last entry",),
     ]
+
+
+def lines_of(query: str, scale: str = "consistency: eventual", properties: str = "") -> str:
+    text = f"""cell Shop {{
+    memory {{ orders: Map<String, Map> [persistent{properties}] }}
+    state life {{ initial: queued queued -> done }}
+    scale {{ replicas: 3, shard: orders, {scale} }}
+    on f() {{ {query} }}
+}}"""
+    (plan,) = plans(load_text(text, "app.cell").program)
+    return plan.brief
+
+
+def test_a_plan_says_what_the_owners_of_a_sharded_slot_answer() -> None:
+    merged = "on every node; this node merges their results"
+    states = "the indexes of a sharded slot do not cover get_status: this node tests each row"
+    query = "orders.values |> find(o => o.a == 1)"
+    assert lines_of(query) == f"reads the rows with a == 1 by an index of a {merged}"
+    assert lines_of(query, "consistency: strong").endswith("that fits by an index of a")
+    assert lines_of(query, properties=", local").endswith("that fits by an index of a")
+    assert lines_of("orders.keys |> take(3)") == f"reads the first 3 entries {merged}"
+    query = 'orders.values |> count(o => get_status(o.id) == "done")'
+    assert lines_of(query) == f"reads all of orders from every node {states}"
+    query = 'orders.values |> count(o => get_status(o.id) == "done" && o.a == 1)'
+    assert lines_of(query).endswith(f"by an index of a {merged} {states}")
+    assert lines_of('orders.values |> agg("a", "a:count")') == "reads all of orders from every node"
+
+
+def test_a_plan_says_that_an_encrypted_slot_has_no_index_on_disk() -> None:
+    plan = lines_of("orders.values |> count(o => o.a == 1)", "consistency: strong", ", encrypted")
+    assert plan.endswith("an encrypted slot has no index on disk")
