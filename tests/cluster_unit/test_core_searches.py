@@ -168,7 +168,7 @@ def test_under_causal_a_result_waits_for_its_causes():
 
 
 def expected(rows, query, limit, after):
-    tests = {"==": int.__eq__, "<": int.__lt__, ">=": int.__ge__}
+    tests = {"==": int.__eq__, "<=": int.__le__, ">=": int.__ge__}
     keys = [
         key
         for key, row in sorted(rows.items())
@@ -202,7 +202,7 @@ def test_searches_agree_with_a_scan_while_owners_diverge(seed, rows):
         for query, after in (
             (ShardQuery((customer,), "at", rng.random() < 0.5), None),
             (ShardQuery((customer, Is("at", ">=", at))), None),
-            (ShardQuery((Is("at", "<", at),), "at"), None),
+            (ShardQuery((Is("at", "<=", at),), "at"), None),
             (ShardQuery((customer,), "customer", True), None),
             (ShardQuery(descending=True), None),
             (ShardQuery(values=False, before="o020"), key),

@@ -8,6 +8,7 @@ from typing import Protocol, TypeVar
 from ...errors import SomaError
 from ...protocols.wire.messages import Write
 from .replica_state import Replica
+from .shard_search import ShardQuery
 
 T = TypeVar("T")
 GotOne = Callable[[Write | SomaError | None], None]
@@ -16,6 +17,8 @@ that nobody has heard of, or why there is no answer."""
 GotMany = Callable[[list[Write] | SomaError], None]
 """Takes entries, in any order; those of `keys` have no values. Deleted keys may be among them
 (`kind` None). Or why there is no answer: a partial one is none."""
+GotRows = Callable[[list[Write] | SomaError | None], None]
+"""Takes the rows of a search in order, an error, or None if the table must be scanned instead."""
 GotCount = Callable[[int | SomaError], None]
 
 
@@ -39,6 +42,11 @@ class RemoteReader(Protocol):
 
     def entries(self, table: str, values: bool, answer: GotMany) -> None:
         """Asks the owners of each segment for its entries, reserved keys not among them."""
+
+    def search(
+        self, table: str, query: ShardQuery, after: str | None, limit: int | None, answer: GotRows
+    ) -> None:
+        """Read the first `limit` rows after a key that may match, from the owners' indexes."""
 
     def count(self, table: str, answer: GotCount) -> None:
         """Asks for numbers of entries only."""

@@ -7,28 +7,17 @@ index, the result consists of candidates, which the program's own condition stil
 
 from __future__ import annotations
 
-import operator
-from collections.abc import Callable, Iterable
-from typing import Any, NamedTuple, TypeVar
+from collections.abc import Iterable
+from typing import NamedTuple, TypeVar
 
 from ...base import limits
 from ...model.query import QueryCondition
-from ...storage.index_keys import ROUGH, UNIT, Place, column_index_key, comparable, index_key
+from ...storage.index_keys import Place, column_index_key, comparable, may_match
 from ...values import Value
 from ..tables.index_sql import Position as Position
-from ..tables.indexes import TableIndexes
 from ..tables.table import Table
 
 T = TypeVar("T")
-
-_EXACT: dict[str, Callable[[Any, Any], bool]] = {
-    "==": operator.eq,
-    "<": operator.lt,
-    "<=": operator.le,
-    ">": operator.gt,
-    ">=": operator.ge,
-}
-_INCLUSIVE = {**_EXACT, "<": operator.le, ">": operator.ge}
 
 
 class NoIndex(Exception):
@@ -50,16 +39,10 @@ class ShardQuery(NamedTuple):
 
     def admits(self, key: str, row: Value) -> bool:
         """Return whether a row may satisfy all conditions. Raises NoIndex."""
-        admitted = True
         for column, op, value in self.conditions:
-            place, sort = column_index_key(column, key, row, "")
-            if not comparable(sort, op, value):
+            if not comparable(column_index_key(column, key, row, "")[1], op, value):
                 raise NoIndex
-            bound, bound_sort = index_key(value)
-            compare = (_INCLUSIVE if (sort | bound_sort) & ROUGH else _EXACT)[op]
-            if (sort & UNIT and op != "==") or not compare(_rank(place), _rank(bound)):
-                admitted = False
-        return admitted
+        return may_match(self.conditions, key, row, state=lambda: "")
 
     def position(self, key: str, row: Value) -> tuple[Position, int]:
         """Return a row's position, and the type flags of its sort field."""
@@ -100,8 +83,8 @@ def search(
     if not (query.conditions or query.order):
         keys = table.keys(None if after is None else after[1], most, query.descending)
         return [(0, key) for key in keys if query.before is None or key < query.before], 0
-    indexes = table.indexes
-    if isinstance(indexes, TableIndexes) and indexes.ready():
+    indexes = table.secondary
+    if indexes is not None and indexes.ready():
         found = indexes.range(query.conditions, query.order, query.descending)
         positions = None if found is None else indexes.positions(found, after, most)
         if positions is not None:

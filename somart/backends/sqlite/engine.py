@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from ...base import limits
 from ...errors import SomaError
-from ...model.query import Columns
+from ...model.query import Columns, field_columns
 from ...model.slot_properties import SlotRules
 from ...storage.entities import MachineLayout
 from ...storage.interface import DURABLE, Commit, RunPlan
@@ -169,7 +169,10 @@ class StandaloneEngine:
         initial: str = "",
     ) -> None:
         """See `Store.index`."""
-        TableIndexes(table, indexes, machine, initial)
+        if table.remote:  # a share of a sharded table
+            indexes, machine = list(filter(None, map(field_columns, indexes))), None
+        if indexes:
+            TableIndexes(table, indexes, machine, initial)
 
     def watch(self, table: Table, listener: Callable[[Table, Key | None], None]) -> None:
         """See `Store.watch`."""

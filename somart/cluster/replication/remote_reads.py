@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
+from ...backends.eventual.remote_reads import GotRows
 from ...backends.eventual.replica_state import to_wire
 from ...backends.eventual.shard_search import ShardQuery
 from ...errors import SomaError
@@ -20,7 +21,7 @@ from .causal_delivery import Causality
 from .context import ReplicationContext
 from .read_repair import KeyRead
 from .remote_scans import DIGESTS, KEYS, LEN, VALUES, ScanPlan, SegmentScan, TableScan
-from .remote_searches import Searched, TableSearch, respond_to_search
+from .remote_searches import TableSearch, respond_to_search
 from .ring_segment_fetch import SegmentFetcher
 from .segment_handoff import SegmentHandoff
 
@@ -84,7 +85,7 @@ class ReadCoordinator:
         TableScan(self, table, VALUES if values else KEYS, listed).begin()
 
     def search(
-        self, table: str, query: ShardQuery, after: str | None, limit: int | None, answer: Searched
+        self, table: str, query: ShardQuery, after: str | None, limit: int | None, answer: GotRows
     ) -> None:
         """Read the first `limit` rows of a sharded table that may match `query`, in its order.
 

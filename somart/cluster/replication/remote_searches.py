@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from msgspec import msgpack
 
+from ...backends.eventual.remote_reads import GotRows
 from ...backends.eventual.shard_search import NoIndex, Position, ShardQuery
 from ...base import limits
-from ...errors import SomaError
 from ...model.query import QueryCondition
 from ...protocols.conflict_resolution import join_vectors
 from ...protocols.wire.messages import (
@@ -42,9 +42,6 @@ from .segment_digests import lacks
 
 if TYPE_CHECKING:
     from .remote_reads import ReadCoordinator
-
-Searched = Callable[[list[Write] | SomaError | None], None]
-"""Takes the rows in order, an error, or None if the table must be scanned instead."""
 
 _ALL_SEGMENTS = (1 << SEGMENTS) - 1
 _GROWTH = 4
@@ -95,7 +92,7 @@ class TableSearch:
         table: str,
         query: ShardQuery,
         limit: int | None,
-        answer: Searched,
+        answer: GotRows,
     ) -> None:
         self._reads = reads
         self._context = reads.context

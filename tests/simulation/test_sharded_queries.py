@@ -1,0 +1,82 @@
+"""A handler's queries and pages on a sharded slot equal a scan, without fetching the slot."""
+
+from random import Random
+
+import pytest
+from programs import program
+from scripted import Stage
+
+from somart.base import limits
+from somart.cluster.replication.remote_reads import ReadCoordinator
+from somart.sim import cluster_node
+from somart.sim.client_operations import ERROR, OK
+from somart.txn import async_slot, replay_recording
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def scans(monkeypatch):
+    """Record each fetch of a whole table, on nodes that index even small tables in memory."""
+    monkeypatch.setattr(limits, "INDEXED_ROWS", 4)
+    monkeypatch.setattr(cluster_node, "NO_CACHE", limits.CACHE_BYTES)
+    # The simulated clock is a recording, under which a query that reads the time would scan.
+    monkeypatch.setattr(replay_recording, "is_recording_active", lambda: False)
+    found, entries = [], ReadCoordinator.entries
+    monkeypatch.setattr(ReadCoordinator, "entries", lambda *a: found.append(a[1]) or entries(*a))
+    return found
+
+
+def run(nodes, script):
+    async def whole(stage):
+        await stage.wait(4_000)
+        assert (await stage.ask(stage.machines[0], "fill", 40)).status == OK
+        await stage.ask(stage.machines[0], "send", "o131")
+        await stage.wait(2_000)
+        await script(stage)
+
+    Stage(program("sharded_orders")[0], nodes, 1).direct(whole)
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_queries_equal_a_scan_and_use_the_indexes(nodes, scans):
+    async def script(stage):
+        rng = Random(nodes)
+        for _ in range(12):
+            machine, customer = rng.choice(stage.machines), rng.randrange(8)
+            after, changed, dropped = (f"o{100 + rng.randrange(42)}" for _ in range(3))
+            scans.clear()
+            indexed = await stage.ask(machine, "indexed", customer, after)
+            assert (indexed.status, scans) == (OK, [])
+            assert indexed.result == (await stage.ask(machine, "scanned", customer, after)).result
+            one, other = (
+                await stage.ask(machine, "both", customer, after, changed, dropped)
+            ).result
+            assert one == other
+            await stage.ask(machine, "send", changed)
+        for machine in stage.machines:
+            assert stage.member(machine).engine.local.known("Orders.orders").secondary.ready()
+
+    run(nodes, script)
+
+
+def test_an_index_does_not_hide_an_error(scans):
+    async def script(stage):
+        await stage.ask(stage.machines[0], "put", "odd", "nobody", 1)
+        for machine in stage.machines:
+            indexed = await stage.ask(machine, "indexed", 1, "")
+            scanned = await stage.ask(machine, "scanned", 1, "")
+            assert (indexed.status, indexed.result) == (ERROR, scanned.result)
+
+    run(3, script)
+
+
+def test_a_query_whose_operand_keeps_changing_ends_with_a_scan(scans, monkeypatch):
+    monkeypatch.setattr(async_slot, "_evaluated_once", lambda condition: condition)
+
+    async def script(stage):
+        indexed = await stage.ask(stage.machines[1], "indexed", 1, "")
+        assert scans == ["Orders.orders"]
+        assert indexed.result == (await stage.ask(stage.machines[1], "scanned", 1, "")).result
+
+    run(3, script)
