@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from somart.backends.tables.table import Table
+from somart.backends.exploration import StateTable
 from somart.model.slot_properties import rules_of
 from somart.txn.transaction import CURRENT
 
@@ -26,7 +26,7 @@ step, and after it.
 """
 
 
-def volatile_tables(world: ModelWorld) -> dict[Table, str]:
+def volatile_tables(world: ModelWorld) -> dict[StateTable, str]:
     """Map each table that a restart empties to the name of its slot or state machine.
 
     Replicated tables are excluded, because they are restored from other nodes.

@@ -24,11 +24,13 @@ from contextlib import asynccontextmanager
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from somart.backends.sqlite.engine import StandaloneEngine
-from somart.backends.tables.log_tables import final_key
-from somart.backends.tables.read_set import ReadSet
-from somart.backends.tables.reader import TableReader
-from somart.backends.tables.table import Table
+from somart.backends.exploration import (
+    ExplorationStore,
+    StateTable,
+    TrialReader,
+    eviction_order_after,
+    set_eviction_order,
+)
 from somart.errors import INTERNAL, SomaError, as_soma_error
 from somart.executor.app import App
 from somart.storage.rows import Key, TableEntry, is_reserved_key
@@ -37,7 +39,6 @@ from somart.values.each_steps import Steps, within_async
 
 from ..frontend.lazy_dataclass import Frozen
 from .call_timeout import SECONDS, HandlerTimeout, Watchdog
-from .eviction_order import eviction_order_after, set_eviction_order
 from .external_stubs import StubEnvironment
 from .trace_step import TraceEvent
 
@@ -60,12 +61,12 @@ _NO_ID = ("", True)
 class TableRow(NamedTuple):
     """A fact: one key of a table and its entry."""
 
-    table: Table
+    table: StateTable
     key: Key
     entry: TableEntry
 
 
-Place = tuple[Table, Key]
+Place = tuple[StateTable, Key]
 Change = tuple[Place, int | None]
 Memory = dict[tuple[Place, ...], dict[tuple[int | None, ...], list[Change]]]
 """The memoized writes of a call, keyed by the locations it read and the facts it found there.
@@ -98,21 +99,6 @@ class Action(Frozen):
     memory: Memory | None = None
 
 
-class _ExplorerEngine(StandaloneEngine):
-    """An engine that records increments to `merged` tables as a cluster node does."""
-
-    merged: Collection[str] = ()
-
-    def table(self, name: str, *args: Any, **options: Any) -> Table:
-        table = super().table(name, *args, **options)
-        table.merges_increments = name in self.merged
-        return table
-
-    def record_key(self, table: Table) -> Key:
-        """Return a final key at once, because the explorer never commits."""
-        return final_key(table)
-
-
 class ModelWorld:
     """The running program under exploration.
 
@@ -124,12 +110,11 @@ class ModelWorld:
         self.now = BEGINNING
         self.luck = StubEnvironment(lambda: self.now, self._new_name)
         self.patience = Watchdog()
-        engine = _ExplorerEngine(None, clock=lambda: self.now)
-        engine.merged = merged
+        engine = self._store = ExplorationStore(lambda: self.now, merged)
         self.app = (spec.app_class or App)(spec, engine)
-        self.taken = Table("#taken")
+        self.taken = engine.scratch_table("#taken")
         """Records which entities have taken the transitions that a `once` property names."""
-        self.names = Table("#names")
+        self.names = engine.scratch_table("#names")
         """Counts the ids that `uuid` has returned, so that none repeats."""
         self.passed: set[int] = set()
         """The coverage blocks that ran in successful calls."""
@@ -138,20 +123,19 @@ class ModelWorld:
         self.stop_after = 0
         """The number of transactions to run of a handler with an `each`; 0 runs all."""
         self._disable_waiting()
-        self.tables = engine.tables
-        self._logs = [table for table in self.tables if table.log]
-        self._evicting = [table for table in self.tables if table.order is not None]
-        self._lines = Table("#lines")
+        self.tables: Sequence[StateTable] = engine.tables
+        self._evicting = engine.evicting
+        self._lines = engine.scratch_table("#lines")
         """The keys of each evicting table, in eviction order."""
         self.facts: list[TableRow] = []
         self._ids: list[tuple[str, bool]] = []
         self._numbers: dict[tuple[str, Key, str, int, int], int] = {}
-        self._held: dict[tuple[Table, Key], int] = {}
+        self._held: dict[tuple[StateTable, Key], int] = {}
         self.transaction: Transaction | None = None
         self.state: State = frozenset()
         """The state that is currently loaded into the tables."""
         self._drawn = 0
-        self.clock = Table("#clock")
+        self.clock = engine.scratch_table("#clock")
         """The time (key `now`) and when each timer last ran. Both are part of the state."""
 
     def _disable_waiting(self) -> None:
@@ -186,7 +170,7 @@ class ModelWorld:
 
     # --- States -----------------------------------------------------------------------------------
 
-    def number(self, table: Table, key: Key, entry: TableEntry) -> int:
+    def number(self, table: StateTable, key: Key, entry: TableEntry) -> int:
         """Return the number of a fact, assigning one if the fact is new."""
         name = (table.name, key, repr(entry.value), entry.written, entry.expires)
         found = self._numbers.get(name)
@@ -214,13 +198,7 @@ class ModelWorld:
         self.state = state
         time = self.clock.entry("now")
         self.now = BEGINNING if time is None else time.value
-        self._reset_record_numbers()
-
-    def _reset_record_numbers(self) -> None:
-        """Reset each log's next record number, so that a repeated call numbers records alike."""
-        for log in self._logs:
-            keys = log.keys()
-            log.next_key = keys[-1] + 1 if keys else 1
+        self._store.reset_record_numbers()
 
     def _state_after(self, changes: Iterable[Change]) -> State:
         """Return the state that results from applying `changes` to the current one."""
@@ -314,8 +292,7 @@ class ModelWorld:
             memory = None  # Reads change the eviction order, so do not memoize.
             line = self._lines.entry(table.name)
             set_eviction_order(table, () if line is None else line.value)
-        reads = None if memory is None else ReadSet()
-        reader = TableReader(self.app.engine.clock, reads)
+        reader = self._store.trial_reader(memory is not None)
         transaction = Transaction(self.app, reader)
         transaction.trial = True
         token = CURRENT.set(transaction)
@@ -329,18 +306,19 @@ class ModelWorld:
                 self._run_batches(result)
             self.passed.update(self.luck.passed)
             for table in self._evicting:
-                keys = eviction_order_after(table, transaction)
+                pending = transaction.writes.get(table)
+                keys = eviction_order_after(table, {} if pending is None else pending.data)
                 transaction.write(self._lines, table.name, TableEntry(keys) if keys else None)
             changes = self._changes(transaction)
             self.transaction = transaction
-            if memory is not None and reads is not None:
-                self._memoize(memory, reads, changes)
+            if memory is not None:
+                self._memoize(memory, reader, changes)
             state = self._state_after(changes)
-            reader.reads = None
+            reader.stop_recording()
             return ActionResult(state, None, None if look is None else look(state))
         except Exception as error:
-            if memory is not None and reads is not None:
-                self._memoize(memory, reads, [])
+            if memory is not None:
+                self._memoize(memory, reader, [])
             return ActionResult(self.state, as_soma_error(error))
         except HandlerTimeout:
             return ActionResult(self.state, SomaError(ENDLESS, INTERNAL))
@@ -348,8 +326,7 @@ class ModelWorld:
             self.patience.busy = False
             CURRENT.reset(token)
             transaction.abort()
-            if self._logs:
-                self._reset_record_numbers()
+            self._store.reset_record_numbers()
 
     def _run_batches(self, plan: Steps) -> None:
         if self.stop_after:
@@ -357,11 +334,11 @@ class ModelWorld:
             plan = Steps(plan.size, plan.name, items, plan.step)
         drive(within_async(plan), "what is explored")
 
-    def _memoize(self, memory: Memory, reads: ReadSet, changes: list[Change]) -> None:
+    def _memoize(self, memory: Memory, reader: TrialReader, changes: list[Change]) -> None:
         """Memoize a call, unless it read more than single keys or was nondeterministic."""
-        if reads.shapes or reads.parts or self.luck.asked:
+        if (keys := reader.keys_read()) is None or self.luck.asked:
             return
-        places = (*reads.keys, (self.clock, "now"))
+        places = (*keys, (self.clock, "now"))
         held = self._held
         memory.setdefault(places, {})[tuple([held.get(place) for place in places])] = changes
 
@@ -379,7 +356,7 @@ class ModelWorld:
         self.app.close()
 
 
-def _id_in(table: Table, key: Key) -> tuple[str, bool]:
+def _id_in(table: StateTable, key: Key) -> tuple[str, bool]:
     """Return the key if it may be an entity id, and whether it belongs to a state machine."""
     if table.log or key.__class__ is not str or is_reserved_key(key) or _is_internal(table.name):
         return _NO_ID

@@ -12,8 +12,8 @@ from dataclasses import replace
 from inspect import isawaitable
 from typing import TYPE_CHECKING, Any
 
-from somart.backends.tables.table import Table
 from somart.errors import FAILURES, as_soma_error
+from somart.storage.interface import TableHandle
 from somart.storage.rows import TableEntry
 from somart.txn.transaction import CURRENT, drive
 from somart.values import text
@@ -324,7 +324,7 @@ def _names_states(value: object) -> bool:
     return bool(states) and all(isinstance(state, str) for state in states)
 
 
-def _count_transitions(machine: Machine, source: str, target: str, taken: Table) -> None:
+def _count_transitions(machine: Machine, source: str, target: str, taken: TableHandle) -> None:
     """Instrument `machine` to record in `taken` which entities take `source -> target`.
 
     An entity that takes it again is recorded under the transition's own key. Every transition

@@ -10,10 +10,11 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from ..backends.tables.table import Table
+from ..backends.simulated.table_observer import observe_entries
 from ..errors import FAILURES
 from ..executor.app import App
 from ..model.slot_properties import PLAIN
+from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry
 from ..txn.cell import Cell
 from ..txn.slot import Slot
@@ -60,7 +61,9 @@ class StateObserver:
                 if any(declared.name in info.slots for info in cell.soma_invariants.values()):
                     self._watch_slot(app, cell, getattr(cell, declared.attribute))
 
-    def _watch_state_machine(self, machine: Machine, table: Any, app: App, report: Report) -> None:
+    def _watch_state_machine(
+        self, machine: Machine, table: TableHandle, app: App, report: Report
+    ) -> None:
         loaded = False
         process: Any = machine.process
 
@@ -71,8 +74,8 @@ class StateObserver:
             else:
                 self._enter(place, str(entry.value), report)
 
-        _after_put(table, put)
-        table.ready()
+        observe_entries(table, put)
+        app.engine.hints().estimate(table)  # loads the table
         loaded = True
 
     def _roll_back_to(self, place: tuple[str, str, str], state: str) -> None:
@@ -108,7 +111,7 @@ class StateObserver:
         def put(key: Key, entry: TableEntry) -> None:
             touched[slot.name, str(key)] = (cell, slot, key)
 
-        _after_put(app.engine.table(f"{cell.soma_path}.{slot.name}", slot.rules), put)
+        observe_entries(app.engine.table(f"{cell.soma_path}.{slot.name}", slot.rules), put)
 
     def invariants(self, processes: Sequence[Any]) -> list[str]:
         """Report the invariants violated by keys that have changed since the last call."""
@@ -138,17 +141,6 @@ def _violated_invariants(process: Any, touched: Sequence[tuple[Cell, Slot, Key]]
     finally:
         CURRENT.reset(token)
     return wrong
-
-
-def _after_put(table: Any, told: Callable[[Key, TableEntry], None]) -> None:
-    """Call `told` for each entry that is put in a table, including while it loads."""
-
-    def observe(_table: Table, key: Key | None) -> None:
-        if key is not None and (entry := table.entry(key)) is not None:
-            told(key, entry)
-
-    assert table.observer is None, "only the runtime's own tables have one"
-    table.observer = observe
 
 
 def all_cells(cells: Sequence[Cell]) -> list[Cell]:

@@ -1,0 +1,21 @@
+"""Lets the simulator's checks see every entry that a node puts in a table."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ...storage.interface import TableHandle
+from ...storage.rows import Key, TableEntry
+from ..tables.table import Table
+
+
+def observe_entries(table: TableHandle, observer: Callable[[Key, TableEntry], None]) -> None:
+    """Call `observer` for each entry that is put in a table, including while it loads."""
+
+    def changed(held: Table, key: Key | None) -> None:
+        if key is not None and (entry := held.entry(key)) is not None:
+            observer(key, entry)
+
+    assert isinstance(table, Table)
+    assert table.observer is None, "only the runtime's own tables have one"
+    table.observer = changed
