@@ -55,7 +55,7 @@ class Member:
         for name, log in (("C.slot", False), ("C.slot#log", True)):
             tables.add(Table(name, log=log))
         self.mirror = EtcdMirror(PREFIX, tables, self.faults.append)
-        self.concurrency_key = TxnChannel(f"!lane/{self.name}")
+        self.channel = TxnChannel(f"!lane/{self.name}")
         self.number = 0
         self._waiting: list[list[dict[str, Any]]] = []
         self.etcd.watchers.append(self._hear)
@@ -78,11 +78,11 @@ class Member:
     def request(self, wanted: Proposal) -> tuple[TxnPlan, int, dict[str, Any]]:
         self.number += 1
         plan = self.mirror.plan(wanted, f"{self.name}.{self.number}")
-        return plan, self.number, self.mirror.message(plan, self.concurrency_key, self.number)
+        return plan, self.number, self.mirror.message(plan, self.channel, self.number)
 
     def send(self, wanted: Proposal) -> TxnResult:
         plan, number, message = self.request(wanted)
-        return self.mirror.verdict(plan, self.concurrency_key, number, self.etcd.transact(message))
+        return self.mirror.verdict(plan, self.channel, number, self.etcd.transact(message))
 
     def value(self, key: str) -> Any:
         entry = self.mirror.tables.tables["C.slot"].entry(key)
@@ -154,9 +154,7 @@ def test_a_request_that_is_resent_and_again_is_applied_once(events: list[str]) -
         if event == "other":
             other.send(proposal((("C.slot", "y", row(5)),)))
         else:
-            verdict = member.mirror.verdict(
-                plan, member.concurrency_key, number, etcd.transact(message)
-            )
+            verdict = member.mirror.verdict(plan, member.channel, number, etcd.transact(message))
             assert verdict.applied
     if verdict.applied:
         later = member.send(proposal((("C.slot", "x", row(2)),)))
@@ -171,12 +169,10 @@ def test_a_request_of_before_moves_the_lane_under_the_next_one() -> None:
     _, _, straggler = member.request(proposal((("C.slot", "x", row(1)),)))
     plan, number, message = member.request(proposal((("C.slot", "y", row(2)),)))
     etcd.transact(straggler)
-    verdict = member.mirror.verdict(plan, member.concurrency_key, number, etcd.transact(message))
+    verdict = member.mirror.verdict(plan, member.channel, number, etcd.transact(message))
     assert (verdict.again, verdict.applied) == (True, False)
-    message = member.mirror.message(plan, member.concurrency_key, number)
-    assert member.mirror.verdict(
-        plan, member.concurrency_key, number, etcd.transact(message)
-    ).applied
+    message = member.mirror.message(plan, member.channel, number)
+    assert member.mirror.verdict(plan, member.channel, number, etcd.transact(message)).applied
     assert (member.value("x"), member.value("y")) == (1, 2)
 
 

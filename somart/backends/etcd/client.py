@@ -19,26 +19,26 @@ from .connection import EtcdConnection, TransportError
 from .settings import Endpoint, EtcdOptions
 
 ATTEMPT_SECONDS = 1.0
-"""How long a member may be silent; then another one is tried."""
+"""How long a member may be silent before another one is tried."""
 LOGIN_SECONDS = 4.0
-"""For a new token: members check passwords slowly, on purpose."""
+"""The timeout for authentication. Members check passwords slowly, by design."""
 SHOWN_CHARS = 200
-"""Of what somebody says who does not speak like etcd's gateway."""
+"""The number of characters shown from a response that is not from etcd's gateway."""
 IDLE_CONNECTIONS = 64
-"""Kept for the next calls."""
+"""The maximum number of idle connections kept for reuse."""
 
 INVALID, NOT_FOUND, EXHAUSTED, PRECONDITION = 3, 5, 8, 9
 OUT_OF_RANGE, DENIED, UNAUTHENTICATED = 11, 7, 16
 _HARMLESS = frozenset(
     {INVALID, NOT_FOUND, EXHAUSTED, PRECONDITION, OUT_OF_RANGE, DENIED, UNAUTHENTICATED}
 )
-"""Codes of gRPC with which etcd says that it has not done what was asked."""
+"""The gRPC codes that mean that etcd has not executed the request."""
 NO_SPACE = "database space exceeded"
-"""The exception: etcd carries out what was under way when its quota was reached, and says this."""
+"""An exception to that: etcd executes a request during which it reaches its quota."""
 _ELSEWHERE = ("not supported for learner", "not leader", "not capable")
-"""What a member says that cannot do now what another one can: one that is being added, say."""
+"""The errors of a member, such as a learner, that cannot serve what another one can."""
 _OUTDATED = ("invalid auth token", "revision of auth store is old")
-"""With these etcd refuses a token that was good: it has expired, or users or roles have changed."""
+"""The errors for a formerly valid token: it has expired, or users or roles have changed."""
 
 Json = dict[str, Any]
 _encoder = msgspec.json.Encoder()
@@ -59,7 +59,7 @@ class EtcdError(Exception):
 
     @property
     def final(self) -> bool:
-        """Whether every member would say the same."""
+        """Whether every member would return the same error."""
         return self.code in _HARMLESS and not any(why in str(self) for why in _ELSEWHERE)
 
 
@@ -74,20 +74,21 @@ class EtcdClient:
         self._idle: list[tuple[Endpoint, EtcdConnection]] = []
         self._token = ""
         self._entering = trio.Lock()
-        """Held by the one call that gets a new token for all."""
+        """Held by the call that fetches a new token for all."""
 
     @property
     def endpoint(self) -> Endpoint:
-        """The member that is asked now."""
+        """The member that currently receives the calls."""
         return self._endpoints[self._at]
 
     def fail_over_from(self, endpoint: Endpoint) -> None:
-        """Asks the next member from now on, unless somebody has turned already."""
+        """Switch to the next member, unless another call has already switched away from
+        `endpoint`."""
         if self.endpoint == endpoint:
             self._at = (self._at + 1) % len(self._endpoints)
 
     async def aclose(self) -> None:
-        """Closes the connections that are at rest."""
+        """Close the idle connections."""
         idle, self._idle = self._idle, []
         for _, connection in idle:
             await connection.aclose()
@@ -101,10 +102,10 @@ class EtcdClient:
         seconds: float = ATTEMPT_SECONDS,
         sending: Callable[[], None] | None = None,
     ) -> Json:
-        """The answer of `/v3/{path}`. Raises EtcdError; the next call asks another member then.
+        """Return the response of `/v3/{path}`. Raises EtcdError, possibly after a failover.
 
-        `seconds` bound the silence of the member, not the length of its answer. `sending` is called
-        when there is a connection, before anything goes out: for who may be cancelled meanwhile.
+        `seconds` limits the member's silence, not the duration of its response. `sending` is called
+        just before the request is sent, for callers that may be cancelled meanwhile.
         """
         endpoint = self.endpoint
         try:
@@ -124,7 +125,7 @@ class EtcdClient:
             raise
 
     async def ask(self, path: str, message: Json, seconds: float) -> Json:
-        """The same for what may be said twice: members are tried until the time is over."""
+        """Make an idempotent call, retrying on other members for up to `seconds`."""
         deadline = trio.current_time() + seconds
         while True:
             left = max(0.01, deadline - trio.current_time())
@@ -153,9 +154,9 @@ class EtcdClient:
     async def _refresh_token(
         self, endpoint: Endpoint, outdated: str, patience: _AttemptDeadline
     ) -> None:
-        """Gets a new token in the place of an outdated one, unless another call just has.
+        """Replace an outdated token, unless another call has just done so.
 
-        A log-in costs a member much time; a hundred at once would keep it from its work.
+        Authentication is expensive, and a hundred at once would overload a member.
         """
         patience.extend(LOGIN_SECONDS)
         async with self._entering:
@@ -188,7 +189,7 @@ class EtcdClient:
         return _check_response(endpoint, status, answer)
 
     async def _connection(self, endpoint: Endpoint) -> EtcdConnection:
-        """The one that has rested the shortest, or a new one."""
+        """Return the most recently used idle connection, or open a new one."""
         while self._idle:
             found, connection = self._idle.pop()
             if found == endpoint and connection.is_idle():
@@ -201,11 +202,12 @@ class EtcdClient:
     async def watch(
         self, first: str, last: str, revision: int, heard: Callable[[], None] = lambda: None
     ) -> AsyncGenerator[Json, None]:
-        """Results of a watch on keys from `first` (base64) up to `last`, from a revision on.
+        """Yield the results of a watch on the keys from `first` to `last` (base64), from
+        `revision`.
 
-        Ends or raises EtcdError when the stream breaks. `heard` is called whenever something
-        comes, also a part of a result. Long results come in fragments: all but the last one of
-        these have `fragment` set, and the events of a revision may be spread over them.
+        Ends or raises EtcdError when the stream breaks. `heard` is called whenever data arrives.
+        Long results arrive in fragments, all but the last with `fragment` set, and the events of
+        one revision may be spread over several.
         """
         endpoint = self.endpoint
         create = {
@@ -217,7 +219,7 @@ class EtcdClient:
         }
         body = _encoder.encode({"create_request": create})
         try:
-            if self._options.user:  # a stream has no second chance with an old token
+            if self._options.user:  # a stream cannot be retried with a new token
                 with trio.fail_after(LOGIN_SECONDS) as patience:
                     await self._refresh_token(
                         endpoint, self._token, _AttemptDeadline(patience, LOGIN_SECONDS)
@@ -249,11 +251,11 @@ class _AttemptDeadline:
         self._seconds = seconds
 
     def heard(self) -> None:
-        """Something has come: the next silence may be as long as the first."""
+        """Restart the timeout, because data has arrived."""
         self._scope.deadline = trio.current_time() + self._seconds
 
     def extend(self, seconds: float) -> None:
-        """What comes now takes a member longer."""
+        """Allow at least `seconds` for the next step."""
         self._scope.deadline = trio.current_time() + max(seconds, self._seconds)
 
 
@@ -276,15 +278,15 @@ def _check_response(endpoint: Endpoint, status: int, body: bytes) -> Json:
 
 
 def to_wire(text: str) -> str:
-    """Keys and values as the gateway takes them."""
+    """Encode a key or value for the gateway."""
     return b64encode(text.encode()).decode("ascii")
 
 
 def from_wire(data: str) -> str:
-    """The text of a key or value."""
+    """Decode a key or value from the gateway."""
     return b64decode(data).decode()
 
 
 def key_after(wire: str) -> str:
-    """The key that follows one directly."""
+    """Return the smallest key that is greater than `wire`, in the same encoding."""
     return b64encode(b64decode(wire) + b"\0").decode("ascii")

@@ -12,10 +12,9 @@ import trio
 from .settings import Endpoint
 
 CONNECT_SECONDS = 1.0
-"""For TCP and TLS together: members are near, and there are others to try."""
+"""The timeout for TCP and TLS together. Members are nearby, and there are others to try."""
 MAX_ANSWER = 64 * 1024 * 1024
-"""Of one answer, or one message of a stream. Pages and fragments are asked for so that they stay
-far below it."""
+"""The maximum size of a response or stream message. Pages and fragments stay far below it."""
 _CHUNK = 256 * 1024
 
 
@@ -41,7 +40,7 @@ class EtcdConnection:
 
     @classmethod
     async def open(cls, endpoint: Endpoint, context: ssl.SSLContext | None) -> EtcdConnection:
-        """Raises TransportError."""
+        """Connect to a member. Raises TransportError."""
         try:
             with trio.fail_after(CONNECT_SECONDS):
                 plain = await trio.open_tcp_stream(endpoint.host, endpoint.port)
@@ -54,8 +53,10 @@ class EtcdConnection:
         return cls(stream, plain.socket.fileno(), endpoint)
 
     def is_idle(self) -> bool:
-        """Whether it may carry a request: nothing has come that nobody asked for, the end neither.
-        A request on a connection that was closed long ago would seem to have been sent."""
+        """Return whether the connection is open and has no unexpected data.
+
+        A request on a connection that the member has closed would wrongly count as sent.
+        """
         if not self.alive:
             return False
         poll = select.poll()
@@ -63,11 +64,11 @@ class EtcdConnection:
         return not poll.poll(0)
 
     async def aclose(self) -> None:
-        """Gives it up, without ceremony."""
+        """Close the connection without a TLS shutdown."""
         self.alive = False
         await trio.aclose_forcefully(self._stream)
 
-    # --- what the parser calls -------------------------------------------------------------------
+    # --- parser callbacks -------------------------------------------------------------------------
 
     def on_body(self, data: bytes) -> None:
         self._body += data
@@ -75,16 +76,16 @@ class EtcdConnection:
     def on_message_complete(self) -> None:
         assert self._parser is not None
         self._complete = True
-        self.alive = self._parser.should_keep_alive()  # later it does not know any more
+        self.alive = self._parser.should_keep_alive()  # the parser resets this afterwards
 
     # --- exchanges -------------------------------------------------------------------------------
 
     async def post(
         self, path: str, body: bytes, token: str, heard: Callable[[], None]
     ) -> tuple[int, bytes]:
-        """The status and the body of an answer. Raises TransportError.
+        """Send a request, and return the response's status and body. Raises TransportError.
 
-        `heard` is called for each piece of it that comes: a long answer is no silence.
+        `heard` is called for each chunk, so that a long response does not count as silence.
         """
         await self._send(path, body, token)
         while not self._complete:
@@ -98,10 +99,10 @@ class EtcdConnection:
     async def stream(
         self, path: str, body: bytes, token: str, heard: Callable[[], None]
     ) -> AsyncGenerator[bytes, None]:
-        """The lines of an endless answer. Raises TransportError. `heard` as above."""
+        """Send a request, and yield the lines of its streamed response. See `post`."""
         await self._send(path, body, token)
         while True:
-            searched = len(self._body)  # what was there already has no end of a line
+            searched = len(self._body)  # the buffered data has no newline
             await self._receive()
             heard()
             end = self._body.rfind(b"\n", searched)
@@ -153,7 +154,7 @@ class EtcdConnection:
 async def _wrap_tls(
     plain: trio.SocketStream, endpoint: Endpoint, context: ssl.SSLContext | None
 ) -> trio.abc.Stream:
-    """The connection with TLS. Closes it when the other side is not who it should be."""
+    """Perform the TLS handshake, and close the connection if it fails."""
     context = context or ssl.create_default_context()
     secure = trio.SSLStream(plain, context, server_hostname=endpoint.host, https_compatible=True)
     try:

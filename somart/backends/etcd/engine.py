@@ -29,7 +29,7 @@ from .settings import EtcdOptions
 from .transaction_order import EtcdSequencer, EtcdTimeouts
 
 SWEPT = 50
-"""Expired entries that one transaction deletes: with their compares within etcd's limit."""
+"""The expired entries that one transaction deletes. With their compares, they fit etcd's limit."""
 
 
 class EtcdBackend:
@@ -59,36 +59,35 @@ class EtcdBackend:
         self.order = EtcdSequencer(client, self.mirror, self.session, note, times or EtcdTimeouts())
 
     async def run(self) -> None:
-        """Keeps the connection with etcd until it is cancelled."""
+        """Maintain the connection to etcd until cancelled."""
         await self.order.run()
 
     @property
     def revision(self) -> int:
-        """That of etcd, as far as it is mirrored."""
+        """The etcd revision that the mirror has reached."""
         return self.mirror.applied
 
     def fence(self) -> ScheduleFence:
-        """For the timers of strong cells: the term is the revision at which the leader began."""
+        """Return the fence for timers. Its term is the revision at which the leader was elected."""
         return ScheduleFence(self.mirror.ticks, self.session.leads, self.session.term)
 
     def unready(self) -> str:
-        """Why strong cells had better not be asked now; empty if they may."""
+        """Return why strong cells cannot serve requests yet, or ""."""
         ready = self.order.loaded.is_set() and self.session.begun.is_set() and self.blocks.ready
         return "" if ready else "etcd has not answered yet"
 
     @property
     def leader(self) -> tuple[str | None, int]:
-        """Who runs the schedules of strong cells, and in which term, as far as is known here."""
+        """The node that runs the schedules of strong cells and its term, as far as known here."""
         return self.session.leader or None, self.session.term
 
     def view(self) -> tuple[int, str] | None:
-        """How many nodes live, and who leads; None until etcd has said."""
+        """Return the number of live nodes and the leader, or None until etcd has listed them."""
         found = self.session.nodes
         return (len(found), self.session.leader) if found else None
 
     def status(self) -> dict[str, object]:
-        """What `/__soma/cluster` shows of etcd: who is alive, by their leases, and how far the
-        mirror has come."""
+        """Return the etcd part of `/__soma/cluster`: the live nodes and the mirror's progress."""
         return {
             "endpoint": str(self.order.endpoint),
             "prefix": self.mirror.prefix,
@@ -97,12 +96,12 @@ class EtcdBackend:
             "nodes": {name: self.session.nodes[name] for name in sorted(self.session.nodes)},
         }
 
-    # --- the order -------------------------------------------------------------------------------
+    # --- Sequencer interface ----------------------------------------------------------------------
 
     def table(self, local: StandaloneEngine, name: str, rules: SlotRules, log: bool) -> Table:
-        """Strong tables are in etcd, whatever their slot says.
+        """Declare a strong table, which is stored in etcd regardless of its slot's properties.
 
-        Raises SomaError for an encrypted one: who can read etcd would read it.
+        Raises SomaError for an encrypted slot, since anyone with access to etcd could read it.
         """
         if rules.encrypted:
             raise type_error(f"'{name}' is [encrypted]: with etcd it would be kept as plain text")
@@ -112,22 +111,23 @@ class EtcdBackend:
         return table
 
     def open(self) -> None:
-        """Nothing of it lies in the data directory."""
+        """Do nothing: no rows are stored in the data directory."""
 
     def absent(self) -> str:
-        """Never: who asks waits until etcd answers."""
+        """Return "": callers wait until etcd responds."""
         return ""
 
     def refusal(self) -> str:
-        """Likewise."""
+        """Return "": callers wait until etcd responds."""
         return ""
 
     def supports_range_reads(self) -> bool:
-        """Never: etcd compares revisions, and cannot look into rows."""
+        """Return False: etcd can compare revisions but not the contents of rows."""
         return False
 
     def propose(self, make: Make, done: Done) -> None:
-        """Raises SomaError for a key that is no text, and for more than etcd takes at once."""
+        """Submit a transaction. Raises SomaError for an invalid key or if it exceeds etcd's
+        limits."""
         proposal = make(TransactionId("", 0, 0), 0)
         for table, key, _ in proposal.writes:
             if not self.tables.tables[table].log:
@@ -144,13 +144,13 @@ class EtcdBackend:
         """Return None: the mirror keeps no changes."""
 
     def overdue(self, table: Table) -> list[Key]:
-        """The node that leads deletes what has expired."""
+        """Return the expired keys to delete; none unless this node is the leader."""
         return self.mirror.overdue(table.name, self._clock())[:SWEPT] if self.session.leads else []
 
     def send_keepalives(self) -> None:
-        """Nobody is elected by signs of life here."""
+        """Do nothing: leadership depends on the lease."""
 
-    # --- ids, which come in blocks ---------------------------------------------------------------
+    # --- IdSource interface -----------------------------------------------------------------------
 
     def watch(self, counter: str, used: int) -> None:
         """See `IdSource.watch`."""
@@ -161,6 +161,6 @@ class EtcdBackend:
         return self.blocks.after(counter, last)
 
     def used(self, counter: str, value: int) -> None:
-        """The next block is fetched when this one runs low."""
+        """See `IdSource.used`. Requests the next block when the current one runs low."""
         if self.blocks.used(counter, value):
             self.session.wake_up()

@@ -10,7 +10,7 @@ from ...errors import NO_QUORUM, SomaError
 
 BLOCK = 1_000
 MOST = 64_000
-"""A block for a counter that is used quickly is twice as large as the last one, up to this."""
+"""The maximum block size. Blocks double in size while a counter is used quickly."""
 
 
 class IdBlocks:
@@ -23,20 +23,20 @@ class IdBlocks:
         self._given: set[str] = set()
 
     def watch(self, counter: str, used: int) -> None:
-        """From now on the counter needs ids, greater than those used."""
+        """Register a counter that needs ids greater than `used`."""
         self._used[counter] = used
         self._blocks.setdefault(counter, [])
         self._size.setdefault(counter, BLOCK)
 
     def after(self, counter: str, last: int) -> int:
-        """The id after `last`, which a transaction has seen. Raises SomaError without a block."""
+        """Return the id after `last`. Raises SomaError if no block has one."""
         for first, end in self._blocks[counter]:
             if last < end:
                 return max(first, last + 1)
         raise SomaError(f"no ids at hand for {counter}: etcd has not answered yet", NO_QUORUM)
 
     def used(self, counter: str, value: int) -> bool:
-        """A commit has used an id; gives whether the counter is in want of a block now."""
+        """Record that a commit has used an id, and return whether the counter needs a new block."""
         self._used[counter] = max(self._used[counter], value)
         blocks = self._blocks[counter]
         while blocks and blocks[0][1] <= self._used[counter]:
@@ -49,11 +49,11 @@ class IdBlocks:
         return all(self._blocks.values())
 
     def counters_to_refill(self) -> list[str]:
-        """The counters that are to get a block."""
+        """Return the counters that need a new block."""
         return [counter for counter in self._blocks if self.refill_size(counter)]
 
     def refill_size(self, counter: str) -> int:
-        """How many ids to ask for, 0 if there are enough."""
+        """Return the number of ids to request, or 0 if enough are left."""
         size = self._size[counter]
         return 0 if self._left(counter) > size // 2 else size
 
@@ -62,11 +62,11 @@ class IdBlocks:
         return sum(end - max(first - 1, used) for first, end in self._blocks[counter])
 
     def floor(self, counter: str) -> int:
-        """The greatest id that this node has seen in use."""
+        """Return the greatest id that this node has seen in use."""
         return self._used[counter]
 
     def took(self, counter: str, first: int, last: int) -> None:
-        """The node has got a block. If little was left by then, the next one is larger."""
+        """Add a granted block. If few ids were left, the next block will be larger."""
         if counter in self._given and self._left(counter) < self._size[counter] // 4:
             self._size[counter] = min(MOST, 2 * self._size[counter])
         self._given.add(counter)

@@ -13,7 +13,7 @@ from .id_blocks import IdBlocks
 from .mirror import LEADER, EtcdMirror
 
 TTL_SECONDS = 5
-"""How long a node counts as alive after it was last heard of."""
+"""The lifetime of a lease after its last renewal."""
 CALL_SECONDS = 2.0
 NODES = "!node/"
 IDS = "!ids/"
@@ -44,18 +44,18 @@ class EtcdSession:
         self.begun = trio.Event()
         """Set while there is a lease."""
         self.about: dict[str, Any] = {}
-        """What the list of nodes says of this one."""
+        """This node's entry in the list of nodes."""
         self.nodes: dict[str, dict[str, Any]] = {}
         self.leader = ""
         self.on_change: Callable[[], None] = _noop
-        """Another node leads, or the list of nodes is another one."""
+        """Called when the leader or the list of nodes may have changed."""
         self._term = 0
         self._valid_until = 0.0
         self._hurry = trio.Event()
 
     @property
     def leads(self) -> bool:
-        """Whether this node may run schedules; etcd refuses the writes of one that errs."""
+        """Whether this node may run schedules. etcd rejects the writes of a deposed leader."""
         return self._term > 0 and trio.current_time() < self._valid_until
 
     @property
@@ -63,18 +63,18 @@ class EtcdSession:
         return self._term if self.leads else 0
 
     def wake_up(self) -> None:
-        """There is something to do before the next renewal: ids, or a new lease."""
+        """Run the next round early, to fetch ids or a new lease."""
         self._hurry.set()
 
     def lost(self, lease: int) -> None:
-        """etcd does not know the lease any more."""
+        """Handle a lease that etcd no longer knows."""
         if lease == self.lease:
             self.lease, self._term = 0, 0
             self.begun = trio.Event()
             self.wake_up()
 
     async def run(self) -> None:
-        """Until it is cancelled; the lease is given back then."""
+        """Maintain the session until cancelled, and then revoke the lease."""
         failing = ""
         try:
             while True:
@@ -132,7 +132,7 @@ class EtcdSession:
             self.lost(lease)
 
     async def _campaign(self) -> None:
-        """Leads if nobody does: the key of the leader exists as long as its lease."""
+        """Become the leader if there is none. The leader key lasts as long as its lease."""
         key, mine = self._mirror.wire(LEADER), f"{self._node} {self.lease:x}"
         message = {
             "compare": [
@@ -165,7 +165,7 @@ class EtcdSession:
         self.on_change()
 
     async def _allocate_ids(self, counter: str) -> None:
-        """Moves the end of what is given away, unless somebody has moved it meanwhile."""
+        """Reserve a block of ids with a compare-and-swap on the counter's high-water mark."""
         key = self._mirror.wire(IDS + counter)
         answer = await self._client.ask("kv/range", {"key": key}, CALL_SECONDS)
         pairs: list[Json] = answer.get("kvs", [])
@@ -184,7 +184,7 @@ class EtcdSession:
             self.wake_up()  # another node was first
 
     async def _revoke_lease(self) -> None:
-        """Leaves at once: nobody has to wait for the lease to run out."""
+        """Revoke the lease, so that other nodes need not wait for it to expire."""
         lease, self.lease, self._term = self.lease, 0, 0
         with trio.move_on_after(1, shield=True):
             try:

@@ -10,7 +10,7 @@ The keys under the program's prefix are:
 - `#tick/{schedule}`: the last due time that was served, and in which term.
 - `!…`: leadership, nodes, id blocks and channels. These are not mirrored.
 
-A channel (`TxnChannel`, or lane) is a key that a node uses for one transaction at a time. The
+A channel (`TxnChannel`) is a key that a node uses for one transaction at a time. The
 transaction writes its number there and compares the key's last revision, which makes it safe to
 resend: it is applied at most once, and the key shows whether it was.
 """
@@ -31,11 +31,11 @@ from ..strong.tables import StrongTables
 from .client import Json, from_wire, to_wire
 
 MAX_OPERATIONS = 128
-"""etcd's `--max-txn-ops`, as long as nobody changes it."""
+"""The default of etcd's `--max-txn-ops`."""
 MAX_BYTES = 1_400_000
-"""A little below etcd's `--max-request-bytes` (1.5 MiB), which counts the framing, too."""
+"""Slightly below etcd's `--max-request-bytes` (1.5 MiB), which includes the framing."""
 OWN_OPERATIONS = 2
-"""What every transaction has beside its own: the lane and the clock."""
+"""The operations that every transaction adds: one for its channel and one for the clock."""
 
 GRACE_MS = 60_000
 
@@ -61,14 +61,14 @@ class TxnResult:
 
     applied: bool = False
     revision: int = 0
-    """To be mirrored before anybody goes on."""
+    """The revision that the mirror must reach before the caller continues."""
     refused: str = ""
     again: bool = False
-    """The lane was not where this node had thought: send it once more."""
+    """Whether the channel had an unexpected revision, so the transaction must be resent."""
     lost: bool = False
-    """The lane has vanished with its lease."""
+    """Whether the channel was deleted with its lease."""
     seen: str = ""
-    """The number of the transaction that has moved the lane."""
+    """The number of the transaction that last wrote the channel."""
 
 
 @dataclass(slots=True)
@@ -79,7 +79,7 @@ class TxnPlan:
     operations: list[Json] = field(default_factory=list)
     due: Tick | None = None
     deposed: bool = False
-    """A tick that was served already."""
+    """Whether the tick has already been served."""
     bytes: int = 0
 
 
@@ -90,7 +90,7 @@ class EtcdMirror:
         self.prefix = prefix
         self.tables = tables
         self.applied = 0
-        """All changes up to this revision are here."""
+        """The revision up to which all changes are mirrored."""
         self.ticks: dict[str, tuple[int, int]] = {}
         self._fault = fault
         self._rows: dict[str, dict[Key, int]] = {}
@@ -101,22 +101,22 @@ class EtcdMirror:
 
     @property
     def first(self) -> str:
-        """The first key that is mirrored, for the wire."""
+        """The first mirrored key, encoded for the gateway."""
         return to_wire(self.prefix + "#")
 
     @property
     def last(self) -> str:
-        """The key after the last one."""
+        """The exclusive end of the mirrored keys, encoded for the gateway."""
         return to_wire(self.prefix[:-1] + chr(ord(self.prefix[-1]) + 1))
 
     def wire(self, name: str) -> str:
-        """A key of the program."""
+        """Return a key under the program's prefix, encoded for the gateway."""
         return to_wire(self.prefix + name)
 
-    # --- what etcd tells -------------------------------------------------------------------------
+    # --- changes from etcd ------------------------------------------------------------------------
 
     def load(self, pairs: Iterable[Json], revision: int) -> None:
-        """Takes over all pairs of a revision; what is not among them is gone."""
+        """Replace the mirror's contents with all pairs of a revision."""
         found = {from_wire(pair["key"])[len(self.prefix) :]: pair for pair in pairs}
         for table, rows in list(self._rows.items()):
             for key in list(rows):
@@ -129,14 +129,14 @@ class EtcdMirror:
         self.applied = revision
 
     def doubt(self) -> None:
-        """No revision that is known means what it meant: the next `load` replaces every row."""
+        """Invalidate all known revisions, so that the next `load` replaces every row."""
         self.applied = 0
         for rows in self._rows.values():
             for key in rows:
                 rows[key] = -1
 
     def apply(self, events: Iterable[Json]) -> None:
-        """Takes over the events of a watch, in their order."""
+        """Apply the events of a watch in order."""
         for event in events:
             pair = event["kv"]
             name = from_wire(pair["key"])[len(self.prefix) :]
@@ -184,7 +184,7 @@ class EtcdMirror:
         self.tables.write(table, key, None, revision)
 
     def _local_key(self, table: str, name: str, word: str, created: int) -> Key:
-        """The key in this node's table: of a log the order of its creation."""
+        """Return a row's local key. For a log record, it is derived from the creation revision."""
         found = self.tables.tables.get(table)
         if found is None or not found.log:
             return word
@@ -198,15 +198,14 @@ class EtcdMirror:
         return self._names.get((table, key)) or f"{table}/{key}"
 
     def overdue(self, table: str, now: int) -> list[Key]:
-        """Keys whose rows are in etcd though their time is over. Clocks of nodes may differ: a row
-        gets a grace."""
+        """Return the expired keys, after a grace period that allows for clock skew."""
         late = self._expiry.get(table, {})
         return [key for key, expires in late.items() if expires + GRACE_MS <= now]
 
-    # --- what etcd is told -----------------------------------------------------------------------
+    # --- requests to etcd -------------------------------------------------------------------------
 
     def plan(self, proposal: Proposal, record: str) -> TxnPlan:
-        """A transaction on what is here now; `record` names the log records that it appends."""
+        """Plan a transaction against the current mirror. `record` names its new log records."""
         plan = TxnPlan(due=proposal.due)
         for table, key in proposal.keys:
             at = self._rows.get(table, {}).get(key, 0)
@@ -230,7 +229,7 @@ class EtcdMirror:
     def _write(
         self, plan: TxnPlan, table: str, key: Key, row: Row | None, record: str, read: bool
     ) -> bool:
-        """Adds a write; gives whether the set of keys may change."""
+        """Add a write to the plan, and return whether it may change the set of keys."""
         name = f"{table}/{record}" if key == APPENDED else self._etcd_key(table, key)
         plan.bytes += len(name.encode())
         if row is None:
@@ -240,13 +239,13 @@ class EtcdMirror:
         plan.bytes += len(value.encode())
         plan.operations.append(_put(self.wire(name), to_wire(value)))
         present = self.tables.tables[table].has(key)
-        if present and not read:  # if somebody deletes it meanwhile, the set of keys changes
+        if present and not read:  # after a concurrent deletion, this would add a key
             there = {"key": self.wire(name), "target": "CREATE", "result": "GREATER"}
             plan.compares.append({**there, "create_revision": "0"})
         return not present
 
     def _tick(self, plan: TxnPlan, tick: Tick) -> None:
-        """A tick is refused when another leader has come, or the tick was served."""
+        """Make the plan fail if the leader has changed or the tick has already been served."""
         last = self.ticks.get(tick.schedule, (0, 0))[0]
         plan.deposed = tick.due <= last or tick.since not in (-1, last)
         leader = {"key": self.wire(LEADER), "target": "CREATE", "result": "EQUAL"}
@@ -260,35 +259,33 @@ class EtcdMirror:
         at = self._marks.get(name, 0) if revision is None else revision
         return _same_revision(self.wire(name), at)
 
-    def message(self, plan: TxnPlan, concurrency_key: TxnChannel, number: int) -> Json:
-        """The request for a plan on a lane."""
-        wire = self.wire(concurrency_key.name)
+    def message(self, plan: TxnPlan, channel: TxnChannel, number: int) -> Json:
+        """Return the request that submits a plan on a channel."""
+        wire = self.wire(channel.name)
         failure = [_get(wire), _get(self.wire(_CLOCK))]
         if plan.due is not None:
             failure += [_get(self.wire(LEADER)), _get(self.wire(_TICK + plan.due.schedule))]
-        own = [_put(wire, to_wire(str(number)), concurrency_key.lease), _put(self.wire(_CLOCK), "")]
+        own = [_put(wire, to_wire(str(number)), channel.lease), _put(self.wire(_CLOCK), "")]
         return {
-            "compare": [_same_revision(wire, concurrency_key.revision), *plan.compares],
+            "compare": [_same_revision(wire, channel.revision), *plan.compares],
             "success": own + plan.operations,
             "failure": [{"request_range": each} for each in failure],
         }
 
-    def verdict(
-        self, plan: TxnPlan, concurrency_key: TxnChannel, number: int, answer: Json
-    ) -> TxnResult:
-        """What an answer means, and where the lane is now."""
+    def verdict(self, plan: TxnPlan, channel: TxnChannel, number: int, answer: Json) -> TxnResult:
+        """Interpret etcd's response, and update the channel's revision."""
         if answer.get("succeeded"):
-            concurrency_key.revision = int(answer["header"]["revision"])
-            return TxnResult(applied=True, revision=concurrency_key.revision)
+            channel.revision = int(answer["header"]["revision"])
+            return TxnResult(applied=True, revision=channel.revision)
         ranges = [each["response_range"].get("kvs", []) for each in answer["responses"]]
         seen = ranges[0][0] if ranges[0] else None
         at = 0 if seen is None else int(seen["mod_revision"])
         last = "" if seen is None else from_wire(seen["value"])
         if last == str(number):
-            concurrency_key.revision = at
+            channel.revision = at
             return TxnResult(applied=True, revision=at)
-        if at != concurrency_key.revision:
-            lost, concurrency_key.revision = at == 0, at
+        if at != channel.revision:
+            lost, channel.revision = at == 0, at
             return TxnResult(again=not lost, lost=lost, seen=last)
         clock = int(ranges[1][0]["mod_revision"]) if ranges[1] else 0
         refused = "conflict"
@@ -327,7 +324,7 @@ def _get(wire: str) -> Json:
 
 
 def size_limit_violation(plan: TxnPlan, most_operations: int = MAX_OPERATIONS) -> str:
-    """Why etcd would not take a plan, empty if it would."""
+    """Return why a plan exceeds etcd's limits, or "" if it does not."""
     count = max(len(plan.compares), len(plan.operations)) + OWN_OPERATIONS
     if count > most_operations:
         return (

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 DEFAULT_PORT = 2379
 DEFAULT_ENDPOINTS = (f"http://127.0.0.1:{DEFAULT_PORT}",)
 ENDPOINTS, USER, PASSWORD = "SOMA_ETCD_ENDPOINTS", "SOMA_ETCD_USER", "SOMA_ETCD_PASSWORD"
-"""Names in the environment."""
+"""The names of the environment variables."""
 
 
 class Endpoint(NamedTuple):
@@ -32,7 +32,7 @@ class Endpoint(NamedTuple):
 
 
 def parse_endpoint(text: str) -> Endpoint:
-    """Reads `http://host:port`, `https://…` or `host:port`. Raises ValueError."""
+    """Parse `http://host:port`, `https://…` or `host:port`. Raises ValueError."""
     parts = urlsplit(text if "//" in text else f"http://{text}")
     port = parts.port or DEFAULT_PORT
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.username is not None:
@@ -53,10 +53,10 @@ class EtcdOptions:
     user: str = ""
     password: str = field(default="", repr=False)
     prefix: str = ""
-    """Above all keys of the program; empty: `/soma/{program}/`."""
+    """The prefix of all keys of the program. If empty, it is `/soma/{program}/`."""
 
     def context(self) -> ssl.SSLContext | None:
-        """For TLS. Raises OSError when a file cannot be used."""
+        """Return the TLS context, or None without TLS. Raises OSError if a file cannot be used."""
         if not any(endpoint.tls for endpoint in self.endpoints):
             return None
         import ssl
@@ -73,8 +73,10 @@ class EtcdOptions:
 
 
 def etcd_options_of(spec: EtcdSpec | None, environment: Mapping[str, str]) -> EtcdOptions | None:
-    """What the manifest says, with endpoints, user and password of the environment. None: the
-    program does not want etcd. Raises ValueError with what is wrong."""
+    """Combine the manifest's settings with the endpoints and credentials in the environment.
+
+    Returns None if the program does not use etcd. Raises ValueError for invalid settings.
+    """
     if spec is None:
         return None
     words = [word.strip() for word in environment.get(ENDPOINTS, "").split(",")]

@@ -36,17 +36,17 @@ from .mirror import EtcdMirror, TxnChannel, TxnPlan, TxnResult
 from .settings import Endpoint
 
 PAGE_ROWS = 1_000
-"""The most rows that are asked for at once."""
+"""The maximum number of rows per page."""
 PAGE_BYTES = 4 * 1024 * 1024
-"""About so much is wanted: rows may have a megabyte each, and etcd counts pages in rows."""
+"""The target size of a page. etcd limits pages by rows, and a row may have a megabyte."""
 FIRST_ROWS = 16
-"""As long as nobody knows how large the rows are."""
-LANES = 64
+"""The number of rows in the first page, before their size is known."""
+CHANNELS = 64
 PAUSE_SECONDS = 0.02
 _REFUSALS = frozenset({INVALID, EXHAUSTED, PRECONDITION, DENIED})
-"""Codes of what etcd will not do the next time either: too large, no space, not allowed."""
+"""The codes of rejections that a retry cannot fix: too large, no space, or not permitted."""
 _BUSY = "too many requests"
-"""The one of them that passes."""
+"""The only transient error with one of these codes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,10 +63,10 @@ class _PendingTxn:
     done: Done
     record: str
     sent: bool = False
-    """An attempt without an answer may have been applied, or may be yet."""
+    """Whether an attempt got no response, so that it may have been applied or may still be."""
 
     def mark_sent(self) -> None:
-        """From now on it may have happened, whatever becomes of the answer."""
+        """Record that the transaction may be applied, whether or not a response arrives."""
         self.sent = True
 
 
@@ -90,8 +90,8 @@ class EtcdSequencer:
         self._in_flight = in_flight
         self.loaded = trio.Event()
         self._nursery: trio.Nursery | None = None
-        self._give, self._take = trio.open_memory_channel[TxnChannel](LANES)
-        for index in range(LANES):
+        self._give, self._take = trio.open_memory_channel[TxnChannel](CHANNELS)
+        for index in range(CHANNELS):
             self._give.send_nowait(TxnChannel(str(index)))
         self._pending = 0
         self._number = 0
@@ -106,16 +106,16 @@ class EtcdSequencer:
 
     @property
     def revision(self) -> int:
-        """That of the newest change that is here."""
+        """The revision of the newest mirrored change."""
         return self._mirror.applied
 
     @property
     def endpoint(self) -> Endpoint:
-        """The member of etcd that is asked now."""
+        """The etcd member that currently receives the calls."""
         return self._client.endpoint
 
     async def run(self) -> None:
-        """Until it is cancelled. Who still waits then is told that nothing is known."""
+        """Run until cancelled, and then fail the reads that are still waiting."""
         try:
             async with trio.open_nursery() as nursery:
                 self._nursery = nursery
@@ -153,7 +153,7 @@ class EtcdSequencer:
             await trio.sleep(0.2 if failing else PAUSE_SECONDS)
 
     async def _load(self) -> None:
-        """Reads everything at one revision, page by page."""
+        """Load all keys at one revision, page by page."""
         first, pairs, revision = self._mirror.first, list[Json](), 0
         while True:
             answer = await self._page(first, revision)
@@ -169,7 +169,7 @@ class EtcdSequencer:
         self._on_revision_advanced()
 
     async def _page(self, first: str, revision: int) -> Json:
-        """Some rows from a key on, at a revision, 0: the newest one. Raises EtcdError."""
+        """Return a page of rows from `first` at `revision` (0 for the newest). Raises EtcdError."""
         deadline = trio.current_time() + self._times.give_up
         while True:
             rows = str(self._page_rows)
@@ -179,7 +179,7 @@ class EtcdSequencer:
             try:
                 return await self._client.call("kv/range", message)
             except EtcdError as error:
-                self._page_rows = max(1, self._page_rows // 4)  # it may have been too much
+                self._page_rows = max(1, self._page_rows // 4)  # the page may have been too large
                 if error.final or trio.current_time() >= deadline:
                     raise
             await trio.sleep(PAUSE_SECONDS)
@@ -187,7 +187,7 @@ class EtcdSequencer:
     async def _watch(self) -> None:
         mirror = self._mirror
         unfinished: list[Json] = []
-        """Events of the newest revision, as long as more of them may come."""
+        """The events of the newest revision, while more of them may follow."""
         async with aclosing(
             self._client.watch(
                 mirror.first, mirror.last, mirror.applied + 1, self._on_watch_activity
@@ -196,7 +196,7 @@ class EtcdSequencer:
             async for result in results:
                 if result.get("canceled"):
                     if int(result.get("compact_revision", 0)):
-                        self.loaded = trio.Event()  # what has happened is forgotten: load again
+                        self.loaded = trio.Event()  # the history is compacted: reload
                     raise EtcdError(str(result.get("cancel_reason", "watch ended")), sent=False)
                 unfinished += result.get("events", ())
                 if result.get("fragment"):
@@ -207,11 +207,11 @@ class EtcdSequencer:
                 self._on_revision_advanced()
 
     def _on_watch_activity(self) -> None:
-        """The watch is at work: it may be late, but it is not dead."""
+        """Record that the watch is alive, although it may be lagging."""
         self._behind_since = trio.current_time()
 
     async def _monitor_watch(self) -> None:
-        """A member that is cut off from the others says nothing: ask another one then."""
+        """Fail over if the watch stalls, as it does on a partitioned member."""
         while True:
             await trio.sleep(self._times.stale / 4)
             if self._wanted <= self.revision:
@@ -222,7 +222,7 @@ class EtcdSequencer:
                     self._watching.cancel()
 
     def _reset_mirror(self) -> None:
-        """etcd has gone back: somebody has restored an older state. Load everything."""
+        """Reload everything, because etcd has been restored to an older state."""
         self._note("etcd: its revisions have gone back; loading everything")
         self._mirror.doubt()
         self.loaded = trio.Event()
@@ -235,7 +235,7 @@ class EtcdSequencer:
             heappop(self._waiting)[2].set()
 
     async def _wait_for_revision(self, revision: int) -> None:
-        """Returns when the mirror has come to a revision."""
+        """Wait until the mirror has reached a revision."""
         if revision <= self.revision and self.loaded.is_set():
             return
         if self._wanted <= self.revision:
@@ -248,7 +248,7 @@ class EtcdSequencer:
     # --- reads -----------------------------------------------------------------------------------
 
     def read(self, ready: Ready) -> None:
-        """Calls `ready` when all that was acknowledged before now is here."""
+        """Call `ready` once everything acknowledged before this call is mirrored."""
         if self._nursery is None:
             ready(ConsensusFailure("this node has no connection to etcd yet", definite=True))
             return
@@ -256,7 +256,7 @@ class EtcdSequencer:
         self._asked.set()
 
     async def _serve_reads(self) -> None:
-        """All that gathers while one question is on its way shares the next one."""
+        """Serve reads in batches: those that arrive during one request share the next."""
         assert self._nursery is not None
         while True:
             await self._asked.wait()
@@ -266,13 +266,13 @@ class EtcdSequencer:
                 continue
             message = {"key": self._mirror.wire("#clock")}
             left = max(0.01, readers[0][1] - trio.current_time())
-            before = self.revision  # the watch may be quicker than the answer
+            before = self.revision  # the watch may overtake the response
             try:
                 answer = await self._client.ask("kv/range", message, left)
             except EtcdError as error:
                 self._fail_readers(readers, str(error))
                 continue
-            except trio.Cancelled:  # `run` tells them
+            except trio.Cancelled:  # `run` fails these reads
                 self._readers[:0] = readers
                 raise
             if int(answer["header"]["revision"]) < before:
@@ -336,59 +336,59 @@ class EtcdSequencer:
             pending.done(answer or _timeout_failure(pending))
 
     async def _await_decision(self, pending: _PendingTxn) -> CommandOutcome | ConsensusFailure:
-        if not self.loaded.is_set():  # what was read was not there yet
+        if not self.loaded.is_set():  # the transaction read an unloaded mirror
             await self.loaded.wait()
             return CommandOutcome(TransactionId("", 0, 0), 0, "conflict")
         if pending.plan.deposed:
             return CommandOutcome(TransactionId("", 0, 0), 0, DEPOSED)
-        concurrency_key = await self._take.receive()
+        channel = await self._take.receive()
         try:
-            return await self._submit_on_channel(pending, concurrency_key)
+            return await self._submit_on_channel(pending, channel)
         finally:
-            self._give.send_nowait(concurrency_key)
+            self._give.send_nowait(channel)
 
     async def _submit_on_channel(
-        self, pending: _PendingTxn, concurrency_key: TxnChannel
+        self, pending: _PendingTxn, channel: TxnChannel
     ) -> CommandOutcome | ConsensusFailure:
         number = int(pending.record.rpartition(".")[2])
         given = TransactionId("", 0, number)
         while True:
-            if await self._renew_channel_lease(concurrency_key) and pending.sent:
-                return _timeout_failure(pending)  # the old lane, which would tell, has gone
+            if await self._renew_channel_lease(channel) and pending.sent:
+                return _timeout_failure(pending)  # the old channel held the outcome
             before = pending.sent
-            message = self._mirror.message(pending.plan, concurrency_key, number)
+            message = self._mirror.message(pending.plan, channel, number)
             try:
                 answer = await self._client.call("kv/txn", message, sending=pending.mark_sent)
             except EtcdError as error:
                 if NO_SPACE in str(error):
-                    return await self._resolve_no_space(concurrency_key, number, before)
+                    return await self._resolve_no_space(channel, number, before)
                 pending.sent = before or error.sent
-                failure = self._judge(error, concurrency_key, pending)
+                failure = self._judge(error, channel, pending)
                 if failure is not None:
                     return failure
                 await trio.sleep(PAUSE_SECONDS)
                 continue
-            verdict = self._mirror.verdict(pending.plan, concurrency_key, number, answer)
+            verdict = self._mirror.verdict(pending.plan, channel, number, answer)
             if verdict.applied:
                 return CommandOutcome(given, verdict.revision)
             if verdict.lost and before:
                 return _timeout_failure(pending)
             pending.sent = before and not verdict.again
             if verdict.refused and before:  # an earlier attempt may still come
-                return await self._fence_channel(pending, concurrency_key, number, verdict)
+                return await self._fence_channel(pending, channel, number, verdict)
             if verdict.refused:
                 return CommandOutcome(given, verdict.revision, verdict.refused)
 
     async def _resolve_no_space(
-        self, concurrency_key: TxnChannel, number: int, before: bool
+        self, channel: TxnChannel, number: int, before: bool
     ) -> CommandOutcome | ConsensusFailure:
-        """What has become of a transaction that etcd answered with "no space".
+        """Determine the outcome of a transaction that etcd rejected with "no space".
 
-        etcd may have carried it out all the same, and can still be read: the lane knows. `before`
-        says that an earlier attempt has had no answer, and may come when there is space again.
+        etcd may have executed it anyway, which its channel shows. `before` means that an earlier
+        attempt got no response, and may be applied once there is space again.
         """
         deadline = trio.current_time() + self._times.give_up
-        message = {"key": self._mirror.wire(concurrency_key.name)}
+        message = {"key": self._mirror.wire(channel.name)}
         while trio.current_time() < deadline:
             try:
                 pairs = (await self._client.call("kv/range", message)).get("kvs", [])
@@ -396,50 +396,50 @@ class EtcdSequencer:
                 await trio.sleep(PAUSE_SECONDS)
                 continue
             if pairs and from_wire(pairs[0]["value"]) == str(number):
-                concurrency_key.revision = int(pairs[0]["mod_revision"])
-                return CommandOutcome(TransactionId("", 0, number), concurrency_key.revision)
-            if concurrency_key.revision and not pairs:
-                break  # the lane has vanished with its lease, and cannot tell
+                channel.revision = int(pairs[0]["mod_revision"])
+                return CommandOutcome(TransactionId("", 0, number), channel.revision)
+            if channel.revision and not pairs:
+                break  # the channel was deleted with its lease
             return ConsensusFailure(
                 f"etcd refuses the transaction: {NO_SPACE}", definite=not before
             )
         return ConsensusFailure(f"{NO_SPACE} in etcd: the write may have happened", definite=False)
 
     async def _fence_channel(
-        self, pending: _PendingTxn, concurrency_key: TxnChannel, number: int, refused: TxnResult
+        self, pending: _PendingTxn, channel: TxnChannel, number: int, refused: TxnResult
     ) -> CommandOutcome | ConsensusFailure:
-        """Moves a lane, so that nothing that was sent on it can be applied any more."""
+        """Advance a channel, so that no earlier attempt on it can still be applied."""
         given, nothing = TransactionId("", 0, number), TxnPlan()
         self._number += 1
         own = self._number
         while True:
             try:
                 answer = await self._client.call(
-                    "kv/txn", self._mirror.message(nothing, concurrency_key, own)
+                    "kv/txn", self._mirror.message(nothing, channel, own)
                 )
             except EtcdError as error:
                 if error.code == NOT_FOUND:  # nothing can be put under that lease any more
-                    self.session.lost(concurrency_key.lease)
+                    self.session.lost(channel.lease)
                     return _timeout_failure(pending)
                 await trio.sleep(PAUSE_SECONDS)
                 continue
-            verdict = self._mirror.verdict(nothing, concurrency_key, own, answer)
+            verdict = self._mirror.verdict(nothing, channel, own, answer)
             if verdict.applied:
                 pending.sent = False
                 return CommandOutcome(given, refused.revision, refused.refused)
-            if verdict.seen == str(number):  # it has come
-                return CommandOutcome(given, concurrency_key.revision)
+            if verdict.seen == str(number):  # the earlier attempt was applied
+                return CommandOutcome(given, channel.revision)
             if verdict.lost:
                 return _timeout_failure(pending)
 
-    async def _renew_channel_lease(self, concurrency_key: TxnChannel) -> bool:
-        """Lets a lane live under the lease of now; whether it had another one."""
+    async def _renew_channel_lease(self, channel: TxnChannel) -> bool:
+        """Attach a channel to the current lease, and return whether it had a different one."""
         await self.session.begun.wait()
         lease = self.session.lease
-        if concurrency_key.lease == lease:
+        if channel.lease == lease:
             return False
-        index = concurrency_key.name.rpartition("/")[2]
-        concurrency_key.name, concurrency_key.lease, concurrency_key.revision = (
+        index = channel.name.rpartition("/")[2]
+        channel.name, channel.lease, channel.revision = (
             f"!lane/{lease:x}/{index}",
             lease,
             0,
@@ -447,11 +447,11 @@ class EtcdSequencer:
         return True
 
     def _judge(
-        self, error: EtcdError, concurrency_key: TxnChannel, pending: _PendingTxn
+        self, error: EtcdError, channel: TxnChannel, pending: _PendingTxn
     ) -> ConsensusFailure | None:
-        """What an error means for a transaction; None: it may be sent again."""
+        """Return the failure that an error means for a transaction, or None if it may be resent."""
         if error.code == NOT_FOUND:
-            self.session.lost(concurrency_key.lease)
+            self.session.lost(channel.lease)
         elif error.final and error.code in _REFUSALS and _BUSY not in str(error):
             return ConsensusFailure(
                 f"etcd refuses the transaction: {error}", definite=not pending.sent
@@ -460,15 +460,15 @@ class EtcdSequencer:
 
 
 def _next_page_size(page: list[Json]) -> int:
-    """How many rows the next page shall have, when they are as large as these."""
+    """Return the row count for the next page, estimated from the size of this one."""
     size = sum(len(pair.get("value", "")) + len(pair["key"]) for pair in page)
     return max(1, min(PAGE_ROWS, 4 * len(page), PAGE_BYTES * len(page) // size))
 
 
 def _split_complete_revisions(events: list[Json]) -> tuple[list[Json], list[Json]]:
-    """Splits events into those of revisions that are here entirely, and those of the newest one.
+    """Split events into those of complete revisions and those of the newest one.
 
-    Nobody may see half a transaction.
+    A transaction must never be visible in part.
     """
     newest = events[-1]["kv"]["mod_revision"] if events else ""
     at = len(events)

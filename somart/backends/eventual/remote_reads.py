@@ -12,11 +12,9 @@ from .shard_search import ShardQuery
 
 T = TypeVar("T")
 GotOne = Callable[[Write | SomaError | None], None]
-"""Takes the newest state of a key that was found (with the local one merged in), None for a key
-that nobody has heard of, or why there is no answer."""
+"""Takes a key's newest state, including the local one; None if it is unknown; or an error."""
 GotMany = Callable[[list[Write] | SomaError], None]
-"""Takes entries, in any order; those of `keys` have no values. Deleted keys may be among them
-(`kind` None). Or why there is no answer: a partial one is none."""
+"""Takes entries in any order, possibly with tombstones, or an error. It is never partial."""
 GotRows = Callable[[list[Write] | SomaError | None], None]
 """Takes the rows of a search in order, an error, or None if the table must be scanned instead."""
 GotCount = Callable[[int | SomaError], None]
@@ -30,18 +28,17 @@ class RemoteReader(Protocol):
     """
 
     def settled(self, table: str, key: str) -> bool:
-        """Whether the local answer for a key is as good as any: the node owns its segment and has
-        it, and the key is there."""
+        """Return whether this node serves the key's segment and knows the key."""
 
     def whole(self, table: str) -> bool:
-        """Whether the node owns and has all segments of a table, and nobody may know more of it: a
-        sharded one is compared with the other owners, if there are any with a link."""
+        """Return whether this node has all of a table, and no connected owner may have newer
+        rows."""
 
     def get(self, table: str, key: str, answer: GotOne) -> None:
-        """Asks the owners of a key."""
+        """Read a key from its owners."""
 
     def entries(self, table: str, values: bool, answer: GotMany) -> None:
-        """Asks the owners of each segment for its entries, reserved keys not among them."""
+        """Read all entries except reserved keys, or only their keys if `values` is false."""
 
     def search(
         self, table: str, query: ShardQuery, after: str | None, limit: int | None, answer: GotRows
@@ -49,7 +46,7 @@ class RemoteReader(Protocol):
         """Read the first `limit` rows after a key that may match, from the owners' indexes."""
 
     def count(self, table: str, answer: GotCount) -> None:
-        """Asks for numbers of entries only."""
+        """Count the entries of a table."""
 
 
 class Waiter(Protocol):
@@ -61,7 +58,7 @@ class Waiter(Protocol):
 
 
 def trio_waiter() -> Waiter:
-    """A `trio.Event`."""
+    """Return a new `trio.Event`."""
     import trio
 
     return trio.Event()
@@ -70,7 +67,7 @@ def trio_waiter() -> Waiter:
 async def await_response(
     ask: Callable[[Callable[[T | SomaError], None]], None], waiter: Callable[[], Waiter]
 ) -> T:
-    """Waits for the answer to a question. Raises the SomaError that came instead."""
+    """Make a request and wait for its response. Raises the SomaError that came instead."""
     answers: list[T | SomaError] = []
     event = waiter()
 
@@ -96,5 +93,6 @@ class RemoteFetcher:
         self.replica: Replica | None = None
 
     def attach(self, remote: RemoteReader, replica: Replica) -> None:
-        """From now on there is somebody to ask. The replica learns the stamps of the answers."""
+        """Attach the core's reader, and the replica that observes the timestamps of its
+        responses."""
         self.remote, self.replica = remote, replica

@@ -71,13 +71,13 @@ if TYPE_CHECKING:
     from ..sqlite.database import Changes, Row
 
 STAMPS = "#stamps"
-"""Follows the name of a table in that of its versions' table."""
+"""The suffix of the name of a table's version table."""
 SYSTEM = "#cluster."
-"""Begins the names of the cluster's own tables."""
+"""The name prefix of the cluster's system tables."""
 BOOTS_SINCE = 1_577_836_800
-"""Starts are numbered by the seconds since then (2020), or one by one where that is more."""
+"""The epoch (2020) of boot numbers, which count seconds but grow by at least one per start."""
 _SUM_MOST = (1 << 63) - 1
-"""The largest sum of additions that a message can carry; beyond, an addition is a plain write."""
+"""The largest sum of increments that a message can carry. Beyond it, an increment is a write."""
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 
 
@@ -86,24 +86,26 @@ class Replicator(Protocol):
 
     @property
     def reads(self) -> RemoteReader | None:
-        """Who answers for keys that lie elsewhere."""
+        """The reader of keys on other nodes."""
 
     def on_batch(self, writes: list[Write]) -> SystemRows:
-        """A commit of this node is being made; gives rows that are to be stored with it. It must
-        not make a commit of its own."""
+        """Handle a local commit in progress, and return rows to store with it.
+
+        This must not commit anything itself.
+        """
 
 
 class IdSource(Protocol):
     """An external source of ids for `next_id` (etcd), which replaces the cluster's allocator."""
 
     def watch(self, counter: str, used: int) -> None:
-        """There is such a counter, and this node has used its ids up to that one."""
+        """Register a counter, whose ids this node has used up to `used`."""
 
     def after(self, counter: str, last: int) -> int:
-        """The id that follows one. Raises SomaError when this node has none left."""
+        """Return the id after `last`. Raises SomaError if this node has none left."""
 
     def used(self, counter: str, value: int) -> None:
-        """A commit has taken ids up to this one."""
+        """Record that a commit has used the ids up to `value`."""
 
 
 class ReplicatedStore:
@@ -134,11 +136,11 @@ class ReplicatedStore:
         self._counter_names = frozenset(counters_of(spec))
         self.replica = Replica(self.placements, clock, self)
         self.ids = IdAllocator(config, clock, self)
-        """The core gives it messages, and says who founds a cluster."""
+        """The id allocator. The core passes it messages, and tells it who founds the cluster."""
         self._core: Replicator | None = None
         self.boot = 1
-        """Larger with each start on this data directory, and unlike that of any start that an older
-        copy has forgotten."""
+        """Increases with each start on this directory, even if it was restored from an older copy.
+        """
         self._identity = ""
         self._own = LocalIncrements()
         self._versioning = VersionStore(local)
@@ -147,27 +149,31 @@ class ReplicatedStore:
         self.system_table(OWN_TABLE)
 
     def attach(self, core: Replicator) -> None:
-        """The core is made of the opened data, so it comes later. Until then nothing is sent."""
+        """Attach the core, which is created once the data is open. Until then nothing is sent."""
         self._core = core
         if core.reads is not None:
             self._elsewhere.attach(core.reads, self.replica)
 
     @property
     def origin(self) -> str:
-        """The node's id with a mark of its data directory, unlike that of a wiped one. Writes may
-        bear another name (`replica.origin`)."""
+        """The node's id with a marker of its data directory, which changes if that is wiped.
+
+        Writes may carry a different name (`replica.origin`).
+        """
         return self._identity or self.replica.origin
 
     @property
     def next_ticket(self) -> int:
-        """The ticket of the commit that `on_batch` is called in; DURABLE without a data directory.
-        With one, `on_batch` must give at least one row, so that there is a commit."""
+        """The ticket of the commit in which `on_batch` is called; DURABLE without a data directory.
+
+        With one, `on_batch` must return at least one row, so that there is a commit.
+        """
         return DURABLE if self._local.database is None else self._commits.last + 1
 
     # --- tables ----------------------------------------------------------------------------------
 
     def add(self, table: Table) -> None:
-        """A new table of the program: it gets versions if it is replicated."""
+        """Register a table of the program, and give it versions if it is replicated."""
         placement = self.placements.get(table.name)
         if table.name in self._counter_names:
             self._counters[table] = True
@@ -179,7 +185,7 @@ class ReplicatedStore:
                 self._local.internal_table(_version_table_name(table.name))
 
     def replicated(self, name: str) -> tuple[Table, VersionTable] | None:
-        """A replicated table of the program with its versions, loaded."""
+        """Return the named table, loaded, and its versions; None if it is not replicated."""
         table = self._local.known(name)
         versions = None if table is None else self._versions.get(table)
         if table is None or versions is None:
@@ -191,7 +197,7 @@ class ReplicatedStore:
         return table, versions
 
     def versions_of(self, table: Table) -> VersionTable | None:
-        """The versions of a replicated table, loaded."""
+        """Return the loaded versions of a table, or None if it is not replicated."""
         versions = self._versions.get(table)
         if versions is not None:
             versions.ready()
@@ -216,24 +222,25 @@ class ReplicatedStore:
         return table in self._counters
 
     def id_after(self, table: Table, last: int) -> int:
-        """The id that follows one in a counter; those of cells with `scale` are the cluster's."""
+        """Return the id after `last`. The counters of cells with `scale` are cluster-wide."""
         if table not in self._counters:
             return last + 1
         return (self._id_source or self.ids).after(table.name, last)
 
     def record_key(self, table: Table) -> Key:
-        """The key of the next record of a log."""
+        """Return the key for the next record of a log."""
         if table in self._versions:
             return record_key(self.replica.tick())
         return self._local.record_key(table)
 
     def system_table(self, name: str) -> Table:
-        """A durable table of the cluster's own; any module may have one under a name of its own.
-        It is never replicated, and its rows are texts or bytes."""
+        """Return a durable system table. It is never replicated, and its values are strings or
+        bytes.
+        """
         return self._local.internal_table(_system_table_name(name))
 
     def stored_rows(self, name: str) -> Iterator[tuple[str, str | bytes]]:
-        """All stored rows of a system table, in order of first insertion; none before `open`."""
+        """Yield the rows of a system table in order of first insertion; none before `open`."""
         table = self.system_table(name)
         if self._local.database is not None:
             for key, entry in self._local.database.load(table):
@@ -242,7 +249,8 @@ class ReplicatedStore:
     # --- opening ---------------------------------------------------------------------------------
 
     def open(self) -> None:
-        """The data directory is open: one of a standalone node is made fit for a cluster, once."""
+        """Load the node's state from the open directory, converting a standalone node's data
+        once."""
         if self._local.database is None:
             self.replica.origin = self._identity = self._directory_marker()
             self._restore_ids({}, alone=False)
@@ -306,7 +314,8 @@ class ReplicatedStore:
         return self._local.internal_table(_version_table_name(table.name))
 
     def _directory_marker(self) -> str:
-        """A mark of this data directory: when it became a node's."""
+        """Return the node's id with a marker of the time at which this directory became a
+        node's."""
         time, mark = self.clock(), ""
         while time:
             time, digit = divmod(time, 36)
@@ -344,7 +353,7 @@ class ReplicatedStore:
         plan = self._plan(transaction)
         changes = self._local.changes(transaction)
         writes = [self._to_write(change, changes) for change in plan]
-        if sum(map(size_of, writes)) > limits.REPLICATED_BYTES // 4:  # a character has up to 4
+        if sum(map(size_of, writes)) > limits.REPLICATED_BYTES // 4:  # up to 4 bytes per character
             _check_size_limit(writes)
         expected = self.next_ticket
         rows = {} if self._core is None else self._core.on_batch(writes)
@@ -358,7 +367,7 @@ class ReplicatedStore:
         return ticket if ticket > self._commits.settled or self._commits.failed else DURABLE
 
     def _plan(self, transaction: Commit) -> list[KeyChange]:
-        """What the transaction writes to replicated tables, with versions: one stamp for all."""
+        """Return the transaction's writes to replicated tables, versioned with one timestamp."""
         found: list[tuple[Table, VersionTable, TableWrites, Key, Version | None]] = []
         latest = BEGINNING
         for table, pending in transaction.writes.items():
@@ -396,7 +405,8 @@ class ReplicatedStore:
     def _apply_increment(
         self, table: Table, key: str, held: Version | None, added: IncrementEntry, plain: Version
     ) -> tuple[TableEntry, Version]:
-        """The key with what the transaction adds to it: what it has become meanwhile counts."""
+        """Apply an increment to the key's current state, which may have changed since it was
+        read."""
         state = NEVER if held is None else state_of(held, table.entry(key))
         if added.base is not None:
             state = merge(state, added.base)
@@ -410,8 +420,10 @@ class ReplicatedStore:
         return TableEntry(state.value), plain if too_large else state.version
 
     def _increment_origin(self, table: Table) -> str:
-        """Whose additions to a table are counted together: what is not stored begins anew with
-        every start."""
+        """Return the name under which this node's increments are summed.
+
+        For a table that is not durable, the name changes with each start.
+        """
         name = self.replica.origin
         return name if table.durable else f"{name}!{self.boot}"
 
@@ -421,7 +433,7 @@ class ReplicatedStore:
         assert version is not None
         row = None if table.rules.encrypted else changes.get((table.name, key))
         if entry.__class__ is TransitionEntry and table.beside is not None:
-            past, entry.news = table.beside.tell(entry.news), ()  # here they are these lines, too
+            past, entry.news = table.beside.tell(entry.news), ()  # stored locally as the same lines
             wire, after = to_wire(version), version_ordinal(versions.get(key))
             return Write(
                 table.name, key, wire, "string", entry.value, entry.written, 0, past, after
@@ -431,11 +443,13 @@ class ReplicatedStore:
         return Write(table.name, key, to_wire(version), row[2], row[1], row[3], row[4])
 
     def apply(self, changes: Sequence[KeyChange], rows: SystemRows) -> int:
-        """Changes memory at once and storage in one commit with the rows; gives its ticket. For
-        writes of other nodes: no handler runs, no invariant, and nothing is sent on."""
+        """Apply other nodes' writes in memory, store them with `rows`, and return the ticket.
+
+        No handlers or invariants run, and the writes are not forwarded.
+        """
         stored: Changes = {}
         for change in changes:
-            change.versions.get(change.key)  # if the disk fails, it does before anything changes
+            change.versions.get(change.key)  # let a disk error occur before anything changes
         for change in changes:
             self._stage(change, stored)
         revision = self._local.revision = self._local.revision + 1
@@ -460,13 +474,13 @@ class ReplicatedStore:
             stored[table.name, key] = row
 
     def record(self, rows: SystemRows) -> int:
-        """Stores rows of system tables, in order with the commits; gives the ticket."""
+        """Store rows of system tables, in order with the commits, and return the ticket."""
         return self._finish({}, [], rows, [])
 
     def _finish(
         self, stored: Changes, changes: Sequence[KeyChange], rows: SystemRows, undo: Undo
     ) -> int:
-        """Takes over the versions, and queues all that is to be stored."""
+        """Apply the new versions, queue all rows for the disk, and return the ticket."""
         durable = self._local.database is not None
         steps: Steps = {}
         for number, (table, versions, key, entry, version, expires) in enumerate(changes):
@@ -504,17 +518,18 @@ class ReplicatedStore:
         return self._versioning.enqueue(stored, undo, steps)
 
     def on_durable(self, ticket: int, told: Told) -> None:
-        """Calls back when a ticket is stored or lost, at once if it is; in the order of tickets."""
+        """Call `told` when a ticket is stored or lost, possibly at once. Calls are in ticket
+        order."""
         self._commits.on_durable(ticket, told)
 
 
 def key_encodes_version(key: str, version: Version, entry: TableEntry | None) -> bool:
-    """Whether the key of a log record says what its version is."""
+    """Return whether the key of a log record determines its version."""
     return entry is not None and version == Version(record_timestamp(key))
 
 
 def _check_size_limit(writes: Sequence[Write]) -> None:
-    """Raises SomaError for more than one message may carry."""
+    """Raise SomaError if the writes do not fit in one message."""
     size = sum(size_of(write) + len(write.value.encode()) - len(write.value) for write in writes)
     if size > limits.REPLICATED_BYTES:
         raise too_many_bytes(size, limits.REPLICATED_BYTES)

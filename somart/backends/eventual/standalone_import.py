@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from ..sqlite.database import Changes, Row, Storage
 
 GONE = -1
-"""In the place of a row's checksum: the key has no entry."""
+"""The pseudo-checksum of a key that has no entry."""
 _ASIDE = "set-aside"
 
 
@@ -42,7 +42,7 @@ class VersionedTable(NamedTuple):
 
 
 def row_checksum(row: Row) -> int:
-    """A checksum of a stored value: by it one finds what was changed behind the cluster's back."""
+    """Return the checksum of a stored value, which reveals changes made outside the cluster."""
     if row is None:
         return GONE
     value: str | bytes = row[1]
@@ -50,7 +50,7 @@ def row_checksum(row: Row) -> int:
 
 
 def version_row(key: str, version: Version, check: int, expires: int) -> tuple[Any, ...]:
-    """The row of a version. Its times are not times of writing: the first is the checksum."""
+    """Return the row that stores a version. Its write-time column holds the checksum."""
     return (key, encode_version(version), "string", check, expires)
 
 
@@ -60,9 +60,9 @@ def adopt(
     stamp_for: Callable[[int], HlcTimestamp],
     now: int,
 ) -> Changes:
-    """The versions to be stored for rows that have none or were changed without one.
+    """Return new versions for the rows that have none, or that were changed without one.
 
-    `stamp_for` takes the time of the row's last write, 0 if that is not known.
+    `stamp_for` takes the time of a row's last write, or 0 if that is unknown.
     """
     changes: Changes = {}
     for table, stamps, stamped in tables:
@@ -85,7 +85,8 @@ def adopt(
 
 
 def convert_to_string_keys(database: Storage, table: Table, origin: str) -> None:
-    """Renames, once, the records of a log that a standalone node has numbered, in order."""
+    """Replace the integer keys that a standalone node gave to a log's records, keeping their
+    order."""
     if database.has_integer_keys(table):
         entries = sorted(database.load(table))
         names = record_keys([entry for _, entry in entries], origin)
@@ -97,7 +98,7 @@ def convert_to_string_keys(database: Storage, table: Table, origin: str) -> None
 
 
 def record_keys(entries: Iterable[TableEntry], origin: str) -> list[str]:
-    """Ascending keys for records in the order that they have, with the times that are known."""
+    """Return ascending keys for the records, based on their write times where these are known."""
     keys: list[str] = []
     last = BEGINNING
     for entry in entries:
@@ -110,10 +111,11 @@ def record_keys(entries: Iterable[TableEntry], origin: str) -> list[str]:
 
 
 def quarantine_database(folder: Path) -> Path | None:
-    """Moves the database of a closed data directory into a folder beside it, so that the node
-    starts empty; nothing is deleted. Gives that folder, None when there was nothing.
+    """Move the database of a closed data directory into a subdirectory, so that the node starts
+    empty.
 
-    Raises OSError when it cannot be moved.
+    Returns that subdirectory, or None if there is no database. Nothing is deleted. Raises OSError
+    if the move fails.
     """
     found = [path for path in sorted(folder.glob("soma.db*")) if path.is_file()]
     if not found:

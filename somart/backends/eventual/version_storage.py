@@ -38,22 +38,23 @@ if TYPE_CHECKING:
     from ..tables.disk_table import RowStore
 
 VERSION_BYTES = 400
-"""About what a version takes in memory."""
+"""The approximate size of a version in memory."""
 RECENT_MOST = 10_000
-"""How many versions a table on disk keeps in memory at most."""
+"""The maximum number of cached versions per table on disk."""
 LOOK_EVERY = 1_000
-"""Versions in memory are counted after so many writes at the latest."""
+"""The maximum number of writes between two counts of the versions in memory."""
 PACE = 4
-"""A commit copies so many versions to disk for each key that it writes, and whole segments."""
+"""The number of versions that a commit moves to disk per written key, rounded up to segments."""
 
 _COPY = "#cluster.versions."
-"""Begins the name of the second copy. It is one of the cluster's own tables, so it is in no backup,
-and goes when the directory forgets its cluster."""
+"""The name prefix of the second copy. As a system table, it is not backed up, and is deleted when
+the directory forgets its cluster.
+"""
 _MARK = "!"
 _Records = Callable[[Table], Iterator[tuple[Key, TableEntry]]]
 
 Steps = dict[VersionTable, list[VersionChange]]
-"""What one commit does to versions."""
+"""The version changes of one commit."""
 
 
 @dataclass(slots=True)
@@ -81,13 +82,13 @@ class VersionStore:
         self._local = local
         self._room = local.cache.bound // 4 // VERSION_BYTES
         self._movable: dict[Table, RowStore] = {}
-        """Durable tables in memory, each with the empty rows that wait for its versions."""
+        """The durable tables whose versions are in memory, each with its empty table on disk."""
         self._move: _DiskSpill | None = None
         self._until_look = 0
         self._boot = 0
 
     def add(self, table: Table) -> None:
-        """A replicated table of the program; the data directory is not open yet."""
+        """Register a replicated table, before the data directory is opened."""
         self.tables[table] = VersionsInMemory(table.name)
         if table.durable:
             self._local.internal_table(_COPY + table.name)
@@ -95,14 +96,16 @@ class VersionStore:
     # --- opening ---------------------------------------------------------------------------------
 
     def renew(self, kept: Sequence[VersionedTable], last_boot: str | None, boot: int) -> Changes:
-        """Takes up the copies that the start `last_boot` has left, unless their tables are small by
-        now; None: others have written since. Gives the marks, to be stored together with the number
-        of this start."""
+        """Adopt the copies left by the start `last_boot`, unless their tables have become small.
+
+        `last_boot` is None if another process has written since. Returns the new marks, which must
+        be stored together with the number of this start.
+        """
         self._boot, self._movable, self._move = boot, {}, None
         marks: Changes = {}
         for one in kept:
             self.tables[one.table] = VersionsInMemory(one.table.name)
-            with suppress(SomaError):  # the database tells of what is damaged
+            with suppress(SomaError):  # the database reports corruption
                 rows = self._rows(one.table)
                 mark = None if rows is None else rows.read(_MARK)
                 if rows is None or mark is None or mark.value != last_boot:
@@ -114,12 +117,12 @@ class VersionStore:
         return marks
 
     def open(self, kept: Sequence[VersionedTable]) -> None:
-        """The other tables are read when they are first used, or copied now if they are large."""
+        """Load the remaining tables' versions on first use, or copy them now if they are large."""
         for one in kept:
             versions = self.tables[one.table]
             if isinstance(versions, VersionsInMemory):
                 versions.load_lazily(partial(self._stored, one, _scan))
-                with suppress(SomaError):  # no room, or damaged: it stays in memory in this life
+                with suppress(SomaError):  # full or corrupt: stay in memory until a restart
                     self._rebuild(one)
 
     def _rebuild(self, kept: VersionedTable) -> None:
@@ -136,7 +139,7 @@ class VersionStore:
         try:
             self.tables[table] = self._copy_all(kept, rows)
         except SomaError:
-            self._database.rewrite(copy, [])  # what has filled the disk must not keep its room
+            self._database.rewrite(copy, [])  # free the space of the partial copy
             raise
 
     def _copy_all(self, kept: VersionedTable, rows: RowStore) -> VersionsOnDisk:
@@ -152,7 +155,7 @@ class VersionStore:
             for step in steps:
                 target.step(step)
             changes = _changes(target, steps)
-            self._store_now(dict(sorted(changes.items())))  # neighbours share pages of the file
+            self._store_now(dict(sorted(changes.items())))  # adjacent keys share database pages
             target.stored(steps)
         self._store_now(self._mark(table.name, {}))
         return target
@@ -200,7 +203,7 @@ class VersionStore:
     # --- commits ---------------------------------------------------------------------------------
 
     def enqueue(self, changes: Changes, undo: Undo, steps: Steps) -> int:
-        """Queues a commit whose steps have been made, with all rows that they need; gives its
+        """Queue a commit whose `steps` have been applied, with their rows, and return its
         ticket."""
         written = sum(map(len, steps.values()))
         self._until_look -= written
@@ -220,7 +223,7 @@ class VersionStore:
         return ticket
 
     def _maybe_spill(self) -> None:
-        """Begins to move the largest table in memory, if all of them together have outgrown it."""
+        """Start moving the largest table's versions to disk if all together exceed their limit."""
         sizes = {table: len(self.tables[table]) for table in self._movable}
         spare = self._room - sum(sizes.values())
         self._until_look = min(spare, LOOK_EVERY)
@@ -233,7 +236,7 @@ class VersionStore:
                 )
 
     def _copy(self, move: _DiskSpill, steps: Steps, most: int, changes: Changes) -> None:
-        """Adds to a commit what it writes in the segments that are copied, and the next ones."""
+        """Add to a commit its writes to the segments already copied, and copy the next segments."""
         source, first = move.source, move.next
         own = [step for step in steps.get(source, ()) if segment_of(step.key) < first]
         copied: list[VersionChange] = []

@@ -50,11 +50,11 @@ Row = tuple[Any, ...] | None
 Changes = StoredRows
 
 Role = Literal["standalone", "member", "tool"]
-"""Who opens a file: a process without a cluster, a node of one, or something else (a restore)."""
+"""The kind of process that opens a file: standalone, a cluster node, or a tool such as restore."""
 
 DATABASE = "soma.db"
 RESTORING = "soma.restoring"
-"""The folder in a data directory in which a backup is made a database of."""
+"""The subdirectory of a data directory in which a restore builds its database."""
 
 _SEALED = "sealed"
 _VERSION = "1"
@@ -73,7 +73,7 @@ def _failure(doing: str, error: Exception) -> SomaError:
 
 @lru_cache(maxsize=1_024)
 def _upsert_sql(table: str) -> str:
-    """The statement that stores a row: the same object each time, which apsw finds sooner."""
+    """Return the upsert statement for a table. Reusing one string speeds up apsw's cache lookup."""
     return (
         f'INSERT INTO "{table}" VALUES (?, ?, ?, ?, ?) ON CONFLICT(key) DO UPDATE SET '
         "value = excluded.value, type = excluded.type, written = excluded.written, "
@@ -82,7 +82,7 @@ def _upsert_sql(table: str) -> str:
 
 
 def _error_code(error: apsw.Error) -> int:
-    return getattr(error, "extendedresult", 0)  # those that are made in Python have none
+    return getattr(error, "extendedresult", 0)  # errors raised in Python have no code
 
 
 def _noop() -> None:
@@ -129,7 +129,7 @@ class Storage(Protocol):
 
 
 DatabaseFactory = Callable[[Path, Path | None], Storage]
-"""From a data directory and a key file."""
+"""Opens a database, given a data directory and a key file."""
 
 
 class Database:
@@ -144,20 +144,20 @@ class Database:
         self._cipher: Cipher | None = None
         self._lock = threading.Lock()
         self.on_wait: Callable[[], None] = _noop
-        """Called again and again while a read waits for a write: others may wait for this node."""
+        """Called repeatedly while a read waits for a write, so that peers still get heartbeats."""
         self.opens = 0
-        """How often this file has been opened, this time counted."""
+        """The number of times that the file has been opened, including this one."""
         self._sql: dict[str, str] = {}
         self._recorded = False
-        """Whether the catalogue knows of this start."""
+        """Whether this start has been recorded in the file."""
         self._owed: dict[str, Table] = {}
-        """Tables that have yet to be created: the disk had no room for them."""
+        """The tables that could not be created yet, because the disk was full."""
         self._unprotected: list[str] = []
-        """Tables that have yet to get checksums, likewise."""
+        """The tables whose checksums could not be set up yet, for the same reason."""
         _guarded(lambda: self._create_file(folder), f"cannot create '{folder}'")
         self._connection = _guarded(lambda: connect(str(self.path)), f"cannot open '{self.path}'")
         self._cursor = self._connection.cursor()
-        """For who holds the lock: to make one for each statement costs a fifth of a short one."""
+        """A cursor for the lock holder. A new one per statement would add 20% to a short one."""
         self._checksums = RowChecksums(self._connection)
         try:
             self._acquire_lock()
@@ -174,10 +174,10 @@ class Database:
                 f"'{folder}' holds a backup that was not restored to its end: "
                 f"`soma restore FILE --data {folder}` begins anew"
             )
-        open(self.path, "ab", opener=private_opener).close()  # SQLite gives its log the same rights
+        open(self.path, "ab", opener=private_opener).close()  # the WAL inherits these permissions
 
     def _acquire_lock(self) -> None:
-        """Reading takes the exclusive lock, so that a full disk does not keep a node from it."""
+        """Take the exclusive lock by reading, which also works on a full disk."""
         self._connection.set_busy_timeout(limits.LOCK_WAIT_MS)
         try:
             for pragma in ("locking_mode=EXCLUSIVE", "journal_mode=WAL", "synchronous=FULL"):
@@ -228,7 +228,7 @@ class Database:
     # --- tables ----------------------------------------------------------------------------------
 
     def prepare(self, tables: Iterable[Table]) -> None:
-        """Creates what is missing, in one transaction. Raises SomaError for a wrong key."""
+        """Create the missing tables in one transaction. Raises SomaError for a wrong key."""
         tables = list(tables)
         with self._lock:
             self._owed.update((t.name, t) for t in tables if t.name not in self._sql)
@@ -245,8 +245,10 @@ class Database:
                 self._unlock(create=True)
 
     def _run_deferred_setup(self) -> None:
-        """Records the start and creates what is missing, unless that is done: a full disk may have
-        had no room for it. Raises apsw.Error."""
+        """Record this start and create the missing tables, unless that is already done.
+
+        A full disk may have prevented it earlier. Raises apsw.Error.
+        """
         if self._recorded and not self._owed and not self._unprotected:
             return
         known = dict(self._sql)
@@ -279,7 +281,7 @@ class Database:
         return name
 
     def _add_staging_table(self, sql: dict[str, str], table: str, numbered: bool) -> None:
-        """Its rows are counted from the first one on: there may be many when it takes over."""
+        """Create a staging table that counts its rows from the start, since it may grow large."""
         from .table_rows import row_count_script
 
         name = self._add(sql, table, numbered)
@@ -295,14 +297,14 @@ class Database:
         )
 
     def has_integer_keys(self, table: Table) -> bool:
-        """Whether the stored keys of a table are integers: a log of a standalone node."""
+        """Return whether a table has integer keys, as the logs of a standalone node do."""
         if table.name not in self._sql:
             return table.log and not table.textual
         columns = self._connection.execute(f'PRAGMA table_info("{self._sql[table.name]}")')
         return any(name == "key" and kind == "INTEGER" for _, name, kind, *_ in columns)
 
     def rewrite(self, table: Table, rows: Iterable[Row]) -> None:
-        """Stores a table anew, with the kind of keys that it has now, or leaves it as it was."""
+        """Atomically replace all rows of a table, recreating it with its current key type."""
         name = self._sql[table.name]
 
         def replace() -> None:
@@ -321,8 +323,10 @@ class Database:
     # --- reading ---------------------------------------------------------------------------------
 
     def load(self, table: Table) -> Iterator[tuple[Key, TableEntry]]:
-        """All entries of a table, in order of first insertion, read as they are asked for. Raises
-        SomaError when they are damaged."""
+        """Lazily yield a table's entries in order of first insertion.
+
+        Raises SomaError if they are corrupt.
+        """
         return chain.from_iterable(self._entries(table, page) for page in self._pages(table))
 
     def _entries(self, table: Table, page: list[Any]) -> Iterable[tuple[Key, TableEntry]]:
@@ -331,8 +335,11 @@ class Database:
         return zip(keys, map(TableEntry, values, written, expires), strict=True)
 
     def rows_of(self, table: Table, successor: bool = False) -> RowStore | None:
-        """The rows of a prepared table, or of its successor, to be read one by one, wherever they
-        are moved; None while the disk has no room for it."""
+        """Return row-level access to a prepared table or, with `successor`, to its staging table.
+
+        The result stays valid when the staging table is swapped in. Returns None while the disk has
+        no space to create the table.
+        """
         name = self._sql.get(table.name + staging_tables.NEXT if successor else table.name)
         if name is None:
             return None
@@ -404,7 +411,7 @@ class Database:
     def _add_checksums(self, name: str, rows: list[Any], most: int) -> bool:
         if self.condition.doubt or self.condition.full:
             return False
-        with suppress(apsw.Error):  # the next commit reports what is wrong with the disk
+        with suppress(apsw.Error):  # the next commit reports the disk error
             with self._checksums.undone_on_error(), self._connection:
                 self._checksums.put(name, rows)
                 if len(rows) < most:
@@ -413,7 +420,7 @@ class Database:
         return False
 
     def run_script(self, script: str) -> None:
-        """Runs a script that changes what is beside the rows."""
+        """Run a script that changes auxiliary objects, such as triggers and row counts."""
         with self._lock:
             _guarded(lambda: self._run_script_atomically(script), f"cannot write '{self.path}'")
 
@@ -422,13 +429,13 @@ class Database:
             self._connection.execute(script)
 
     def rows(self, table: Table) -> list[tuple[Any, ...]]:
-        """The rows of a prepared table as they are stored, in order of first insertion."""
+        """Return the rows of a prepared table in their stored form, in order of first insertion."""
         return [row[:-1] for page in self._pages(table) for row in page]
 
     def _pages(self, table: Table) -> Iterator[list[Any]]:
         name = self._sql.get(table.name)
         if name is None:
-            return  # a full disk has no room for it yet
+            return  # not created yet, because the disk is full
         sql = (
             f'SELECT key, value, type, written, expires, rowid FROM "{name}" WHERE rowid > ? '
             "ORDER BY rowid LIMIT ?"
@@ -460,7 +467,7 @@ class Database:
     # --- rows ------------------------------------------------------------------------------------
 
     def row(self, table: Table, key: Key, entry: TableEntry) -> Row:
-        """The row of an entry. Raises SomaError for what has no stored form."""
+        """Encode an entry as a row. Raises SomaError if the value cannot be stored."""
         tag, stored = encode(entry.value)
         value: str | bytes = stored
         if table.rules.encrypted:
@@ -477,7 +484,7 @@ class Database:
             proof = self._meta("proof")
             key = load_key(self._key_file, create and self._own_key and proof is None)
             if self._own_key:
-                with suppress(OSError):  # a copy that was put there by hand may be open to others
+                with suppress(OSError):  # a manually copied key may be readable by others
                     make_private(self._key_file)
             cipher = Cipher(key)
             if proof is None:
@@ -493,20 +500,24 @@ class Database:
         return self._cipher
 
     def proof(self) -> bytes | None:
-        """A text that the key of the encrypted slots has sealed, None without such slots."""
+        """Return the ciphertext that verifies the encryption key, or None if nothing is
+        encrypted."""
         found: bytes | None = self._meta("proof")
         return found
 
     def set_key_check(self, proof: bytes) -> None:
-        """Rows that are sealed with that key are about to be restored."""
+        """Store the key check of a backup whose encrypted rows are about to be restored."""
         insert = "INSERT OR REPLACE INTO soma_meta VALUES ('proof', ?)"
         _guarded(lambda: self._connection.execute(insert, (proof,)), f"cannot write '{self.path}'")
 
     # --- writing ---------------------------------------------------------------------------------
 
     def write(self, changes: Changes) -> None:
-        """Stores all of it, durably, or nothing. Raises SomaError when it could not be stored; one
-        whose `definite` is False when it may be there after a restart."""
+        """Store `changes` durably and atomically.
+
+        Raises SomaError on failure. Its `definite` is False if the changes may appear after a
+        restart.
+        """
         try:
             with self._lock:
                 self._write(changes)
@@ -534,8 +545,10 @@ class Database:
             condition.full = ""
 
     def _checkpoint_wal(self) -> bool:
-        """Moves what the write-ahead log holds into the database. Its room serves again then: a
-        deletion needs some of it, too. False: there is none to win."""
+        """Checkpoint the WAL so that its space can be reused, and return whether any was freed.
+
+        Even a deletion needs space in the WAL.
+        """
         try:
             ((_, records, moved),) = self._connection.execute("PRAGMA wal_checkpoint")
         except apsw.Error:
@@ -582,15 +595,18 @@ class Database:
             raise
 
     def _commit(self, statement: str = "COMMIT", row: Row = None) -> None:
-        """After an error while it syncs, a commit may lie whole in the log, and would count when
-        the file is opened again. Another one in its place rules that out, if the disk takes it."""
+        """Commit, and rule out that a failed commit takes effect later.
+
+        After a failed sync, the commit may be complete in the WAL and would be recovered at the
+        next start. Overwriting it prevents that, if the disk accepts the write.
+        """
         try:
             self._cursor.execute(statement, row)
         except apsw.Error as error:
             if self._connection.in_transaction:
                 self._connection.execute("ROLLBACK")
             if isinstance(error, apsw.FullError) or _error_code(error) == apsw.SQLITE_IOERR_WRITE:
-                raise  # the last record, which makes it count, cannot be in the log
+                raise  # the commit record cannot be in the WAL
             self.condition.doubt = str(error)
             try:
                 self._overwrite_failed_commit()
@@ -599,13 +615,13 @@ class Database:
             raise
 
     def _overwrite_failed_commit(self) -> None:
-        """Writes a record over what a failed commit has left in the log. Raises apsw.Error."""
+        """Overwrite what a failed commit has left in the WAL. Raises apsw.Error."""
         insert = "INSERT OR REPLACE INTO soma_meta VALUES ('ruled out', hex(randomblob(8)))"
         self._connection.execute(insert)
         self.condition.doubt = ""
 
     def recover(self) -> None:
-        """Finds out whether a disk that has failed, or was full, takes writes again."""
+        """Test whether a failed or full disk accepts writes again."""
         if not (self.condition.doubt or self.condition.full):
             return
         with self._lock, suppress(apsw.Error):
@@ -617,7 +633,7 @@ class Database:
                 self.condition.full = ""
 
     def purge_replaced_rows(self) -> bool:
-        """Deletes some rows of tables that others have replaced. Whether there are more."""
+        """Delete a batch of rows from replaced tables, and return whether more may remain."""
         if self.condition.doubt or self.condition.full or not self._lock.acquire(blocking=False):
             return False
         try:
@@ -626,11 +642,11 @@ class Database:
                     self._connection, self._sql, self._checksums
                 )
         except apsw.Error:
-            return False  # a full disk, or a damaged one: later, or with the next start
+            return False  # the disk is full or corrupt: retry later
         finally:
             self._lock.release()
 
     def close(self) -> None:
-        """Gives the directory up, whatever the disk says: what was acknowledged is in the log."""
+        """Release the directory, ignoring disk errors: all acknowledged commits are in the WAL."""
         with self._lock:
             self._connection.close(True)

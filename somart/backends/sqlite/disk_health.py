@@ -17,28 +17,28 @@ class StorageHealth:
     """The health of an open database. It is healthy if no field is set."""
 
     damaged: dict[str, str] = field(default_factory=dict)
-    """By table name, why its rows cannot be read or written any more."""
+    """The reason why each corrupt table can no longer be used, by table name."""
     doubt: str = ""
-    """What the disk said when it failed to store a write of which it may have kept something; no
-    more is written until that has been ruled out."""
+    """The error of a failed write that may be partly stored. Writes stop until that is ruled out.
+    """
     full: str = ""
-    """What the disk said when it had no room for the last write."""
+    """The error of the last write, if it failed because the disk was full."""
 
     @property
     def unready(self) -> str:
-        """Why no requests should come here; empty if they may. A full disk is no reason: reads are
-        answered."""
+        """The reason why the node is not ready, or "". A full disk is none, since reads still
+        work."""
         if self.doubt:
             return "the disk has failed to store a write"
         return self.damage
 
     @property
     def damage(self) -> str:
-        """Which slots are damaged, as a phrase; empty if none is."""
+        """A phrase that lists the corrupt slots, or "" if there are none."""
         return f"damaged data: {', '.join(self._damaged_slots())}" if self.damaged else ""
 
     def report(self, file: Path) -> list[str]:
-        """Lines for whoever looks after the node, each with the way out."""
+        """Return log lines for the operator, each with a remedy."""
         lines = [
             f"storage: '{slot}' in '{file}' is damaged ({why}): {WAY_OUT}"
             for slot, why in self._damaged_slots().items()
@@ -59,22 +59,22 @@ class StorageHealth:
 
 
 def slot_of(table: str) -> str:
-    """The slot that a table is a part of (`Cell.slot`, `Cell.slot#log`), as users know it."""
+    """Return the user-visible name of the slot that a table such as `Cell.slot#log` belongs to."""
     return table.partition("#")[0].rstrip(".") or table
 
 
 def storage_error(message: str, kind: str = STORAGE) -> SomaError:
-    """Something is wrong with the data directory, not with the program."""
+    """Return an error that is caused by the data directory rather than by the program."""
     return SomaError(f"storage error: {message}", kind)
 
 
 def damaged_error(table: str) -> SomaError:
-    """For whoever needs a table that cannot be read; operators find more in the log."""
+    """Return the error for a request that needs a corrupt table. The log has the details."""
     return storage_error(f"the stored data of '{slot_of(table)}' are damaged")
 
 
 def is_disk_full(error: BaseException | None) -> bool:
-    """Whether a full disk is at the bottom of an error."""
+    """Return whether an error or one of its causes is a full disk."""
     while error is not None:
         full = type(error).__name__ == "FullError"  # apsw's, which not every program loads
         if full or (isinstance(error, OSError) and error.errno in (ENOSPC, EDQUOT)):

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from .database import Changes, DatabaseFactory, Role, Storage
 
 RETRY_SECONDS = 1
-"""The pause of a cluster's node after a write that nobody waited for has failed."""
+"""The delay before a cluster node retries a failed background write."""
 
 
 class Disk(Protocol):
@@ -38,20 +38,22 @@ class Disk(Protocol):
     busy: bool
 
     def open(self, folder: Path, key_file: Path | None) -> Storage:
-        """The database of a data directory. Raises SomaError when it cannot be used."""
+        """Open the database of a data directory. Raises SomaError if it cannot be used."""
 
     def queued(self, commits: CommitQueue) -> None:
-        """A commit waits to be written."""
+        """Handle a newly queued commit."""
 
     def flush(self, commits: CommitQueue) -> None:
-        """Writes all commits before it returns."""
+        """Write all queued commits before returning."""
 
     def flush_if_fast(self, commits: CommitQueue, alone: bool = False) -> bool:
-        """The same, if that holds nobody up. Whether it has. `alone`: there is one client, who
-        waits for this."""
+        """Flush if that delays no other task, and return whether it was done.
+
+        `alone` means that the only client is waiting for this write.
+        """
 
     async def settle(self, commits: CommitQueue, ticket: int) -> None:
-        """Returns when a ticket is stored or lost."""
+        """Wait until a ticket is stored or lost."""
 
 
 class LocalDisk:
@@ -66,7 +68,7 @@ class LocalDisk:
         self._parked: trio.lowlevel.ParkingLot | None = None
         self._queued: trio.Event | None = None
         self._seconds = 0.0
-        """How long a group takes to write, on average."""
+        """The moving average of the time to write a group."""
         self._groups = 0
 
     def open(self, folder: Path, key_file: Path | None) -> Storage:
@@ -78,15 +80,17 @@ class LocalDisk:
         return Database(folder, key_file, self._role)
 
     def queued(self, commits: CommitQueue) -> None:
-        """Wakes `run_background_flush`."""
+        """Wake `run_background_flush`."""
         if self._queued is not None:
             self._queued.set()
 
     async def run_background_flush(
         self, commits: CommitQueue, complain: Callable[[SomaError], None]
     ) -> None:
-        """Stores also what no client waits for, until it is cancelled: on a node of a cluster these
-        are batches of others, the log and acknowledgements."""
+        """Write the commits that no client waits for, until cancelled.
+
+        On a cluster node, these are batches from peers, Raft entries and acknowledgements.
+        """
         import trio
 
         self.eager = True
@@ -115,7 +119,7 @@ class LocalDisk:
         return True
 
     async def settle(self, commits: CommitQueue, ticket: int) -> None:
-        """The first who waits does the work for all."""
+        """See `Disk.settle`. The first waiter writes for all."""
         import trio
 
         if self._parked is None:
@@ -135,7 +139,7 @@ class LocalDisk:
         import trio
 
         waiting = 0
-        for _ in range(limits.JOIN_TURNS):  # others may join the group, as long as they come
+        for _ in range(limits.JOIN_TURNS):  # let more commits join while they keep arriving
             if len(commits.waiting) == waiting:
                 break
             waiting = len(commits.waiting)
@@ -149,10 +153,10 @@ class LocalDisk:
         commits.settle(failure)
 
     def _is_fast(self, commits: CommitQueue, alone: bool = False) -> bool:
-        """Whether the disk is quick enough to write on the event loop.
+        """Return whether the disk is fast enough to write on the event loop.
 
-        Times measured in a thread include its wait for the interpreter, so now and then a commit
-        on the loop finds out whether it is quick again.
+        Times measured in a thread include its wait for the GIL, so an occasional commit on the loop
+        tests whether the disk is fast again.
         """
         if commits.large > commits.settled:
             return False

@@ -48,10 +48,10 @@ class DeferredWriter(DeferredRows, Protocol):
 
     @property
     def revision(self) -> int:
-        """That of its last change."""
+        """The revision of its last change."""
 
     def unflushed_keys(self) -> Iterable[tuple[str, Key]]:
-        """The tables and keys of the rows that it has yet to store."""
+        """Return the tables and keys of the rows that it has not stored yet."""
 
 
 class LocalCommit:
@@ -67,7 +67,7 @@ class LocalCommit:
 
 
 def wall_clock() -> int:
-    """Milliseconds since the epoch."""
+    """Return the Unix time in milliseconds."""
     return time.time_ns() // 1_000_000
 
 
@@ -98,24 +98,24 @@ class StandaloneEngine:
         self._alone = alone
         self._key_file = None if key_file is None else Path(key_file)
         self.database: Storage | None = None
-        """None without a data directory, and until a durable table has made it necessary."""
+        """None without a data directory, and until a durable table needs it."""
         self._tables: dict[str, Table] = {}
         self._own: dict[str, Table] = {}
         self._ahead: dict[Table, DeferredWriter] = {}
         self._besides: list[HistorySink] = []
         self.revision = 1
-        """Counts the commits of this process."""
+        """The number of commits of this process."""
         self.tell: Callable[[str], None] = _ignore_line
-        """Gets lines for whoever looks after the node: what is wrong with its disk."""
+        """Receives log lines about disk problems."""
         self._reported: list[str] = []
         self._journal: IndexJournal | None = None
-        """Of the indexes that lie on disk."""
+        """The journal of the index files."""
         if self.data_dir is not None and self.disk.has_files:
             self._journal = IndexJournal(self.data_dir, self.commits, self._ahead)
 
     @property
     def database_path(self) -> Path | None:
-        """The SQLite file, once a durable table has made it necessary."""
+        """The SQLite file, once a durable table has needed it."""
         return None if self.database is None else self.database.path
 
     # --- for backups -----------------------------------------------------------------------------
@@ -127,16 +127,17 @@ class StandaloneEngine:
 
     @property
     def last_ticket(self) -> int:
-        """That of the last commit."""
+        """The ticket of the last commit."""
         return self.commits.last
 
     def row(self, table: Table, key: Key, entry: TableEntry) -> Row:
-        """An entry as it is stored, sealed if its slot is encrypted. Raises SomaError."""
+        """Encode an entry as a row, encrypted if its slot is. Raises SomaError."""
         assert self.database is not None, "only what is durable has a stored form"
         return self.database.row(table, key, entry)
 
     def proof(self) -> bytes | None:
-        """What shows whether a key is that of the encrypted slots; None without any."""
+        """Return the ciphertext that verifies the encryption key, or None if nothing is
+        encrypted."""
         return None if self.database is None else self.database.proof()
 
     # --- tables ----------------------------------------------------------------------------------
@@ -149,7 +150,7 @@ class StandaloneEngine:
         *,
         ahead: DeferredWriter | None = None,
     ) -> Table:
-        """The table of that name; without a data directory it is never durable."""
+        """Return the named table. Without a data directory it is never durable."""
         found = self._tables.get(name)
         if found is None:
             if self.data_dir is None and rules.persistent:
@@ -188,12 +189,14 @@ class StandaloneEngine:
         return EntityRecords(self, table, layout)
 
     def known(self, name: str) -> Table | None:
-        """The table of that name, if somebody has asked for it before."""
+        """Return the named table if it has been declared."""
         return self._tables.get(name)
 
     def internal_table(self, name: str) -> Table:
-        """A durable table of the runtime's own. Its owner reads it from the database row by row,
-        and keeps it in another form."""
+        """Return a durable table for the runtime's own use.
+
+        Its owner reads the rows from the database and holds them in another form.
+        """
         found = self._own.get(name)
         if found is None:
             found = self._own[name] = Table(name, _DURABLE_RULES)
@@ -202,7 +205,7 @@ class StandaloneEngine:
         return found
 
     def open_late(self, table: Table) -> None:
-        """Makes a table usable that has come after `open`."""
+        """Prepare a table that was declared after `open`."""
         if self.database is not None:
             self.database.prepare([table])
             self._load_lazily(table)
@@ -217,14 +220,14 @@ class StandaloneEngine:
         return self._key_after(table) if table.textual else provisional_key(table)
 
     def _key_after(self, table: Table) -> Key:
-        """A node of a cluster has used this data directory: go on as it does."""
+        """Continue a log with timestamp keys, left by a cluster node that used this directory."""
         from ...protocols.replica.key_versions import later_record_key
 
         table.next_key = later_record_key(str(table.next_key), self.clock())
         return table.next_key
 
     def open(self) -> None:
-        """Opens the data directory if a table is durable. Raises SomaError when it cannot."""
+        """Open the data directory if any table is durable. Raises SomaError on failure."""
         durable = [table for table in self._tables.values() if table.durable]
         if self.data_dir is None or not (durable or self._own):
             return
@@ -257,12 +260,14 @@ class StandaloneEngine:
         table.load_from(database.rows_of(table), lambda: database.load(table))
 
     def stored(self) -> Iterable[Table]:
-        """The durable tables that the program's handlers use."""
+        """Return the program's durable tables."""
         return [table for table in self._tables.values() if table.durable]
 
     async def load(self) -> None:
-        """Reads the tables into memory that fit, in turns with whoever else has something to do: to
-        be awaited before the node is ready. What is damaged is left out, see `health_problem`."""
+        """Load the tables that fit in memory, yielding to other tasks.
+
+        Await this before the node is ready. Corrupt tables are skipped: see `health_problem`.
+        """
         import trio
 
         for table in self.stored():  # the first rows show which of them stay on disk
@@ -299,11 +304,11 @@ class StandaloneEngine:
             yield
 
     def health_problem(self) -> str:
-        """Why the data of this node had better not be used; empty if they may."""
+        """Return why this node's data should not be used, or ""."""
         return "" if self.database is None else self.database.condition.unready
 
     def _report_disk_health(self) -> None:
-        """Tells what has changed for the worse, once."""
+        """Log each new disk problem once."""
         if self.database is not None:
             lines = self.database.condition.report(self.database.path)
             for line in lines:
@@ -353,7 +358,7 @@ class StandaloneEngine:
         return ticket if ticket > self.commits.settled or self.commits.failed else DURABLE
 
     def changes(self, transaction: Commit) -> Changes:
-        """The rows that a transaction wants stored. Raises SomaError for bad values."""
+        """Return the rows to store for a transaction. Raises SomaError for invalid values."""
         changes: Changes = {}
         database = self.database
         if database is None:
@@ -376,8 +381,10 @@ class StandaloneEngine:
         return changes
 
     def check_not_damaged(self, table: Table) -> None:
-        """Raises SomaError for a table that cannot be written, or whose histories cannot: that
-        would take the commits of others along."""
+        """Raise SomaError if a table or its history is corrupt.
+
+        Writing it would make the other commits of the group fail too.
+        """
         assert self.database is not None
         beside = table.beside
         for one in (table,) if beside is None else (table, beside.shelves, beside.pages):
@@ -385,7 +392,7 @@ class StandaloneEngine:
                 raise damaged_error(one.name)
 
     def apply(self, transaction: Commit) -> Undo:
-        """Changes the tables in memory."""
+        """Apply a transaction's writes to the tables in memory, and return the undo record."""
         revision = self.revision = self.revision + 1
         undo: Undo = []
         places: Places = {}
@@ -416,8 +423,10 @@ class StandaloneEngine:
         take_back: Callable[[], None] | None = None,
         unnoticed: bool = False,
     ) -> int:
-        """Queues rows for the disk, and gives their ticket; see `PendingCommit`. With `unnoticed`
-        the caller sees to it that they are written."""
+        """Queue rows for the disk and return their ticket; see `PendingCommit`.
+
+        With `unnoticed`, the disk is not notified and the caller must have them written.
+        """
         commits, cache = self.commits, self.cache
         ticket = commits.last = commits.last + 1
         for table, _, _, _ in undo:
@@ -455,8 +464,7 @@ class StandaloneEngine:
         await maintain(self)
 
     def sweep(self) -> None:
-        """Forgets entries whose time is over, in memory and with the next write in storage. A disk
-        that has failed is tried again."""
+        """Remove expired entries from memory, queue their deletion, and retry a failed disk."""
         changes: Changes = {}
         if self.database is not None:
             self.database.recover()
@@ -492,7 +500,7 @@ class StandaloneEngine:
     # --- durability ------------------------------------------------------------------------------
 
     def check(self, ticket: int) -> None:
-        """Raises the SomaError with which a commit failed."""
+        """Raise the SomaError of a failed commit."""
         if self.commits.failed:
             self.commits.check(ticket)
 
@@ -511,7 +519,7 @@ class StandaloneEngine:
         return False
 
     async def wait_durable(self, ticket: int) -> None:
-        """Returns when the ticket is durable. Raises SomaError when it could not be stored."""
+        """Wait until the ticket is durable. Raises SomaError if it could not be stored."""
         commits = self.commits
         if ticket > commits.settled:
             await self.disk.settle(commits, ticket)
@@ -557,7 +565,7 @@ class StandaloneEngine:
         self._report_disk_health()
 
     def close(self) -> None:
-        """Writes what waits and gives up the data directory."""
+        """Write the queued commits and release the data directory."""
         if self.database is not None:
             self.flush()
             if self._journal is not None:
@@ -568,7 +576,7 @@ class StandaloneEngine:
                     table.indexes.leave()
 
     def close_database(self) -> None:
-        """Gives up the data directory as it is."""
+        """Release the data directory without writing the queued commits."""
         self._report_disk_health()
         if self.database is not None:
             self.database.close()

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from .undo_log import Undo
 
 Told = Callable[[bool], None]
-"""True: stored; False: lost, with all commits after it."""
+"""Called with True if a commit is stored, or False if it and all later ones are lost."""
 
 
 @dataclass(slots=True)
@@ -44,16 +44,16 @@ class CommitHost(Protocol):
     """The owner of the in-memory state, and of the database that commits are written to."""
 
     def complete(self, group: list[PendingCommit]) -> None:
-        """These commits are about to be written together: adds to them what goes along."""
+        """Add the rows that must be stored with a group that is about to be written."""
 
     def write(self, changes: Changes) -> None:
-        """Stores all of it or, raising SomaError, nothing. It may be called in another thread."""
+        """Store `changes` atomically, or raise SomaError. This may run in another thread."""
 
     def written(self, group: list[PendingCommit]) -> None:
-        """These commits are durable."""
+        """Handle commits that have become durable."""
 
     def lost(self, commits: list[PendingCommit]) -> None:
-        """These commits will never be stored: memory has to go back to what it was before."""
+        """Roll memory back to its state before these commits, which will never be stored."""
 
 
 class CommitQueue:
@@ -66,28 +66,29 @@ class CommitQueue:
         self.last = DURABLE
         """The ticket of the newest commit."""
         self.settled = DURABLE
-        """Up to this ticket commits are stored or lost."""
+        """All commits up to this ticket are stored or lost."""
         self.large = DURABLE
-        """The ticket of the newest commit that takes long to write, however quick the disk is."""
+        """The ticket of the newest commit that is slow to write even on a fast disk."""
         self.failed: deque[tuple[int, int, SomaError]] = deque(maxlen=limits.FAILED_RANGES)
-        """The first and the last ticket of commits that were lost together, and why."""
+        """The ticket ranges of commits that were lost together, each with its error."""
         self.undoing = False
-        """Whether memory is going back to what is stored, right now."""
+        """Whether memory is currently being rolled back to the stored state."""
         self._told: list[tuple[int, int, Told]] = []
         self._order = count()
 
     def check(self, ticket: int) -> None:
-        """Raises the SomaError with which a commit was lost."""
+        """Raise the SomaError of a lost commit."""
         for low, high, error in self.failed:
             if low <= ticket <= high:
                 raise SomaError(str(error), error.kind) from error
 
     def is_lost(self, ticket: int) -> bool:
-        """Whether the disk has refused this commit."""
+        """Return whether writing this commit has failed."""
         return any(low <= ticket <= high for low, high, _ in self.failed)
 
     def on_durable(self, ticket: int, told: Told) -> None:
-        """Calls back when a ticket is stored or lost, at once if it is; in the order of tickets."""
+        """Call `told` when a ticket is stored or lost, possibly at once. Calls are in ticket
+        order."""
         if ticket <= self.settled:
             told(not self.is_lost(ticket))
         else:
@@ -96,15 +97,17 @@ class CommitQueue:
     # --- for the disk ----------------------------------------------------------------------------
 
     def take_group(self) -> Changes:
-        """Begins to write the oldest commits, and gives their rows."""
+        """Start writing the oldest commits, and return their rows."""
         group = self.writing = self.waiting[: limits.BATCH_TRANSACTIONS]
         self.waiting = self.waiting[limits.BATCH_TRANSACTIONS :]
         self._holder.complete(group)
         return merge_commit_rows(group)
 
     def write(self, changes: Changes) -> SomaError | None:
-        """Stores the rows of a group, and gives why that has failed. It changes nothing in memory,
-        so it may run in another thread."""
+        """Store the rows of a group, and return the error if that fails.
+
+        This changes nothing in memory, so it may run in another thread.
+        """
         try:
             self._holder.write(changes)
         except SomaError as error:
@@ -112,7 +115,7 @@ class CommitQueue:
         return None
 
     def settle(self, failure: SomaError | None) -> None:
-        """The group that was being written is stored, or has failed."""
+        """Record that the group being written is stored, or has failed with `failure`."""
         group, self.writing = self.writing, []
         if failure is None:
             self.settled = group[-1].ticket
@@ -126,7 +129,7 @@ class CommitQueue:
         lost, self.waiting = group + self.waiting, []
         last, tried = lost[-1].ticket, group[-1].ticket
         self.settled = last
-        if failure.definite is False and tried < last:  # of those that waited nothing is on disk
+        if failure.definite is False and tried < last:  # the waiting commits were not written
             self.failed.append((tried + 1, last, storage_error("a write before this has failed")))
             last = tried
         self.failed.append((lost[0].ticket, last, failure))
@@ -139,7 +142,7 @@ class CommitQueue:
 
 
 def merge_commit_rows(group: list[PendingCommit]) -> Changes:
-    """What commits leave when they are stored one after the other."""
+    """Return the net changes of storing the commits in order."""
     if len(group) == 1:
         return group[0].changes
     changes: Changes = {}

@@ -19,18 +19,17 @@ if TYPE_CHECKING:
     from .row_checksums import RowChecksums
 
 NEXT = "#next"
-"""Follows the name of a table in that of its successor."""
+"""The suffix of a staging table's name."""
 STEPS = "#steps"
-"""In the place of a table's name among changes: these say what becomes of successors, by the names
-of the tables. They are carried out before the others."""
+"""The pseudo-table in `Changes` that holds a `Step` per table name. These are applied first."""
 GONE = "#gone."
 
 Step = Literal["begin", "begin log", "give up", "take"]
-"""Makes an empty successor (of a log), drops it, or puts it in the place of the table."""
+"""Creates an empty staging table (for a map or a log), drops it, or swaps it in."""
 
 
 def staging_step(name: str, what: Step) -> tuple[Any, ...]:
-    """The row among changes, with the form that all rows have."""
+    """Return a step in the form of a row, for `Changes`."""
     return (name, what, "string", 0, 0)
 
 
@@ -40,8 +39,10 @@ def apply_staging_steps(
     steps: Iterable[tuple[Any, ...]],
     create: Callable[[dict[str, str], str, bool], None],
 ) -> dict[str, str]:
-    """Carries steps out within a transaction; gives the names of SQL tables by those of tables as
-    they are then. `create` makes one, and adds it. Raises apsw.Error."""
+    """Apply steps within a transaction, and return the new map from table names to SQL names.
+
+    `create` creates a table and adds it to that map. Raises apsw.Error.
+    """
     sql = dict(known)
     for name, what, *_ in steps:
         successor = name + NEXT
@@ -64,15 +65,16 @@ def _retire_table(run: Callable[..., Any], sql: dict[str, str], name: str) -> No
 
 
 def retire_staging_tables(run: Callable[..., Any]) -> None:
-    """At a start nobody goes on with what had begun before."""
+    """Abandon all staging tables at startup, since snapshot transfers are not resumed."""
     run(f"UPDATE soma_tables SET name = '{GONE}' || tbl WHERE name LIKE '%{NEXT}'")
 
 
 def purge_replaced_rows(
     connection: apsw.Connection, sql: dict[str, str], checksums: RowChecksums
 ) -> bool:
-    """Deletes some rows that were replaced, and tables without any. Whether there are others.
-    Raises apsw.Error."""
+    """Delete a batch of replaced rows, drop their table once it is empty, and return whether more
+    may remain. Raises apsw.Error.
+    """
     gone = next((name for name in sql if name.startswith(GONE)), None)
     if gone is None:
         return False
@@ -92,8 +94,10 @@ def purge_replaced_rows(
 
 
 def _purge_batch_end(connection: apsw.Connection, table: str) -> int | None:
-    """The id of the last row of those that are deleted at once: fewer where they are large, since
-    all their pages are read for that. None if there is no row."""
+    """Return the last rowid of the next batch to delete, or None if the table is empty.
+
+    Large rows make a batch smaller, because deleting a row reads all its pages.
+    """
     last, room = None, limits.CLEARED_BYTES
     sizes = f'SELECT rowid, length(CAST(value AS BLOB)) FROM "{table}" ORDER BY rowid LIMIT ?'
     with closing(connection.execute(sizes, (limits.ROWS_PER_PAGE,))) as rows:

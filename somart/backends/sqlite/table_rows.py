@@ -24,12 +24,12 @@ if TYPE_CHECKING:
     from ..tables.table import Table
 
 Reveal = Callable[["Table", "Key", str, Any], Any]
-"""The value of a table's row: from its key, its tag, and what is stored."""
+"""Decodes a row's value, given its table, key, type tag and stored form."""
 RevealAll = Callable[["Table", Sequence["Key"], Sequence[str], Sequence[Any]], Sequence[Any]]
-"""The same for many rows."""
+"""Decodes the values of many rows."""
 
 _RESERVED = "{0} >= '__' AND {0} < '_`'"
-"""Keys that begin with two underscores: what follows an underscore is a backquote."""
+"""Matches the keys that begin with two underscores. The next character after `_` is a backquote."""
 
 
 class SqlFile(Protocol):
@@ -100,15 +100,15 @@ class SqlRows:
     ) -> tuple[int, int] | None:
         found = self._stored_counts(name, ends)
         if found is None:
-            with suppress(SomaError):  # a full disk: it is tried again at the next start
+            with suppress(SomaError):  # the disk is full: retry at the next start
                 self._file.run_script(row_count_script(name, ends, known))
             found = self._stored_counts(name, ends)
         return found
 
     def _stored_counts(self, name: str, ends: bool) -> tuple[int, int] | None:
-        """What the file says, if triggers have kept it."""
+        """Return the stored row counts, or None if no triggers have maintained them."""
         wanted = ["soma_counts", f"soma_added_{name}"]
-        if ends:  # also where `ttl` is new
+        if ends:  # the index is missing if `ttl` was just added
             wanted.append(f"soma_ends_{name}")
         marks = ", ".join("?" * len(wanted))
         there = f"SELECT count(*) FROM sqlite_master WHERE name IN ({marks})"
@@ -135,7 +135,7 @@ class SqlRows:
 
     @cached_property
     def _cached_row_class(self) -> type[Kept]:
-        """Imported with the first row, see there."""
+        """The class of cached rows, imported lazily: see `cached_row.py`."""
         from ..tables.cached_row import Kept
 
         return Kept
@@ -146,7 +146,7 @@ class SqlRows:
         try:
             found = self._file.select(table, self._one, (key,))
         except UnicodeEncodeError:
-            return None  # half a character is in no stored key
+            return None  # no stored key has a lone surrogate
         if not found:
             return None
         _, stored, tag, written, expires = found[0]
@@ -158,7 +158,7 @@ class SqlRows:
         return self._items(self._run(_keys_query(self._name, len(keys)), keys))
 
     def _items(self, rows: list[tuple[Any, ...]]) -> Items:
-        """Column by column: that leaves the loops to Python's own functions."""
+        """Decode rows column by column, so that the loops run in builtins."""
         if not rows:
             return []
         keys, stored, tags, written, expires = zip(*rows, strict=True)
@@ -222,14 +222,16 @@ class SqlRows:
 
 @lru_cache(maxsize=1_024)
 def _keys_query(name: str, keys: int) -> Query:
-    """The statement that reads the rows of so many keys. `IN` would sort them into a tree first."""
+    """Return the query for the rows of this many keys. `IN` would first sort them into a tree."""
     listed = ", ".join(["(?)"] * keys)
     return query(name, f"(VALUES {listed}) AS wanted CROSS JOIN {{}} ON key = wanted.column1")
 
 
 def row_count_script(name: str, ends: bool, known: StoredCounts | None = None) -> str:
-    """A script that counts the rows of an SQL table, and has them counted from now on; with `ends`
-    there is an index on the ends of entries, too."""
+    """Return a script that counts the rows of an SQL table and installs the counting triggers.
+
+    With `ends`, it also creates the index on expiry times.
+    """
     reserved, rows, visible, hidden = _RESERVED.format("key"), f'"{name}"', 0, 0
     if known is not None:
         visible, hidden, others = known
@@ -248,7 +250,7 @@ def row_count_script(name: str, ends: bool, known: StoredCounts | None = None) -
 
 
 def _literal(key: Key) -> str:
-    """A key as SQL, in which none of its characters stands."""
+    """Return a key as an SQL literal. Strings are hex-encoded, so they need no escaping."""
     return f"CAST(x'{key.encode().hex()}' AS TEXT)" if isinstance(key, str) else f"{key:d}"
 
 

@@ -8,10 +8,10 @@ from ..tables.eviction import EvictionOrder
 from ..tables.table import Table
 
 Undo = list[tuple[Table, Key, TableEntry | None, TableEntry | None]]
-"""Table, key, the entry before, the entry after."""
+"""The writes of a commit: table, key, previous entry and new entry."""
 
 Places = dict[tuple[EvictionOrder, Key], int | None]
-"""The place of a key in an order of eviction."""
+"""The rank of each key in an eviction order."""
 
 
 class EvictionOrderUndo(list[tuple[Table, Key, TableEntry | None, TableEntry | None]]):
@@ -23,7 +23,7 @@ class EvictionOrderUndo(list[tuple[Table, Key, TableEntry | None, TableEntry | N
 
 
 def apply_undo(undo: Undo) -> None:
-    """Puts back what a commit that was lost had replaced, unless others have replaced it since."""
+    """Restore the entries that a lost commit replaced, unless they have been replaced again."""
     for table, key, before, after in reversed(undo):
         table.ticket = DURABLE
         if not table.resident or table.entry(key) is not after:

@@ -30,27 +30,28 @@ if TYPE_CHECKING:
     from ..tables.disk_table import RowStore
 
 KEPT = "kept"
-"""The system table with the names of all strong tables that a build of the program had here."""
+"""The system table that lists the strong tables of all builds that have run on this node."""
 
 RETRY_STORE_MS = 1_000
 LONG_STORE_MS = 10_000
-"""For so long a node that stores something large is not given up by the others: a disk that takes
-nothing must not keep a leader in office."""
+"""How long a node keeps sending heartbeats during a large write. The limit prevents a stalled disk
+from keeping a leader in office.
+"""
 APPLY_MS = 5_000
-"""For what follows upon that."""
+"""The additional time for applying a large write."""
 FEW = 2
-"""Proposals of a leader that are stored without waiting for others to join."""
+"""Up to this many pending proposals, a leader stores them without waiting for more."""
 
 FAR = 1 << 60
 SWEPT = 1_000
-"""Expired entries that one proposal deletes."""
+"""The maximum number of expired entries that one proposal deletes."""
 
 
 class QuorumStatus(Protocol):
     """A node's status relative to the other voters."""
 
     refusal: str
-    """Why it takes no writes to strong memory now; empty if it does."""
+    """The reason why it currently rejects writes to strong memory, or ""."""
 
 
 class RaftSequencer:
@@ -78,15 +79,15 @@ class RaftSequencer:
         self._ticket = 0
         """The ticket of the commit that writes `_unstored`."""
         self.queued = False
-        """Whether `store` has something to do."""
+        """Whether `store` has work to do."""
         self._storing = False
         self.retry_at = FAR
-        """When to call `drive` because a write has failed."""
+        """The time at which `drive` should retry a failed write."""
         self._long_until = 0
-        """Until when the group is told that this node lives although its disk is at work."""
+        """The time until which heartbeats are sent although a write is in progress."""
 
     def start(self, service: ConsensusService, standing: QuorumStatus) -> None:
-        """From now on the node is a member of a group."""
+        """Make this node a member of a Raft group."""
         self.service, self._standing = service, standing
         service.on_turn = self.on_turn
 
@@ -97,15 +98,15 @@ class RaftSequencer:
         if self.service is not None:
             self.service.abandon(reason)
 
-    # --- the order -------------------------------------------------------------------------------
+    # --- Sequencer interface ----------------------------------------------------------------------
 
     @property
     def revision(self) -> int:
-        """That of the log's state."""
+        """The revision of the replicated state."""
         return self._local.revision if self.service is None else self.service.state.revision
 
     def fence(self) -> ScheduleFence | None:
-        """For the timers of strong cells."""
+        """Return the fence for the timers of strong cells, or None before `start`."""
         if (service := self.service) is None:
             return None
         return ScheduleFence(service.state.ticks, service.is_ready_leader, service.raft.term)
@@ -130,7 +131,7 @@ class RaftSequencer:
         return any(member in service.unscoped for member in service.raft.configuration.members())
 
     def supports_range_reads(self) -> bool:
-        """Only if all members can apply them: during an upgrade some cannot."""
+        """Return whether all members can apply range reads. During an upgrade some cannot."""
         if (service := self.service) is None:
             return False
         members = service.raft.configuration.members()
@@ -151,7 +152,7 @@ class RaftSequencer:
         return [] if self.service is None else self.service.state.changes_since(revision)
 
     def overdue(self, table: Table) -> list[Key]:
-        """The leader deletes what has expired."""
+        """Return the expired keys to delete; none unless this node is the leader."""
         if self.service is None or not self.service.leads or table.rules.ttl is None:
             return []
         table.ready()
@@ -160,14 +161,14 @@ class RaftSequencer:
     # --- tables ----------------------------------------------------------------------------------
 
     def table(self, local: StandaloneEngine, name: str, rules: SlotRules, log: bool) -> Table:
-        """Strong tables are durable, whatever their slot says: a member that forgets is none."""
+        """Declare a strong table. It is always durable, since a Raft member must not lose data."""
         table = local.table(name, replace(rules, persistent=True), log, ahead=self)
         self.tables.add(table)
         table.many, table.on_many = PART, self._check_row_limit
         return table
 
     def unflushed_keys(self) -> Iterable[tuple[str, Key]]:
-        """What the log has changed is stored now and then: some of it may wait for that."""
+        """Return the keys whose applied changes have not been stored yet."""
         return (*self.tables.waiting(), *(self._unstored or ()))
 
     @property
@@ -179,14 +180,14 @@ class RaftSequencer:
         return self._unstored is None or written
 
     def _check_row_limit(self, count: int) -> None:
-        """A handler writes much: it ends here if it is too much, and not when all is done."""
+        """Fail a handler as soon as it has written too many rows, rather than at its commit."""
         if count % PART == 0:
             self.send_keepalives()
         if count > limits.STRONG_ROWS:
             raise too_many_rows(f"{count:,} rows so far")
 
     def open(self) -> None:
-        """The data directory is open: it gets the tables of consensus."""
+        """Create the Raft tables in the open data directory."""
         if (database := self._local.database) is not None:
             database.prepare(map(_raft_table, TABLES))
             database.on_wait = self.send_keepalives
@@ -201,7 +202,7 @@ class RaftSequencer:
         return self._local.database.rows(_raft_table(table))
 
     def _register_tables(self, known: dict[str, str]) -> None:
-        """Takes up the tables that other builds had here, and leaves word of this one's."""
+        """Open the strong tables of other builds, and record those of this build."""
         own = {name: table.log for name, table in self.tables.tables.items() if table.durable}
         fresh = [name for name in sorted(own) if name not in known]
         if fresh:
@@ -212,7 +213,7 @@ class RaftSequencer:
                 self._register_table(name, kind == _table_type(log=True))
 
     def unknown(self, name: str, log: bool) -> Table | None:
-        """A table of a newer build, which another node runs already."""
+        """Create a table of a newer build, which another node is already running."""
         if self.service is None:
             return None
         self._shared.record({(KEPT, name): _table_type(log)})
@@ -236,7 +237,7 @@ class RaftSequencer:
         return (key, row[0], row[1], row[2], row[3])
 
     def store_now(self, changes: Changes) -> None:
-        """Stores rows before anything else happens. Raises SomaError when it cannot."""
+        """Store rows synchronously. Raises SomaError on failure."""
         if self.stores:
             ticket = self._local.enqueue(changes, [])
             self._local.flush()
@@ -245,8 +246,10 @@ class RaftSequencer:
     # --- driving ---------------------------------------------------------------------------------
 
     def drive(self, now: int) -> None:
-        """Carries out what the group wants: messages to `outbox`, rows to the next commit. `store`
-        has to follow when the messages are out."""
+        """Poll the service, adding its messages to `outbox` and queueing its rows for the disk.
+
+        Call `store` once the messages have been sent.
+        """
         service = self.service
         if service is None or self._halted:
             return
@@ -265,21 +268,25 @@ class RaftSequencer:
             self._store(turn.write)
 
     def send_keepalives(self) -> None:
-        """To be called now and then amid work that holds the event loop up: the others would else
-        elect another leader, or count this node as gone."""
+        """Send keepalives during work that blocks the event loop.
+
+        Otherwise the peers would elect another leader or consider this node dead.
+        """
         if (service := self.service) and (
             signs := service.keepalive_messages(self._clock.monotonic())
         ):
             self._shell.send_immediately(signs)
 
     def stalled(self) -> str:
-        """Why nothing of the log can be stored here now; empty if it can."""
+        """Return why the log cannot currently be stored on this node, or ""."""
         return "the disk of this node takes nothing" if self.retry_at != FAR else ""
 
     def store(self) -> bool:
-        """Stores what `drive` has queued without a turn of the event loop, if the disk is quick and
-        nobody is at it; else leaves it to the disk. A leader with much in flight waits for that
-        turn: more proposals share the sync. True: `drive` may have more to do.
+        """Write what `drive` has queued, and return whether `drive` may have more work.
+
+        The write is synchronous if the disk is fast and idle. Otherwise it is left to the
+        background flush, as it is on a leader with many proposals in flight, so that more of them
+        share the sync.
         """
         service, disk, commits = self.service, self._local.disk, self._local.commits
         if not self.queued or service is None:
@@ -311,19 +318,20 @@ class RaftSequencer:
         self._local.commits.on_durable(ticket, self._stored)
 
     def _stored(self, stored: bool) -> None:
-        """A full disk is tried again until it is not: nothing was promised, nothing is lost."""
+        """Handle the outcome of a write. A failed one is retried, as nothing was acknowledged
+        yet."""
         service = self.service
         if service is None or self._halted:
             return
         now = self._clock.monotonic()
-        if self._long_until:  # to be applied, or to be seen by those who wait
+        if self._long_until:  # allow time to apply the write and notify its waiters
             self._long_until, service.stores_until = 0, now + APPLY_MS
         if not stored:
             self.retry_at = now + RETRY_STORE_MS
             return
         self._unstored = None
         service.written(now)
-        if not self._storing:  # who calls `store` drives again by itself
+        if not self._storing:  # the caller of `store` calls `drive` again
             self._shell.wake()
 
 

@@ -27,21 +27,22 @@ class StrongTableStorage(Protocol):
 
     @property
     def stores(self) -> bool:
-        """Whether there is a disk."""
+        """Whether the node has a data directory."""
 
     def stored_form(self, table: Table, key: Key, entry: TableEntry, row: Row) -> StoredRow:
-        """The database's row of an entry, sealed if its slot is encrypted."""
+        """Return the database row for an entry, encrypted if its slot is."""
 
     def successor(self, table: Table) -> RowStore | None:
-        """The rows of a snapshot that are stored beside those of a table."""
+        """Return the rows of a table's staging table."""
 
     def unknown(self, name: str, log: bool) -> Table | None:
-        """Makes a table that this build of the program does not have: a newer one on another node
-        writes it, and this node must have its rows when it is upgraded, or sends them to others.
-        None: they are passed over."""
+        """Create a table that only a newer build of the program has, or return None to skip it.
+
+        This node needs its rows after an upgrade, and for the snapshots that it sends.
+        """
 
     def send_keepalives(self) -> None:
-        """Called now and then while everything is replaced."""
+        """Called periodically while a snapshot is installed."""
 
 
 class StrongTables:
@@ -52,9 +53,9 @@ class StrongTables:
         self._keeper = keeper
         self._rows: Changes = {}
         self._staged: list[Placed] = []
-        """The rows of a snapshot, where nothing is stored."""
+        """The staged rows of a snapshot, if there is no disk."""
         self._begun: dict[str, None] = {}
-        """The tables that have a successor."""
+        """The names of the tables that have a staging table."""
 
     def __contains__(self, table: Table) -> bool:
         return self.tables.get(table.name) is table
@@ -73,10 +74,11 @@ class StrongTables:
         if self._keeper is not None:
             self._keeper.send_keepalives()
 
-    # --- what the replicated state needs ---------------------------------------------------------
+    # --- for the replicated state -----------------------------------------------------------------
 
     def has(self, table: str, key: Key) -> bool:
-        """Whether the key is there, expired or not: clocks have no say in what replicas decide."""
+        """Return whether a key exists, even if expired: replicas must not decide by their
+        clocks."""
         found = self.tables.get(table)
         if found is None:
             return False
@@ -85,7 +87,7 @@ class StrongTables:
         return found.has(key)
 
     def entry(self, table: str, key: Key) -> TableEntry | None:
-        """The row of a key, likewise."""
+        """Return the entry of a key, even if it has expired."""
         found = self.tables.get(table)
         if found is None:
             return None
@@ -93,7 +95,7 @@ class StrongTables:
         return found.entry(key)
 
     def next_key(self, table: str) -> Key:
-        """The number of the next record of a log."""
+        """Return the number of a log's next record."""
         found = self.tables.get(table) or self._unknown(table, True)
         if found is None:
             return 1
@@ -102,12 +104,12 @@ class StrongTables:
         return number
 
     def expect(self, tables: set[str]) -> None:
-        """Much is about to be written to these."""
+        """Prepare these tables for a bulk write."""
         for name in tables & self.tables.keys():
             self.tables[name].invalidate_key_order()
 
     def write(self, table: str, key: Key, row: Row | None, revision: int) -> None:
-        """Puts a row, or with None takes the key away."""
+        """Write a row, or delete the key if `row` is None."""
         found = self.tables.get(table) or self._unknown(table, isinstance(key, int))
         if found is None:
             return
@@ -128,15 +130,16 @@ class StrongTables:
             self._rows[table, key] = keeper.stored_form(found, key, entry, row)
 
     def tell(self, table: str, lines: str, mark: int) -> None:
-        """Adds lines to the histories of a table's entities, if this build has their lifecycle."""
+        """Add lines to the histories of a table's entities, if this build has its state machine."""
         found = self.tables.get(table)
         if found is not None and found.beside is not None:
             found.beside.agree(lines, mark)
 
-    # --- what the service needs ------------------------------------------------------------------
+    # --- for the service --------------------------------------------------------------------------
 
     def take_rows(self) -> Changes:
-        """What the log has changed, to be stored with the next write; the histories go along."""
+        """Return the rows changed since the last call, and queue the histories for the same
+        write."""
         for table in self.tables.values():
             if table.beside is not None:
                 table.beside.release()
@@ -144,13 +147,13 @@ class StrongTables:
         return rows
 
     def waiting(self) -> Iterable[tuple[str, Key]]:
-        """Tables and keys of what `take_rows` will give."""
+        """Return the tables and keys of the rows that `take_rows` will return."""
         return self._rows
 
     # --- snapshots -------------------------------------------------------------------------------
 
     def moment(self) -> tuple[int, Iterator[Placed]]:
-        """How many rows there are, and these as they are now, however slowly they are read."""
+        """Return the row count and an iterator over a point-in-time view of all rows."""
         tables = [self.tables[name] for name in sorted(self.tables)]
         for table in tables:
             table.ready()
@@ -163,8 +166,10 @@ class StrongTables:
         return number, chain.from_iterable(moments)
 
     def stage(self, rows: Iterable[Placed], begin: bool) -> Changes:
-        """Keeps rows of a snapshot beside those that there are; with `begin` they are its first.
-        Gives what is to be stored for that."""
+        """Stage snapshot rows alongside the current ones, and return the changes to store.
+
+        `begin` marks the first rows of a snapshot.
+        """
         rows = [placed for placed in rows if not self._merge_histories(placed)]
         if (keeper := self._durable_storage()) is None:
             self._staged = [*rows] if begin else [*self._staged, *rows]
@@ -184,7 +189,10 @@ class StrongTables:
         return changes
 
     def _merge_histories(self, placed: Placed) -> bool:
-        """Histories only grow, so those of a snapshot are added to what is here, at once."""
+        """Merge a snapshot row at once if it belongs to a history, and return whether it does.
+
+        Histories only grow, so they need no staging.
+        """
         name, _, row = placed
         if not name.endswith(SHELVES):
             return False
@@ -198,20 +206,22 @@ class StrongTables:
         changes[STEPS, table.name] = staging_step(table.name, "begin log" if table.log else "begin")
 
     def give_up(self) -> Changes:
-        """Nobody needs what `stage` has kept."""
+        """Discard the staged rows, and return the changes to store."""
         self._staged, begun, self._begun = [], self._begun, {}
         return {(STEPS, name): staging_step(name, "give up") for name in begun}
 
     def install(self, revision: int) -> Changes:
-        """Puts what `stage` has kept, all of which is stored, in place of everything. Gives what
-        is to be stored together with the state that belongs to it."""
+        """Replace all rows with the staged ones, which must already be stored.
+
+        Returns the changes to store together with the snapshot's state.
+        """
         if (keeper := self._durable_storage()) is None:
             staged, self._staged = self._staged, []
             self.replace(staged, revision)
             return {}
         self._rows, begun, self._begun = {}, self._begun, {}
         for name, table in self.tables.items():
-            if name not in begun:  # it has come since: the snapshot has nothing of it
+            if name not in begun:  # created since, so it is empty in the snapshot
                 self._drop_all_but({}, table, revision)
                 continue
             rows = keeper.successor(table)
@@ -226,7 +236,7 @@ class StrongTables:
             self.write(table.name, key, None, revision)
 
     def dump(self) -> Iterable[tuple[str, Key, Row]]:
-        """All rows of all tables, in the order of their tables and keys."""
+        """Yield all rows of all tables, ordered by table name."""
         for name in sorted(self.tables):
             table = self.tables[name]
             table.ready()
@@ -234,7 +244,7 @@ class StrongTables:
                 yield name, key, row_of(entry)
 
     def replace(self, rows: Iterable[tuple[str, Key, Row]], revision: int) -> None:
-        """Puts these in place of everything: a snapshot of the leader's."""
+        """Replace all rows with those of a snapshot."""
         kept: dict[str, dict[Key, Row]] = {}
         for name, key, row in rows:
             kept.setdefault(name, {})[key] = row
@@ -252,6 +262,6 @@ def _snapshot_rows(name: str, entries: Iterable[tuple[Key, TableEntry]]) -> Iter
 
 
 def row_of(entry: TableEntry) -> Row:
-    """An entry as proposals carry it. Raises SomaError for what has no stored form."""
+    """Encode an entry as a row of a proposal. Raises SomaError if it cannot be stored."""
     kind, text = encode(entry.value)
     return text, kind, entry.written, entry.expires
