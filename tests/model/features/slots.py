@@ -15,6 +15,8 @@ class Slot(Feature):
         self.ttl = rng.choice([None, 400, 2500]) if backend.virtual_time else None
         self.capacity = rng.choice([None, None, 3, 4])
         self.evicts = self.capacity is not None and rng.random() < 0.5
+        if self.ttl and backend.consistency == "strong":
+            self.evicts = False  # an expired key that is set before the sweep keeps its old place
         self.versioned = rng.random() < 0.4
         self.immutable = not (self.evicts or self.versioned) and rng.random() < 0.4
         self.max_total = rng.choice([None, None, 18])
