@@ -58,7 +58,7 @@ def test_each_file_of_the_runtime_has_a_place_in_its_order() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
     contracts = project["tool"]["importlinter"]["contracts"]
     (order,) = (c["layers"] for c in contracts if c["name"] == "the layers of the runtime")
-    named = {name.strip() for layer in order for name in layer.split(":")}
+    named = {name.strip() for layer in order for name in layer.split("|")}
     modules = {
         path.relative_to(ROOT / "somart").with_suffix("").as_posix().replace("/", ".")
         for path in files("somart")
