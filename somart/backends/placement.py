@@ -84,10 +84,9 @@ def _placements_of(cell: type[Cell], scale: ScaleSpec) -> dict[str, Placement]:
     if cell.soma_stores or cell.soma_timers:
         name = operator_actions_table(cell.soma_path)
         found[name] = Placement(cell.soma_path, scale.consistency)
-    if cell.soma_timers:
-        found[cell.soma_path + RUNS] = Placement(cell.soma_path, scale.consistency)
-        if scale.consistency == STRONG:
-            found[cell.soma_path + TICKS] = Placement(cell.soma_path, STRONG)
+    if cell.soma_timers and scale.consistency == STRONG:  # see `runs_table` for other cells
+        for suffix in (RUNS, TICKS):
+            found[cell.soma_path + suffix] = Placement(cell.soma_path, STRONG)
     if cell.soma_stores:
         name = f"{cell.soma_path}.{OUTBOX}"
         found[name] = Placement(cell.soma_path, scale.consistency)
