@@ -103,6 +103,8 @@ class StrongCommitter:
             if (row := self._pending.unseen_write(reader.reads)) is not None:
                 raise Busy(row[0].name, row)
             sources = {}
+        if self.halves.in_doubt and any(t.log and t in self._pending.overlay for t in writes):
+            raise SomaError(_IN_DOUBT, NO_QUORUM)  # the records in doubt must come first
         if not (proposes or sources or _reads_strong(reader) or self._pending.predecessors(writes)):
             reader.root.reads = None  # validated above
             return self._shared.commit(LocalCommit(reader.root, writes))
