@@ -153,6 +153,7 @@ class ClusterEngine:
         """Reject every transaction and stop applying the log, until the node restarts."""
         self.strong.halted = f"this node has stopped serving: {reason}"
         self.log.halt(self.strong.halted)
+        self.strong.queue.release()
         self.strong.admission.turns.give_up()
 
     @property

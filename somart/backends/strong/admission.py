@@ -109,7 +109,8 @@ class Admission:
         """See `Store.admit`."""
         grant = plan.admission = Grant()
         if plan.read_only:
-            if self._was_outdated(plan):
+            lost_on = "" if plan.conflict is None else plan.conflict.table
+            if self._was_outdated(plan) or lost_on in self._order.tables.tables:
                 await self._await_read_index()
                 grant.fresh = True
             return

@@ -215,6 +215,7 @@ class StrongCommitQueue:
                 error = failure
         for member in group:
             member.outcome.follow = max(member.outcome.follow, ticket)
+            member.outcome.committed = member.proposes
             member.outcome.decide(error)
         oldest = next(iter(self.pending.members), None)
         if oldest is None:
@@ -251,8 +252,8 @@ class StrongCommitQueue:
             member.after, member.sources = {}, {}
         self.pending.keep_only(one for one in self.pending.members if one not in failures)
         for member, failure in failures.items():
-            definite = isinstance(failure, SomaError) and failure.kind == UNKNOWN
-            if definite and not (member.proposes or member.has_local_writes):
+            unknown = isinstance(failure, SomaError) and failure.kind == UNKNOWN
+            if unknown and not (member.proposes or member.has_local_writes):  # it only reads
                 failure = not_tried()
             member.outcome.decide(failure)
 

@@ -20,6 +20,8 @@ class Outcome:
     """A local commit that must be durable too."""
     failure: SomaError | Conflict | None = None
     done: bool = False
+    committed: bool = False
+    """Whether strong memory has changed, so that no later failure is definite."""
     listeners: list[Callable[[], object]] = field(default_factory=list)
 
     def decide(self, failure: SomaError | Conflict | None = None) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from itertools import chain
 
 from ...base.timer_ticks import TICK
-from ...errors import NO_QUORUM, UNAVAILABLE, SomaError
+from ...errors import NO_QUORUM, UNAVAILABLE, UNKNOWN, SomaError
 from ...protocols.raft.errors import ConsensusFailure
 from ...protocols.raft.proposal import Proposal, TransactionId, TurnRequest
 from ...protocols.raft.replicated_state import CommandOutcome
@@ -39,6 +39,7 @@ from .tickets import Outcome, Tickets, error_of
 Writes = Mapping[Table, TableWrites]
 
 _IN_DOUBT = "no quorum: an earlier transaction on this node's memory is not decided yet"
+_COMMITTED = "the transaction is committed, but this node could not store its local writes"
 
 
 class StrongCommitter:
@@ -205,14 +206,17 @@ class StrongCommitter:
 
     async def wait_durable(self, ticket: int) -> None:
         """See `Store.wait_durable`."""
-        if ticket < 0:
-            outcome = self.tickets.collect(ticket)
-            await outcome.wait(self._waiter)
+        outcome = self.tickets.collect(ticket) if ticket < 0 else Outcome(ticket, done=True)
+        await outcome.wait(self._waiter)
+        try:
             if outcome.failure is not None:
                 raise outcome.failure
-            ticket = outcome.follow
-        if ticket > DURABLE:
-            await self._local.wait_durable(ticket)
+            if outcome.follow > DURABLE:
+                await self._local.wait_durable(outcome.follow)
+        except SomaError as error:
+            if not outcome.committed:
+                raise
+            raise SomaError(f"{_COMMITTED}: {error}", UNKNOWN) from error
 
     # --- background work --------------------------------------------------------------------------
 
@@ -229,6 +233,7 @@ class StrongCommitter:
 
     def sweep(self) -> int:
         """Propose to delete some expired rows, if that is this node's duty. Returns a ticket."""
+        self.queue.release()
         if self.halves.resolve():
             self._shell.wake()
         for table in self._order.tables.tables.values():
