@@ -32,9 +32,9 @@ from ..txn.sessions import SessionRegistry
 from ..txn.transaction import CURRENT, Transaction
 from ..values import Value
 from ..values.each_steps import Steps
-from .admin.node_events import NodeEvents
-from .admin.operator_actions import OperatorActions
 from .each_runner import run_batches
+from .node_events import NodeEvents
+from .operator_actions import OperatorActions
 from .reentrant_calls import ReentrantCalls
 from .timer_tables import create_timer_tables
 from .transaction_loop import Body, Ended, TransactionLoop

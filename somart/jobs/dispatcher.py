@@ -18,7 +18,7 @@ from ..base import limits
 from ..context import trace_context
 from ..context.call_context import LATER, call_scope
 from ..errors import SomaError, no_handler
-from ..executor.admin.operator_actions import QUEUE
+from ..executor.operator_actions import QUEUE
 from ..model.retry_policy import FAILED
 from ..storage.rows import Key, TableEntry
 from ..txn.job_outbox import (

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from ..base import limits
 from ..base.log_escaping import HIDDEN, SECRET_NAME
 from ..context.call_context import OPERATOR
-from ..executor.admin.operator_actions import AGAIN, DROPPED, QUEUE
+from ..executor.operator_actions import AGAIN, DROPPED, QUEUE
 from ..model.query import EQUAL, QueryCondition
 from ..txn.job_outbox import CALL, Job, decode_job, failed_jobs, job_entry, job_id_of
 from ..txn.transaction import CURRENT

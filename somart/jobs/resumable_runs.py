@@ -20,8 +20,8 @@ from ..base import limits
 from ..base.timer_ticks import ticking
 from ..context.call_context import CAUSE, timer_scope
 from ..errors import DEPOSED, SomaError
-from ..executor.admin.operator_actions import TIMER
 from ..executor.each_runner import run_batches
+from ..executor.operator_actions import TIMER
 from ..storage.interface import KeyRange
 from ..storage.rows import TableEntry
 from ..storage.value_codec import decode, encode

@@ -15,7 +15,7 @@ from ..base.timer_ticks import TICKS, due_table, ticking
 from ..base.timer_ticks import Tick as Tick
 from ..context.call_context import timer_scope
 from ..errors import DEPOSED, SomaError
-from ..executor.admin.operator_actions import TIMER as PAUSABLE
+from ..executor.operator_actions import TIMER as PAUSABLE
 from ..executor.timer_tables import runs_table, timer_tables
 from ..model.error_location import locate
 from ..model.program_spec import TimerInfo

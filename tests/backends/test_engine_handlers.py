@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 import trio
-from engine_hosts import Calls, Heard, Host, run
+from engine_hosts import Calls, Heard, Host, remote, run
 
 from somart import ProgramSpec, SomaError
 from somart.errors import REQUIRE_FAILED
@@ -206,7 +206,8 @@ def test_concurrent_handlers_are_serializable(host: Host, spec: ProgramSpec) -> 
         assert await call("counts") == [20, 20, 20]
         # What stays on its node changes with what does not, once: runs that lost left nothing.
         for number in range(3):
-            assert sum(await call.everywhere("here", f"k{number}")) == 20
+            counts = await call.everywhere("here", f"k{number}")
+            assert (counts[0] if host is remote else sum(counts)) == 20  # there nothing is local
         notes = [note for note in await call("notes") if not note.startswith("o")]
         assert sorted(notes, key=int) == [str(number) for number in range(60)]
 

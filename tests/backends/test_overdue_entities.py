@@ -7,7 +7,7 @@ from engine_hosts import Calls, Host, run
 
 from somart import App, ProgramSpec
 from somart.executor.admin.node_overview import state_of
-from somart.executor.admin.operator_actions import manual_transition
+from somart.executor.operator_actions import manual_transition
 
 QUICK, HELPED = "abcde", "fghij"
 
@@ -23,6 +23,9 @@ def wait(calls: Calls, milliseconds: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    "host", ["standalone", "embedded", "embedded in three", "etcd"], indirect=True
+)
 def test_manually_moved_entities_do_not_hide_late_ones(host: Host, spec: ProgramSpec) -> None:
     async def test(calls: Calls) -> None:
         await calls("pay_all", [*QUICK, *HELPED, "z"])

@@ -15,8 +15,10 @@ from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, SomaError
 from somart.executor.admin.entity_view import describe_entity
+from somart.executor.admin.node_overview import state_of
 from somart.sim.remote_database import RemoteDatabase
 from somart.sim.remote_store import Network, RemoteStore
+from somart.txn.transaction import fetched
 
 SOURCE = """cell Bank {
     memory {
@@ -93,6 +95,8 @@ def test_reads_wait_in_invariants_guards_states_and_queries_without_a_rerun():
         assert reruns(app) == 0
         (entity,) = await describe_entity(app, "a")
         assert [step["state"] for step in entity["history"]] == ["open"]
+        page = await fetched(state_of, app, {}, None, None, "", app.engine.hints())
+        assert [state["count"] for state in page["lifecycles"][0]["states"]] == [0, 1, 0]
 
     run(test)
 

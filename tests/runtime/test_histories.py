@@ -18,7 +18,7 @@ from restartable_apps import compiled
 from somart import App, SomaError, StandaloneEngine
 from somart.executor.admin.entity_view import describe_entity
 from somart.executor.admin.node_overview import state_of
-from somart.executor.admin.operator_actions import TIMER, manual_transition
+from somart.executor.operator_actions import TIMER, manual_transition
 from somart.jobs.timers import decide_timer, schedule_of
 from somart.storage.entities import HistoryRecord
 

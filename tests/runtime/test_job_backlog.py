@@ -13,7 +13,7 @@ from restartable_apps import compiled
 from somart import App, StandaloneEngine
 from somart.base import limits
 from somart.executor.admin.node_overview import count_dead_letters
-from somart.executor.admin.operator_actions import QUEUE
+from somart.executor.operator_actions import QUEUE
 from somart.jobs.dispatcher import JobDispatcher
 from somart.jobs.job_admin import list_jobs, retry_jobs
 from somart.storage.rows import TableEntry

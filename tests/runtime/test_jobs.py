@@ -16,7 +16,7 @@ from somac.codegen import generate, load_in_memory
 from somac.frontend.load import load_text
 from somac.manifest import Manifest
 from somart import App, ProgramSpec, SomaError, StandaloneEngine
-from somart.executor.admin.operator_actions import QUEUE
+from somart.executor.operator_actions import QUEUE
 from somart.jobs.dispatcher import JobDispatcher, JobOwnership
 from somart.jobs.job_admin import list_jobs, retry_jobs
 

@@ -13,7 +13,7 @@ from programs import compiled
 from somart import App
 from somart.base import limits
 from somart.executor.admin.node_overview import state_of
-from somart.executor.admin.operator_actions import QUEUE
+from somart.executor.operator_actions import QUEUE
 from somart.jobs.dispatcher import JobDispatcher
 from somart.jobs.hints import hinted
 from somart.jobs.job_admin import drop, list_jobs

@@ -195,9 +195,9 @@ def test_a_mixed_commit_that_times_out_is_completed_later():
 
 
 def test_a_mixed_commit_is_atomic_whenever_its_node_crashes(monkeypatch):
-    resolved, plain = [], LocalHalves._on_fenced
+    resolved, plain = [], LocalHalves._settle
     monkeypatch.setattr(
-        LocalHalves, "_on_fenced", lambda *args: resolved.append(args[1]) or plain(*args)
+        LocalHalves, "_settle", lambda *args: resolved.append(args[1]) or plain(*args)
     )
 
     async def script(stage, leader, follower, _):

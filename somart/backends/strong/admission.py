@@ -19,8 +19,9 @@ from ...storage.interface import Busy, RunPlan
 from ...storage.table_writes import TableWrites
 from ..eventual.remote_reads import Waiter
 from ..tables.table import Table
+from .commit_queue import StrongCommitQueue
 from .order_interface import EngineHost, Sequencer
-from .pending_writes import WHOLE, Members, PendingWrites, RowId
+from .pending_writes import WHOLE, Members, RowId
 from .reader import SnapshotReader
 from .tickets import Outcome, error_of, lacks_quorum, not_tried
 from .turns import Turns
@@ -51,13 +52,14 @@ class Admission:
         self,
         node: str,
         order: Sequencer,
-        pending: PendingWrites,
+        queue: StrongCommitQueue,
         shell: EngineHost,
         clock: Clock,
         waiter: Callable[[], Waiter],
     ) -> None:
         self._order = order
-        self._pending = pending
+        self._pending = queue.pending
+        self._halves = queue.halves
         self._shell = shell
         self._now = clock.monotonic
         self._waiter = waiter
@@ -118,6 +120,8 @@ class Admission:
             await self._pause(plan.conflicts)
         if self._order.groups_commits and not (plan.nested or plan.exclusive):
             await self._await_turn(plan, grant)
+        if isinstance(plan.conflict, Busy) and (fence := self._halves.fence) is not None:
+            await self._await_outcome(fence)
         if plan.exclusive:
             await self._await_decisions(dict(self._pending.members))
         elif isinstance(plan.conflict, Busy):
@@ -158,9 +162,12 @@ class Admission:
     async def _await_decisions(self, members: Members) -> None:
         for member in members:
             if not member.in_doubt:
-                await member.outcome.wait(self._waiter)
-                if lacks_quorum(member.outcome.failure):
-                    raise not_tried()
+                await self._await_outcome(member.outcome)
+
+    async def _await_outcome(self, outcome: Outcome) -> None:
+        await outcome.wait(self._waiter)
+        if lacks_quorum(outcome.failure):
+            raise not_tried()
 
     async def _pause(self, losses: int) -> None:
         """Back off for a random time up to a bound that doubles with each loss."""

@@ -41,7 +41,7 @@ class StrongCommitQueue:
 
     def __init__(self, order: Sequencer, halves: LocalHalves, shell: EngineHost) -> None:
         self._order = order
-        self._halves = halves
+        self.halves = halves
         self._shell = shell
         self.pending = PendingWrites(order.send_keepalives)
         self._held: Members = {}
@@ -60,7 +60,7 @@ class StrongCommitQueue:
     def add(self, member: PendingTransaction, hold: bool) -> None:
         """Commit a transaction whose reads are valid. With `hold`, it waits for `release`."""
         self.pending.add(member)
-        if hold or member.after or (self._halves.is_open and member.has_local_writes):
+        if hold or member.after or (self.halves.is_open and member.has_local_writes):
             self._held[member] = None
         else:
             self._send([member])
@@ -104,7 +104,7 @@ class StrongCommitQueue:
             self._fail(failures)
 
     def _is_ready(self, member: PendingTransaction, taken: Members, failures: Failures) -> bool:
-        if self._halves.is_open and member.has_local_writes:
+        if self.halves.is_open and member.has_local_writes:
             return False
         return all(one.outcome.done or one in taken or one in failures for one in member.after)
 
@@ -141,7 +141,7 @@ class StrongCommitQueue:
             order.read(partial(self._on_confirmed, group))
         elif any(member.has_local_writes for member in group):
             self._storing = True
-            self._halves.begin(_local_writes(group), partial(self._on_stored, group))
+            self.halves.begin(_local_writes(group), partial(self._on_stored, group))
         else:
             self._propose(group, mixed=False)
 
@@ -152,7 +152,7 @@ class StrongCommitQueue:
             self._propose(group, mixed=True)
             self._shell.wake()
             return
-        self._halves.abandon()
+        self.halves.abandon()
         if error is None:
             self._retry(group)
         else:
@@ -161,7 +161,7 @@ class StrongCommitQueue:
     def _propose(self, group: Group, mixed: bool) -> None:
         order, done = self._order, partial(self._on_decided, group, mixed)
         try:
-            make = merged_proposal(group, order, self._halves.marker() if mixed else None)
+            make = merged_proposal(group, order, self.halves.marker() if mixed else None)
             order.propose(make, done)
         except (ConsensusFailure, SomaError) as failure:
             done(failure)
@@ -188,11 +188,11 @@ class StrongCommitQueue:
             return
         if mixed and isinstance(answer, ConsensusFailure) and not answer.definite:
             self._fail(dict.fromkeys(group, error_of(answer)))
-            self._halves.doubt()
+            self.halves.doubt()
             self.release()
             return
         if mixed:
-            self._halves.abandon()
+            self.halves.abandon()
         if isinstance(answer, ConsensusFailure):
             self._fail_group(group, partial(error_of, answer))
         elif isinstance(answer, SomaError):
@@ -209,7 +209,7 @@ class StrongCommitQueue:
         ticket, error = 0, None
         if mixed or any(member.has_local_writes for member in group):
             try:
-                halves = self._halves
+                halves = self.halves
                 ticket = halves.finish() if mixed else halves.commit(_local_writes(group))
             except SomaError as failure:
                 error = failure

@@ -32,6 +32,7 @@ from ..tables.table import Table
 from .order_interface import Sequencer
 from .pending_transaction import Place
 from .tables import row_of
+from .tickets import Outcome, error_of
 
 INTENT = "#intent"
 """The local table whose row `_KEY` is the stored intent."""
@@ -59,7 +60,8 @@ class LocalHalves:
         self._last_ticket = DURABLE
         self._unblock: Callable[[], None] | None = None
         """Set while the intent is in doubt."""
-        self._fencing = False
+        self.fence: Outcome | None = None
+        """The outcome of the fence that is under way, if one is."""
         self._lost = False
         """Whether the disk has refused `finish`, which has restored the intent's row."""
         self.on_doubt: Callable[[Writes], Callable[[], None]]
@@ -77,7 +79,7 @@ class LocalHalves:
 
     def open(self, intents: Table, markers: Table) -> None:
         """Take up the intent that the previous process left, if there is one."""
-        self._intents, self._markers = intents, markers
+        self.intents, self._markers = intents, markers
         self._recover()
 
     def commit(self, writes: Writes) -> int:
@@ -142,13 +144,13 @@ class LocalHalves:
     def _row(self, value: list[Any] | None) -> Writes:
         pending = TableWrites()
         pending.put(_KEY, None if value is None else TableEntry(value))
-        return {self._intents: pending}
+        return {self.intents: pending}
 
     # --- intents in doubt -------------------------------------------------------------------------
 
     def _recover(self) -> None:
         self._lost = False
-        entry = self._local.hints().get(self._intents, _KEY)
+        entry = self._local.hints().get(self.intents, _KEY)
         if entry is None:
             return
         node, name, rows = entry.value
@@ -169,7 +171,7 @@ class LocalHalves:
         if self._lost and self._intent is None:
             self._recover()
         intent, order = self._intent, self._order
-        if intent is None or not self.in_doubt or self._fencing or order.refusal():
+        if intent is None or not self.in_doubt or self.fence or order.refusal():
             return False
         found = self._local.hints().get(self._markers, intent.node)
         last = "" if found is None else found.value
@@ -179,17 +181,21 @@ class LocalHalves:
             write = (*place, row_of(TableEntry(last)))
             return Proposal(given, oldest, at, (place,), (), (), (write,))
 
-        self._fencing = True
+        self.fence = Outcome()
         try:
             order.propose(make, partial(self._on_fenced, last == intent.id))
         except ConsensusFailure:
-            self._fencing = False
-        return self._fencing
+            self.fence = None
+        return self.fence is not None
 
     def _on_fenced(self, applied: bool, answer: CommandOutcome | ConsensusFailure) -> None:
-        self._fencing = False
-        if isinstance(answer, ConsensusFailure) or answer.refused:
-            return
+        fence, self.fence = self.fence, None
+        assert fence is not None
+        if isinstance(answer, CommandOutcome) and not answer.refused:
+            self._settle(applied)
+        fence.decide(error_of(answer) if isinstance(answer, ConsensusFailure) else None)
+
+    def _settle(self, applied: bool) -> None:
         unblock, self._unblock = self._unblock, None
         assert unblock is not None
         try:

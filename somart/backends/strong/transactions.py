@@ -29,7 +29,7 @@ from ..tables.read_set import ReadSet
 from ..tables.table import Table
 from .admission import Admission
 from .commit_queue import StrongCommitQueue
-from .local_half import LocalHalves
+from .local_half import INTENT, LocalHalves
 from .order_interface import EngineHost, Sequencer
 from .pending_transaction import PendingTransaction
 from .pending_writes import WHOLE
@@ -66,7 +66,7 @@ class StrongCommitter:
         self.halves = LocalHalves(order, shared, local)
         self.queue = StrongCommitQueue(order, self.halves, shell)
         self._pending = self.queue.pending
-        self.admission = Admission(shared.node_id, order, self._pending, shell, clock, waiter)
+        self.admission = Admission(shared.node_id, order, self.queue, shell, clock, waiter)
 
     def begin(self, plan: RunPlan) -> NodeReader:
         """See `Store.begin`."""
@@ -105,7 +105,7 @@ class StrongCommitter:
                 raise Busy(row[0].name, row)
             sources = {}
         if self.halves.in_doubt and any(t.log and t in self._pending.overlay for t in writes):
-            raise SomaError(_IN_DOUBT, NO_QUORUM)  # the records in doubt must come first
+            raise self._blocked_by_doubt()  # the records in doubt must come first
         if not (proposes or sources or _reads_strong(reader) or self._pending.predecessors(writes)):
             reader.root.reads = None  # validated above
             return self._shared.commit(LocalCommit(reader.root, writes))
@@ -169,13 +169,22 @@ class StrongCommitter:
             return {}
         sources = self._pending.sources(reader.reads)
         if any(source.in_doubt for source in sources):
-            raise SomaError(_IN_DOUBT, NO_QUORUM)
+            raise self._blocked_by_doubt()
         table = reader.evicts_from
         if table is None and reader.writes is self._pending.overlay:
             table = self._pending.unsettled(reader.reads, self._local.clock)
         if table is not None:
             raise Busy(table.name, (table, WHOLE))
         return sources
+
+    def _blocked_by_doubt(self) -> Busy | SomaError:
+        """Return Busy if a fence is about to resolve the intent in doubt, and otherwise an
+        error."""
+        if self.halves.resolve():
+            self._shell.wake()
+        if self.halves.fence is None:
+            return SomaError(_IN_DOUBT, NO_QUORUM)
+        return Busy(INTENT, (self.halves.intents, WHOLE))
 
     def _pending_transaction(
         self, reader: NodeReader, writes: Writes, sources: dict[PendingTransaction, None]
@@ -189,7 +198,7 @@ class StrongCommitter:
         member.encode_reads(self._order.supports_range_reads())
         if member.has_local_writes:
             if self.halves.in_doubt:
-                raise SomaError(_IN_DOUBT, NO_QUORUM)
+                raise self._blocked_by_doubt()
             for table in (table for table in others if not (table.strong or table.log)):
                 for key in others[table].data:
                     check_key(key)

@@ -16,8 +16,8 @@ from ...storage.entities import StateSummary
 from ...storage.interface import Reader
 from ...txn.call_metrics import HandlerName, RecentMetrics, to_wall
 from ...txn.job_outbox import failed_jobs, job_id_of
+from ..operator_actions import PAUSED
 from .error_stats import NodeReport, faults, is_timer, report_of, urgent_errors
-from .operator_actions import PAUSED
 
 if TYPE_CHECKING:
     from ...txn.cell import Cell

@@ -13,7 +13,7 @@ from hashlib import sha256
 from html import escape
 from pathlib import Path
 
-from ...executor.admin.node_events import build_of
+from ...executor.node_events import build_of
 from ...txn.cell import Cell
 from ...txn.program import ProgramSpec
 from ..message import HTML_TYPE, Response

@@ -18,11 +18,12 @@ import trio
 from ...errors import SomaError, as_soma_error
 from ...executor.admin.entity_view import describe_entity
 from ...executor.admin.error_stats import encode_report, report_of
-from ...executor.admin.node_events import build_of
 from ...executor.admin.node_overview import machine_summaries, state_of
-from ...executor.admin.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
+from ...executor.node_events import build_of
+from ...executor.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
 from ...jobs.job_admin import drop, retry_jobs
 from ...model.program_spec import AccessPolicy, HandlerInfo
+from ...txn.transaction import fetched
 from ...values.json_codec import to_json
 from ..authenticator import NOBODY, Authenticator, Caller
 from ..body_parsing import decode_percent
@@ -93,20 +94,21 @@ class Dashboard:
         if name in (PAGE, STATE):
             await self._refresh_peers(hurried=name == PAGE)
         if name == STATE:
-            return _json_response(self.state())
+            return _json_response(await self.state())
         if name == EVENTS:
-            return self._events()
+            return await self._events()
         if name.startswith(ENTITY):
             wanted = decode_percent(name.removeprefix(ENTITY))
             return _json_response(to_json({"found": await describe_entity(self._app, wanted)}))
-        return dashboard_page(self._app.spec, self._served, self.state())
+        return dashboard_page(self._app.spec, self._served, await self.state())
 
-    def state(self) -> str:
+    async def state(self) -> str:
         """Return the node's state as JSON, cached for half a second."""
         now = monotonic()
         if now - self._latest[0] > _SECONDS / 2:
             others = self.neighbors.reports
-            found = state_of(self._app, self._cluster(), self._unready(), others, self._build)
+            app, status = self._app, (self._cluster(), self._unready(), others, self._build)
+            found = await fetched(state_of, app, *status, app.engine.hints())
             found["proofs"] = self._proofs
             self._latest = now, to_json(found)
         return self._latest[1]
@@ -140,10 +142,10 @@ class Dashboard:
 
     # --- event stream -----------------------------------------------------------------------------
 
-    def _events(self) -> Response:
+    async def _events(self) -> Response:
         if self._watchers >= _WATCHERS:
             raise RequestRejected(503, "too many dashboard connections", closes=False)
-        return Response(application=self._stream(self.state()))
+        return Response(application=self._stream(await self.state()))
 
     def _stream(self, first: str) -> Any:
         """Return an ASGI application that sends the state once a second.
@@ -163,7 +165,7 @@ class Dashboard:
                     due = trio.current_time() + _SECONDS
                     await self._refresh_peers()
                     await trio.sleep_until(due)
-                    await send(_part(f"data: {self.state()}\n\n"))
+                    await send(_part(f"data: {await self.state()}\n\n"))
             finally:
                 self._watchers -= 1
             await send(_part("", last=True))

@@ -9,20 +9,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...base.log_escaping import printable
-from ...base.timer_ticks import operator_actions_table
-from ...context.call_context import BY_HAND, call_scope
-from ...errors import SomaError, type_error
-from ...model.slot_properties import SlotRules
-from ...storage.entities import HistoryRecord, parse_history_row
-from ...storage.interface import NotFetched, Reader, TableHandle
-from ...storage.rows import Key, TableEntry
-from ...txn.transaction import CURRENT
+from ..base.log_escaping import printable
+from ..base.timer_ticks import operator_actions_table
+from ..context.call_context import BY_HAND, call_scope
+from ..errors import SomaError, type_error
+from ..model.slot_properties import SlotRules
+from ..storage.entities import HistoryRecord, parse_history_row
+from ..storage.interface import NotFetched, Reader, TableHandle
+from ..storage.rows import Key, TableEntry
+from ..txn.transaction import CURRENT
 
 if TYPE_CHECKING:
-    from ...txn.cell import Cell
-    from ...values import Value
-    from ..app import App
+    from ..txn.cell import Cell
+    from ..values import Value
+    from .app import App
 
 PAUSED, RUNNING, AGAIN, DROPPED = "paused", "running", "tried again", "cancelled"
 TIMER, QUEUE = "timer", "calls"

@@ -13,17 +13,17 @@ from collections.abc import Iterator
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from ...base.build_certificate import CERTIFICATE
-from ...base.log_escaping import printable
-from ...model.slot_properties import SlotRules
-from ...storage.entities import HistoryRecord, parse_history_row
-from ...storage.interface import Reader
-from ...storage.rows import TableEntry
-from ...txn.transaction import CURRENT
+from ..base.build_certificate import CERTIFICATE
+from ..base.log_escaping import printable
+from ..model.slot_properties import SlotRules
+from ..storage.entities import HistoryRecord, parse_history_row
+from ..storage.interface import Reader
+from ..storage.rows import TableEntry
+from ..txn.transaction import CURRENT
 
 if TYPE_CHECKING:
-    from ...txn.program import ProgramSpec
-    from ..app import App
+    from ..txn.program import ProgramSpec
+    from .app import App
 
 TABLE = "#news"
 _KEPT = 50
