@@ -95,7 +95,9 @@ async def _update_jobs(
         if job is None or not job.stopped:
             return False
         changed = change(job)
-        transaction.write(*ref, None if changed is None else job_entry(ref.key, changed))
+        transaction.write(
+            ref.table, ref.key, None if changed is None else job_entry(ref.key, changed)
+        )
         app.operator_actions.note(owner, QUEUE, f"{job.cell}.{job.handler}", action, by)
         return True
 

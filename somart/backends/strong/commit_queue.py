@@ -244,6 +244,10 @@ class StrongCommitQueue:
 
     def _fail(self, failures: Failures) -> None:
         """End transactions without effect, along with the held ones that cannot do without them."""
+        if any(one.has_local_writes and lacks_quorum(why) for one, why in failures.items()):
+            # These have waited for its intent, and must not wait for the quorum once more.
+            mixed = [one for one in self._held if one.has_local_writes and one.needs_quorum]
+            failures = {one: not_tried() for one in mixed} | failures
         for member in self._held:
             if member not in failures and (failure := _inherited(member, failures)) is not None:
                 failures[member] = failure
