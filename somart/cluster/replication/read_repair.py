@@ -61,6 +61,17 @@ def newest(mine: Write | None, other: Write | None) -> Write | None:
     return Write(mine.table, mine.key, to_wire(merged.version), kind, value)
 
 
+def keep_newest(found: dict[str, Write], writes: Iterable[Write], *, with_values: bool) -> None:
+    """Add `writes` to `found`, which holds the newest known state of each key."""
+    for write in writes:
+        known = found.get(write.key)
+        if known is None:
+            found[write.key] = write
+        elif lacks(known.version, write.version):  # merging needs the values
+            joined = newest(known, write) if with_values else write
+            found[write.key] = joined or write
+
+
 def _state(write: Write) -> key_versions.KeyState:
     value = key_versions.ABSENT if write.kind is None else decode(write.kind, write.value)
     return key_versions.KeyState(from_wire(write.version), value)

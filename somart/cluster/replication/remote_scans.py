@@ -13,8 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from ...errors import SomaError
 from ...protocols.wire.messages import GetReply, Values, ValuesReply, VectorWire, Write
 from ...protocols.wire.timer_queue import ScheduledAction
-from .read_repair import WHOLE, newest, unavailable
-from .segment_digests import lacks
+from .read_repair import WHOLE, keep_newest, unavailable
 
 if TYPE_CHECKING:
     from .remote_reads import ReadCoordinator
@@ -203,13 +202,7 @@ class TableScan:
                     self._add(self.reads.local(self.table, segment, self.what))
 
     def _add(self, writes: list[Write]) -> None:
-        for write in writes:
-            known = self._found.get(write.key)
-            if known is None:
-                self._found[write.key] = write
-            elif lacks(known.version, write.version):  # merging needs the values
-                joined = newest(known, write) if self.what == VALUES else write
-                self._found[write.key] = joined or write
+        keep_newest(self._found, writes, with_values=self.what == VALUES)
 
     # --- segment requests -------------------------------------------------------------------------
 

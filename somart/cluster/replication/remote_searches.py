@@ -36,9 +36,8 @@ from ...protocols.wire.timer_queue import ScheduledAction
 from ...storage.index_keys import OTHER, index_key, sortable
 from ...storage.value_codec import decode
 from .anti_entropy import KEYS_MOST
-from .read_repair import newest, unavailable
+from .read_repair import keep_newest, unavailable
 from .remote_scans import DIGESTS
-from .segment_digests import lacks
 
 if TYPE_CHECKING:
     from .remote_reads import ReadCoordinator
@@ -174,13 +173,7 @@ class TableSearch:
             self._context.wake()
 
     def _add(self, writes: Iterable[Write]) -> None:
-        for write in writes:
-            known = self._candidates.get(write.key)
-            if known is None:
-                self._candidates[write.key] = write
-            elif lacks(known.version, write.version):  # merging needs the values
-                joined = newest(known, write) if self._query.values else write
-                self._candidates[write.key] = joined or write
+        keep_newest(self._candidates, writes, with_values=self._query.values)
 
     def _position(self, write: Write) -> Position | None:
         """Return the position of a visible, matching row within the horizon, or else None."""
