@@ -1,0 +1,1 @@
+"""The PostgreSQL backend (decision 060). Only `url.py` can be imported without psycopg."""

@@ -1,0 +1,273 @@
+"""The tables and functions in the schema `soma` (decision 060).
+
+Functions keep their plans between calls, which prepared statements cannot behind PgBouncer. Nodes
+of different versions share them, so a changed signature or meaning needs a new `FORMAT`.
+"""
+
+from __future__ import annotations
+
+FORMAT = 1
+
+MAX_INDEXES = 16
+"""The indexes of one table. Each position in `places` has its own B-tree, shared by all tables."""
+
+VISIBLE = r"(key < '\x5f5f' or key >= '\x5f60')"
+"""The SQL condition for a key that is not reserved, that is, does not begin with `__`."""
+
+TABLES = """
+create schema if not exists soma;
+
+-- `format`, `program`, and `proof`: the base64 of the ciphertext that verifies the encryption key.
+create table soma.meta (name text primary key, value text not null);
+
+-- Every writer maintains the column lists in `indexes`, and `layout` changes when they do. The
+-- first `complete` of them cover all rows, and the others those up to the key `built_to`.
+create table soma.tables (
+    id int generated always as identity primary key,
+    name text not null unique,
+    log boolean not null,
+    last_record bigint not null default 0,
+    layout int not null default 0,
+    indexes jsonb not null default '[]',
+    complete int not null default 0,
+    built_to bytea
+);
+
+-- `key` is UTF-8, or for a log a record number in 8 bytes. `version` is random and never 0. `kind`
+-- and `value` are a type tag and its string in UTF-8. Times are Unix milliseconds, or 0. `uses` and
+-- `rank` give the eviction order, `places` the index keys, and `shape` their type flags.
+create table soma.rows (
+    table_id int not null,
+    version bigint not null,
+    written bigint not null,
+    expires bigint not null,
+    uses bigint,
+    rank bigint,
+    key bytea not null,
+    kind text not null,
+    value bytea not null,
+    shape bytea,
+    places bytea[],
+    primary key (table_id, key)
+) with (fillfactor = 80, autovacuum_vacuum_scale_factor = 0.02);
+create index on soma.rows (table_id, expires) where expires > 0;
+create index on soma.rows (table_id, uses, rank) where rank is not null;
+create index on soma.rows (shape) where shape is not null;
+
+-- A table's rows, without reserved keys, are the sum of its stripes.
+create table soma.counts (
+    table_id int, stripe int, rows bigint not null, primary key (table_id, stripe)
+) with (fillfactor = 50);
+
+-- The highest id of each `next_id` counter that a node has reserved.
+create table soma.counters (name text primary key, last bigint not null);
+
+-- A process's last applied batch. No batch up to `fenced` can be applied any more.
+create table soma.committers (
+    id bigint primary key,
+    fenced bigint not null,
+    applied bigint not null,
+    used timestamptz not null default now(),
+    pinned boolean not null default false
+) with (fillfactor = 50);
+
+-- Recent events and changed keys, which the other nodes poll.
+create table soma.feed (
+    id bigint generated always as identity,
+    xid xid8 not null default pg_current_xact_id(),
+    at timestamptz not null default clock_timestamp(),
+    origin bigint not null,
+    changes bytea,
+    events bytea
+);
+create index on soma.feed (xid);
+
+create sequence soma.ranks increment 16777216;
+""" + "".join(
+    f"create index on soma.rows ((places[{n}]), key) where places[{n}] is not null;\n"
+    for n in range(1, MAX_INDEXES + 1)
+)
+
+_PLANS = """set plan_cache_mode = force_generic_plan set enable_seqscan = off
+    set enable_bitmapscan = off set jit = off set max_parallel_workers_per_gather = 0"""
+"""Each statement is written for one index, and must use it whatever the statistics say."""
+
+FUNCTIONS = f"""
+create function soma.now() returns bigint language sql
+return (extract(epoch from clock_timestamp()) * 1000)::bigint;
+
+create function soma.require_primary() returns void language plpgsql stable as $$
+begin
+    if pg_is_in_recovery() then
+        raise read_only_sql_transaction using message = 'the server is a standby';
+    end if;
+end $$;
+
+-- Returns rows by key and the results of queries, all from one snapshot. `item` counts the keys
+-- from 1 upwards, and the queries from -1 downwards.
+create function soma.read(table_ids int[], keys bytea[], queries text[])
+returns table (item int, key bytea, version bigint, kind text, value bytea, written bigint,
+    expires bigint)
+language plpgsql stable {_PLANS} as $$
+begin
+    perform soma.require_primary();
+    return query
+        select w.n::int, null::bytea, r.* from unnest(table_ids, keys) with ordinality w(t, k, n),
+        lateral (
+            select r.version, r.kind, r.value, r.written, r.expires from soma.rows r
+            where r.table_id = w.t and r.key = w.k limit 1
+        ) r;
+    for n in 1 .. cardinality(queries) loop
+        return query execute format('select %s, * from (%s) q', -n, queries[n]);
+    end loop;
+end $$;
+
+-- Returns the reads whose result has changed, numbered as by soma.read.
+create function soma.outdated(
+    table_ids int[], keys bytea[], versions bigint[], queries text[], digests bytea[]
+) returns int[] language plpgsql stable {_PLANS} as $$
+declare
+    outdated int[];
+    digest bytea;
+begin
+    perform soma.require_primary();
+    outdated := array(
+        select w.n from unnest(table_ids, keys, versions) with ordinality w(t, k, v, n)
+        where w.v <> coalesce(
+            (select r.version from soma.rows r where r.table_id = w.t and r.key = w.k), 0
+        )
+    );
+    for n in 1 .. cardinality(queries) loop
+        execute format(
+            'select sha256(coalesce(string_agg(sha256(k) || int8send(v), null), %L)) '
+            'from (%s) q(k, v)', '', queries[n]
+        ) into digest;
+        if digest <> digests[n] then
+            outdated := outdated || -n;
+        end if;
+    end loop;
+    return outdated;
+end $$;
+
+-- Takes locks in the given order. The server ends the transaction of a node that stalls with them.
+create function soma.lock(locks bigint[], exclusive boolean[]) returns void
+language plpgsql as $$
+begin
+    perform set_config('lock_timeout', '4s', true),
+        set_config('idle_in_transaction_session_timeout', '2s', true),
+        case when current_setting('synchronous_commit') = 'off'
+            then set_config('synchronous_commit', 'on', true) end;
+    perform case when e then pg_advisory_xact_lock(l) else pg_advisory_xact_lock_shared(l) end
+        from unnest(locks, exclusive) w(l, e);
+end $$;
+
+create function soma.count(table_ids int[], changes int[]) returns void language plpgsql as $$
+begin
+    insert into soma.counts as c
+        select t, pg_backend_pid() % 16, sum(n) from unnest(table_ids, changes) w(t, n)
+        group by t having sum(n) <> 0 order by t
+        on conflict (table_id, stripe) do update set rows = c.rows + excluded.rows;
+end $$;
+
+-- Applies a batch if none of its reads is outdated. Otherwise changes nothing and returns those
+-- reads, or a 0 if the layout of a table has changed. `batch.py` describes the arguments.
+create function soma.commit(
+    committer bigint, number bigint, locks bigint[], exclusive boolean[],
+    read_tables int[], read_keys bytea[], read_versions bigint[], queries text[], digests bytea[],
+    layout_tables int[], layouts int[],
+    table_ids int[], keys bytea[], versions bigint[], kinds text[], contents bytea[],
+    write_times bigint[], expiries bigint[], shapes bytea[], index_keys text[],
+    deleted_tables int[], deleted_keys bytea[],
+    logs jsonb, ranks jsonb, feed_changes bytea, feed_events bytea
+) returns int[] language plpgsql {_PLANS} as $$
+declare
+    outdated int[];
+    grown int[];
+    shrunk int[] := '{{}}';
+    one record;
+    base bigint;
+begin
+    perform soma.lock(locks, exclusive);
+    if exists (
+        select from unnest(layout_tables, layouts) w(t, l)
+        where w.l is distinct from (select layout from soma.tables where id = w.t)
+    ) then
+        return array[0];
+    end if;
+    outdated := soma.outdated(read_tables, read_keys, read_versions, queries, digests);
+    if cardinality(outdated) > 0 or number = 0 then
+        return outdated;
+    end if;
+
+    insert into soma.committers as c (id, fenced, applied) values (committer, number, number)
+        on conflict (id) do update set fenced = number, applied = number, used = now()
+        where c.fenced < number;
+    if not found then
+        raise 'batch % arrived after it had been given up', number;
+    end if;
+
+    for one in select * from jsonb_to_recordset(logs) w(t int, first int, count int, keep int) loop
+        update soma.tables set last_record = last_record + one.count where id = one.t
+            returning last_record - one.count into base;
+        for n in 1 .. one.count loop
+            keys[one.first + n] := int8send(base + n);
+        end loop;
+        for n in greatest(1, base + 1 - one.keep) .. coalesce(base + one.count - one.keep, 0) loop
+            deleted_tables := deleted_tables || one.t;
+            deleted_keys := deleted_keys || int8send(n::bigint);
+        end loop;
+    end loop;
+
+    with stored as (
+        insert into soma.rows (table_id, key, version, kind, value, written, expires, shape, places)
+        select t, k, v, tag, content, w, e, s, p::bytea[] from unnest(
+            table_ids, keys, versions, kinds, contents, write_times, expiries, shapes, index_keys
+        ) w(t, k, v, tag, content, w, e, s, p)
+        on conflict (table_id, key) do update set version = excluded.version, kind = excluded.kind,
+            value = excluded.value, written = excluded.written, expires = excluded.expires,
+            shape = excluded.shape, places = excluded.places
+        returning table_id, xmax = 0 and {VISIBLE} as counts
+    ) select array(select table_id from stored where counts) into grown;
+
+    if cardinality(deleted_keys) > 0 then
+        with deleted as (
+            delete from soma.rows where ctid = any(array(
+                select (select ctid from soma.rows where table_id = w.t and key = w.k)
+                from unnest(deleted_tables, deleted_keys) w(t, k)
+            )) returning table_id, {VISIBLE} as counts
+        ) select array(select table_id from deleted where counts) into shrunk;
+    end if;
+
+    if ranks is not null then
+        base := nextval('soma.ranks');
+        for one in select * from jsonb_to_recordset(ranks)
+            w(t int, key bytea, place int, reset boolean, uses int)
+        loop
+            update soma.rows set
+                rank = case when one.reset or rank is null then base + one.place else rank end,
+                uses = case when one.reset then 0 else coalesce(uses, 0) end + one.uses
+            where table_id = one.t and key = one.key;
+        end loop;
+    end if;
+
+    if cardinality(grown) + cardinality(shrunk) > 0 then
+        perform soma.count(grown || shrunk,
+            array_fill(1, array[cardinality(grown)]) || array_fill(-1, array[cardinality(shrunk)]));
+    end if;
+    if feed_changes is not null or feed_events is not null then
+        insert into soma.feed (origin, changes, events)
+            values (committer, feed_changes, feed_events);
+    end if;
+    return outdated;
+end $$;
+
+-- Returns whether a batch was applied, and makes sure that it will not be if it was not. This is a
+-- write even then, so that the result is as durable as a commit.
+create function soma.fence(committer bigint, number bigint) returns boolean language sql
+begin atomic
+    select soma.lock('{{}}', '{{}}');
+    insert into soma.committers as c (id, fenced, applied) values (committer, number, 0)
+        on conflict (id) do update set fenced = greatest(c.fenced, number)
+        returning c.applied = number;
+end;
+"""
