@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from ..backends.etcd.settings import EtcdOptions, etcd_options_of
+from ..backends.postgres.url import VARIABLE, DatabaseUrl
 from ..base import limits
 from ..base.byte_sizes import EXAMPLE, bytes_of
 from ..base.log_escaping import printable
@@ -28,7 +29,10 @@ DEFAULT_PORT = 8080
 DEFAULT_HOST = "127.0.0.1"
 DEFAULT_DATA = ".soma_data"
 MAX_PORT = 65_535
+MAX_WORKERS = 256
+KEY_FILE_VARIABLE = "SOMA_KEY_FILE"
 NODE_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,127}")
+_BUS_OPTIONS = ("join", "merge", "discard_local", "dead_after", "insecure", "tls_cert")
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +53,10 @@ class ServeOptions:
     etcd: EtcdOptions | None = None
     log_format: str = TEXT
     log_file: Path | None = None
+    database: DatabaseUrl | None = None
+    key_file: Path | None = None
+    """The key of the [encrypted] slots in `database`."""
+    workers: int = 1
 
 
 def _port(word: str) -> int:
@@ -63,6 +71,12 @@ def _cache(word: str) -> int:
         least = f"{limits.CACHE_LEAST >> 20}MiB"
         raise argparse.ArgumentTypeError(f"'{word}' is no size of at least {least}, like {EXAMPLE}")
     return size
+
+
+def _workers(word: str) -> int:
+    if not re.fullmatch("[0-9]{1,3}", word) or not 1 <= int(word) <= MAX_WORKERS:
+        raise argparse.ArgumentTypeError(f"'{word}' is not a number from 1 to {MAX_WORKERS}")
+    return int(word)
 
 
 def make_parser(prog: str | None = None, description: str | None = None) -> argparse.ArgumentParser:
@@ -116,8 +130,31 @@ def make_parser(prog: str | None = None, description: str | None = None) -> argp
         metavar="FILE",
         help="log to FILE instead of stderr; SIGHUP and SIGUSR1 reopen it",
     )
+    _add_database_arguments(parser)
     add_cluster_arguments(parser)
     return parser
+
+
+def _add_database_arguments(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("PostgreSQL").add_argument
+    add(
+        "--database",
+        metavar="URL",
+        help=f"store the memory of cells with `scale` in PostgreSQL (default ${VARIABLE})",
+    )
+    add(
+        "--key-file",
+        type=Path,
+        metavar="FILE",
+        help=f"the 32-byte key of [encrypted] slots in the database (default ${KEY_FILE_VARIABLE})",
+    )
+    add(
+        "--workers",
+        type=_workers,
+        default=1,
+        metavar="N",
+        help="run N nodes behind one port; more than 1 needs --database (default 1)",
+    )
 
 
 def options_of(
@@ -133,6 +170,9 @@ def options_of(
     manifest = manifest or ManifestSpec()
     defaults, seeds, node_id = manifest.serve, manifest.seeds, manifest.node_id
     port = _first(found.port, defaults.port, DEFAULT_PORT)
+    database = _database(parser, found, manifest)
+    if database is not None:
+        seeds = ()  # the same package may also run as a cluster of embedded nodes
     return ServeOptions(
         port=port,
         host=_first(found.host, defaults.host, DEFAULT_HOST),
@@ -148,7 +188,56 @@ def options_of(
         etcd=_etcd(parser, manifest),
         log_format=_first(found.log_format, defaults.log_format, TEXT),
         log_file=found.log_file,
+        database=database,
+        key_file=None if database is None else key_file_of(found.key_file),
+        workers=found.workers,
     )
+
+
+def database_of(given: str | None) -> DatabaseUrl | None:
+    """Return the given database, or else the one in the environment. Raises ValueError."""
+    if given is not None:  # an empty string is an error: it is usually an unset shell variable
+        return DatabaseUrl(given)
+    try:
+        return DatabaseUrl(os.environ[VARIABLE]) if os.environ.get(VARIABLE) else None
+    except ValueError as error:
+        raise ValueError(f"{VARIABLE}: {error}") from None
+
+
+def key_file_of(given: str | os.PathLike[str] | None) -> Path | None:
+    """Return the given key file, or else the one in the environment."""
+    name = given or os.environ.get(KEY_FILE_VARIABLE)
+    return Path(name) if name else None
+
+
+def _database(
+    parser: argparse.ArgumentParser, found: argparse.Namespace, manifest: ManifestSpec
+) -> DatabaseUrl | None:
+    """Return the database, and reject the options that contradict its presence or absence."""
+    try:
+        database = database_of(found.database)
+    except ValueError as error:
+        parser.error(str(error))
+    if database is None:
+        if found.workers > 1:
+            parser.error("--workers needs --database URL: workers share their memory through it")
+        if found.key_file is not None:
+            parser.error("--key-file needs --database URL; otherwise the key is soma.key in --data")
+        return None
+    source = VARIABLE if found.database is None else "--database"
+    unusable = [f"--{name.replace('_', '-')}" for name in _BUS_OPTIONS if getattr(found, name)]
+    if os.environ.get("SOMA_SEEDS"):
+        unusable.append("SOMA_SEEDS")
+    if unusable:
+        parser.error(
+            f"{unusable[0]} cannot be combined with {source}: nodes on PostgreSQL have no bus, "
+            "and all that use the same database form one cluster"
+        )
+    if manifest.etcd is not None:
+        parser.error(
+            f"{source} cannot be combined with etcd: remove it from [cluster] in soma.toml"
+        )
+    return database
 
 
 def _etcd(parser: argparse.ArgumentParser, manifest: ManifestSpec) -> EtcdOptions | None:
