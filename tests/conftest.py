@@ -5,9 +5,16 @@ import os
 import signal
 
 from own_network import own_network
-from required import pytest_runtest_makereport
+from postgres_server import database_url, postgres_server
+from required import pytest_runtest_makereport, pytest_terminal_summary
 
-__all__ = ["own_network", "pytest_runtest_makereport"]
+__all__ = [
+    "database_url",
+    "own_network",
+    "postgres_server",
+    "pytest_runtest_makereport",
+    "pytest_terminal_summary",
+]
 
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # A shell has started the tests in the background. What they start would inherit that, and no

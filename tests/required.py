@@ -1,4 +1,4 @@
-"""Tests that a machine must not leave out: those of clusters in networks that are cut, and of etcd.
+"""Tests that a machine must not leave out: those of cut networks, of etcd and of PostgreSQL.
 
 They are skipped where a machine lacks what they need. Where all can be had, as root under `CI`, a
 skip would hide that nobody has run them: there it is a failure.
@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import os
 import re
+from collections import Counter
 from collections.abc import Generator, Mapping
 
 import pytest
 
-LACKS = re.compile(r"\betcd\b|namespace|\bthe command\b")
+LACKS = re.compile(r"\betcd\b|PostgreSQL|PgBouncer|namespace|\bthe command\b")
 """What a reason for a skip says when one of these is missing."""
 
 
@@ -32,3 +33,12 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
             report.outcome = "failed"
             report.longrepr = f"{reason}\nroot under CI has to run this test, not to skip it"
     return report
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Lists such skips with their reasons, which say what to install."""
+    skipped = terminalreporter.stats.get("skipped", [])
+    reasons = Counter(report.longrepr[2].removeprefix("Skipped: ") for report in skipped)
+    for reason, count in reasons.items():
+        if LACKS.search(reason):
+            terminalreporter.write_line(f"skipped {count}: {reason}", yellow=True)

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from postgres_server import MISSING
 from required import must_run
 
 ETCD = "Skipped: no `etcd` on this machine"
@@ -22,6 +23,7 @@ ETCD = "Skipped: no `etcd` on this machine"
         (ETCD, "true", 1000, False),
         ("Skipped: no network namespaces here: ip netns add: not permitted", "1", 0, True),
         ("Skipped: the command `ip` is missing (iproute2)", "1", 0, True),
+        (f"Skipped: {MISSING}", "1", 0, True),
         ("Skipped: the port below is taken", "true", 0, False),
     ],
 )
@@ -53,3 +55,5 @@ def test_such_a_skip_is_a_failure(tmp_path: Path, ci: str) -> None:
     if strict:
         assert "root under CI has to run this test" in done.stdout
         assert "1 skipped, 2 errors" in done.stdout
+    else:
+        assert "skipped 1: no `etcd` here" in done.stdout
