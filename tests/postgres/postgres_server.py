@@ -145,13 +145,15 @@ def _template() -> Path:
 class PostgresServer:
     """A running server. `settings` are those of postgresql.conf; with `primary` it is a standby."""
 
-    def __init__(self, primary: PostgresServer | None = None, **settings: str) -> None:
+    def __init__(
+        self, primary: PostgresServer | None = None, port: int = 0, **settings: str
+    ) -> None:
         if PROGRAMS is None:
             pytest.skip(MISSING)
         self.programs = PROGRAMS
         self.directory = server_directory()
         self.data = self.directory / "data"
-        self.port = free_port()
+        self.port = port or free_port()
         self._numbers = itertools.count(1)
         self._daemon: Daemon | None = None
         if primary is None:
@@ -222,6 +224,11 @@ class PostgresServer:
         with psycopg.connect(url, autocommit=True, connect_timeout=10) as connection:
             cursor = connection.execute(sql)
             return cursor.fetchall() if cursor.description else []
+
+    def configure(self, name: str, value: str) -> None:
+        """Change a setting for all sessions."""
+        self.execute(f"alter system set {name} = '{value}'")
+        self.execute("select pg_reload_conf()")
 
     def create_database(self) -> str:
         """Create an empty database and return its URL."""
