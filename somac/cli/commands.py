@@ -289,11 +289,14 @@ def deploy(
         str | None, typer.Option("-o", "--out", metavar="DIR", help="Default: next to the program.")
     ] = None,
     force: Annotated[bool, typer.Option("--force", help="Replace edited files, too.")] = False,
+    postgres: Annotated[
+        bool, typer.Option("--postgres", help="Stateless nodes with their data in PostgreSQL.")
+    ] = False,
 ) -> None:
     """Generate files for Docker, Kubernetes or systemd."""
     from .deploy import deploy
 
-    _done(deploy(kind, program_path(file), out, force))
+    _done(deploy(kind, program_path(file), out, force, postgres))
 
 
 @app.command()

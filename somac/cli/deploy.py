@@ -8,9 +8,16 @@ from .compile_pipeline import read_runnable
 from .terminal import print_error, print_stdout
 
 
-def deploy(kind: str, path: str, out: str | None, force: bool) -> int:
+def deploy(kind: str, path: str, out: str | None, force: bool, postgres: bool = False) -> int:
     """Write the files to `out` or the program's folder. Return 1 if an edited file was kept."""
-    from ..deploy import KINDS, WriteOutcome, deployment_spec, files_for, write_generated
+    from ..deploy import (
+        KINDS,
+        WriteOutcome,
+        deployment_spec,
+        files_for,
+        on_postgres,
+        write_generated,
+    )
 
     if kind not in KINDS:
         print_error(f"'{kind}' is no platform: {', '.join(KINDS)}")
@@ -19,6 +26,11 @@ def deploy(kind: str, path: str, out: str | None, force: bool) -> int:
     if unit is None:
         return 1
     facts = deployment_spec(unit.program, unit.manifest, unit.path.stem, unit.path.name)
+    try:
+        facts = on_postgres(facts, unit.program) if postgres else facts
+    except ValueError as error:
+        print_error(str(error))
+        return 1
     folder = Path(out) if out is not None else unit.path.parent
     kept = 0
     try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from .manifests import KINDS, files_for
 from .overwrite_guard import WriteOutcome, write_generated
-from .settings import DeploymentSpec, deployment_spec
+from .settings import DeploymentSpec, deployment_spec, on_postgres
 
 __all__ = [
     "KINDS",
@@ -12,5 +12,6 @@ __all__ = [
     "WriteOutcome",
     "deployment_spec",
     "files_for",
+    "on_postgres",
     "write_generated",
 ]

@@ -21,9 +21,10 @@ def files_for(kind: str, facts: DeploymentSpec) -> dict[str, str]:
     nodes = [f"{facts.name}-{first + index}" for index in range(facts.replicas)]
     wanted = dict(_IMAGE)
     if kind != DOCKER:
-        wanted[f"{kind}.yaml"] = f"{kind}.yaml"
+        wanted[f"{kind}.yaml"] = f"{kind}-postgres.yaml" if facts.postgres else f"{kind}.yaml"
     return {name: _render_template(template, facts, nodes) for name, template in wanted.items()}
 
 
 def _render_template(template: str, facts: DeploymentSpec, nodes: list[str]) -> str:
-    return render(f"deploy/{template}.j2", **asdict(facts), stop=facts.stop, nodes=nodes)
+    derived = {"stop": facts.stop, "workers": facts.workers, "nodes": nodes}
+    return render(f"deploy/{template}.j2", **asdict(facts), **derived)
